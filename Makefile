@@ -262,7 +262,8 @@ clean: ## remove all build folders
 $(BUILD)/flags: CONTENT = $(CC) $(C_FLAGS) $(WARNINGS) $(LD_FLAGS)
 $(BUILD)/sources: CONTENT = $(SOURCES_common) $(SOURCES_net) $(SOURCES_server) $(SOURCES_fsclient) \
 	$(SOURCES_mount) $(SOURCES_ctl) $(SOURCES_testlib) $(SOURCES_sim)
-$(BUILD)/flags $(BUILD)/sources: FORCE
+$(BUILD)/version: CONTENT = $(shell packaging/version.sh)
+$(BUILD)/flags $(BUILD)/sources $(BUILD)/version: FORCE
 	@mkdir -p $(@D)
 	@printf '%s\n' '$(CONTENT)' | cmp -s - $@ || printf '%s\n' '$(CONTENT)' > $@
 
@@ -295,6 +296,10 @@ $(LIB_sim): $(call objects,$(SOURCES_sim))
 $(BUILD)/lib%.a: $(BUILD)/sources
 	$(call say,AR,$@) rm -f $@ && ar rcs $@ $(filter %.o,$^)
 
+# Linked before the library, which then adds none of its own.
+$(BUILD)/version.o: common/version.c common/version.h $(BUILD)/version $(BUILD)/flags
+	$(call say,CC,$<) $(CC) $(C_FLAGS) $(WARNINGS) -DQUORUMFS_BUILD='"$(shell cat $(BUILD)/version)"' -c -o $@ $<
+
 # Tests are linked in a fifth of the time where there is lld. What is installed always has the same linker.
 linker = $(if $(filter $(BUILD)/tests/%,$@),$(lld))
 lld := $(if $(shell command -v ld.lld),-fuse-ld=lld -Wl$(comma)--threads=1)
@@ -308,14 +313,14 @@ define link
 		-Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(1)
 endef
 
-$(BUILD)/bin/quorumd: $(BUILD)/obj/server/host/main.o $(LIB_server) $(LIB_net) $(LIB_common)
+$(BUILD)/bin/quorumd: $(BUILD)/obj/server/host/main.o $(BUILD)/version.o $(LIB_server) $(LIB_net) $(LIB_common)
 	$(call link,$(LIB_malloc) $(LIBS_server) $(LIBS_common))
 
-$(BUILD)/bin/quorumfs: $(BUILD)/obj/fs/mount/main.o $(LIB_mount) $(LIB_fsclient) $(LIB_net) $(LIB_common)
+$(BUILD)/bin/quorumfs: $(BUILD)/obj/fs/mount/main.o $(BUILD)/version.o $(LIB_mount) $(LIB_fsclient) $(LIB_net) $(LIB_common)
 	$(call link,$(LIBS_fuse) $(LIBS_fs) $(LIBS_common))
 
 # Of the server it has what reads a tree, and no RocksDB.
-$(BUILD)/bin/quorumctl: $(BUILD)/obj/fs/ctl/main.o $(LIB_ctl) $(LIB_server) $(LIB_fsclient) $(LIB_net) $(LIB_common)
+$(BUILD)/bin/quorumctl: $(BUILD)/obj/fs/ctl/main.o $(BUILD)/version.o $(LIB_ctl) $(LIB_server) $(LIB_fsclient) $(LIB_net) $(LIB_common)
 	$(call link,$(LIBS_ctl) $(LIBS_fs) $(LIBS_common))
 
 LIBS_test := -lcmocka $(LIBS_ctl) $(LIBS_server) $(LIBS_fuse) $(LIBS_common) -lm

@@ -5,7 +5,10 @@
 #ifndef QUORUMFS_COMMON_VERSION_H
 #define QUORUMFS_COMMON_VERSION_H
 
-#define QUORUMFS_VERSION "0.1.0"
+#define QUORUMFS_RELEASE "0.1.0"
+
+/* The release, and in programs built in a clone also time and commit: 0.1.0+20261223.094912.f6e418b0. */
+extern const char version_text[];
 
 /* Levels of what replicas understand of each other (docs/consensus.md, "Feature levels"):
  * commands, rows, the digest. The level of an ensemble lies in its tree and rises when all

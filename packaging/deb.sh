@@ -19,6 +19,10 @@ for each in *; do
     *) cp -a --one-file-system "$each" "$source" ;;
     esac
 done
+version=$(packaging/version.sh)
 cd "$source"
+# The copy has no history.
+echo "$version" >version
+sed -i "1s/(.*)/($version)/" debian/changelog
 dpkg-buildpackage --build=binary --no-pre-clean --unsigned-changes --unsigned-buildinfo
 rm -rf "$source"

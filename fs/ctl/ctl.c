@@ -232,7 +232,7 @@ static enum ctl_exit take_global(struct ctl *ctl, int option, bool *out_done)
         *out_done = true;
         break;
     case OPTION_VERSION:
-        (void)puts("quorumctl " QUORUMFS_VERSION);
+        (void)printf("quorumctl %s\n", version_text);
         *out_done = true;
         break;
     }

@@ -20,6 +20,7 @@
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/listing.h"
+#include "fs/mount/nodes/moved.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
@@ -95,6 +96,7 @@ static void node_removed(struct mount *mount, uint64_t ino)
     struct inode *inode = inode_find(mount, ino);
     if (inode != NULL) {
         removed_note(mount, inode);
+        moved_note(mount, inode);
         stale_inode(mount, inode, true /* attr_only */);
     }
 }
@@ -109,7 +111,7 @@ static void name_lost(struct mount *mount, uint64_t ino, const Wire__Attr *left,
     } else if (inode != NULL) {
         attr_changed(mount, left);
         inode_lose_name(inode, parent, name->data, name->len);
-        inode->moved_ms = uv_now(mount->loop);
+        moved_note(mount, inode);
     }
 }
 
@@ -119,7 +121,7 @@ static void set_name(struct mount *mount, uint64_t ino, uint64_t parent,
     struct inode *inode = inode_find(mount, ino);
     if (inode != NULL && !inode_is_named(inode, parent, name->data, name->len)) {
         inode_set_name(inode, parent, name->data, name->len);
-        inode->moved_ms = uv_now(mount->loop);
+        moved_note(mount, inode);
     }
 }
 
@@ -129,11 +131,12 @@ static void node_renamed(struct mount *mount, const Wire__Event *event)
     name_changed(mount, event->to_parent,
                  event->to_parent_attr != NULL ? event->to_parent_attr : event->parent_attr,
                  &event->to_name);
-    attr_changed(mount, event->attr);
+    /* Before the attributes, which tell of the new directory too. */
     set_name(mount, event->ino, event->to_parent, &event->to_name);
+    attr_changed(mount, event->attr);
     if (event->exchanged) {
-        attr_changed(mount, event->replaced_attr);
         set_name(mount, event->replaced_ino, event->parent, &event->name);
+        attr_changed(mount, event->replaced_attr);
     } else if (event->replaced_ino != 0 || event->left_attr != NULL) {
         name_lost(mount, event->replaced_ino, event->left_attr, event->to_parent, &event->to_name);
     }
@@ -175,6 +178,7 @@ static void node_unknown(struct mount *mount, const Wire__Event *event)
             part(inode);
         }
         removed_note(mount, inode);
+        moved_note(mount, inode);
     }
     if (inode->content != NULL && !inode->gone && inode->content->mzxid != inode->attr.mzxid) {
         content_drop(mount, inode);

@@ -213,7 +213,7 @@ int main(int argc, char **argv)
     } else if (program.options.help) {
         (void)fputs(mount_options_help, stdout);
     } else if (program.options.version) {
-        (void)puts("quorumfs " QUORUMFS_VERSION);
+        (void)printf("quorumfs %s\n", version_text);
     } else if (!program.options.fake) {
         if (program.options.debug) {
             logging_set_level(LOG_LEVEL_DEBUG);

@@ -108,7 +108,7 @@ static void write_head(struct writing *writing, const struct kv *kv)
                       BACKUP_FIRST_LINE "release %s\nfeature_level %" PRIu32 "\nindex %" PRIu64
                                         "\nterm %" PRIu64 "\ntime_ns %" PRId64 "\nnodes %" PRIu64
                                         "\ndata_bytes %" PRIu64 "\nhas_keys %d\n\n",
-                      QUORUMFS_VERSION, tree_feature_level(tree), tree_applied_index(tree),
+                      version_text, tree_feature_level(tree), tree_applied_index(tree),
                       tree_applied_term(tree), tree_applied_time_ns(tree), tree_node_count(tree),
                       tree_data_bytes(tree), writing->work->with_keys ? 1 : 0);
     write_bytes(writing, head.data, head.len);

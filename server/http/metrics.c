@@ -179,7 +179,7 @@ enum err answer_metrics(const struct question *question, struct answer *answer)
                                  "# HELP quorumfs_info version of the program\n"
                                  "# TYPE quorumfs_info gauge\n"
                                  "quorumfs_info{version=\"%s\",id=\"%" PRIu64 "\"} 1\n",
-                                 QUORUMFS_VERSION, replica->identity.id);
+                                 version_text, replica->identity.id);
 
     replica_raft_status(replica, &scene.raft);
     env->host(env->context, &scene.host);

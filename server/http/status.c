@@ -237,7 +237,7 @@ enum err answer_status(const struct question *question, struct answer *answer)
     struct replica *replica = question->replica;
     const char *refusal = requests_refusal(replica);
     json_t *json = json_pack(
-        "{s:s, s:I, s:I, s:I, s:s?, s:I, s:I, s:I, s:I, s:I, s:I}", "version", QUORUMFS_VERSION,
+        "{s:s, s:I, s:I, s:I, s:s?, s:I, s:I, s:I, s:I, s:I, s:I}", "version", version_text,
         "replica", (json_int_t)replica->identity.id, "leader", (json_int_t)replica->leader, "term",
         (json_int_t)replica->term, "refusal", refusal, "applied",
         (json_int_t)replica->applied_index, "nodes", (json_int_t)tree_node_count(replica->tree),

@@ -13,7 +13,7 @@
 #include "common/version.h"
 #include "server/zk/zk_internal.h"
 
-#define VERSION     "3.8.0-quorumfs-" QUORUMFS_VERSION /* tools look for the protocol's first */
+#define VERSION     "3.8.0-quorumfs-" QUORUMFS_RELEASE /* tools look for the protocol's first */
 #define NOT_SERVING "This ZooKeeper instance is not currently serving requests\n"
 
 static struct replica_host host_of(const struct replica *replica)

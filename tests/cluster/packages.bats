@@ -130,10 +130,16 @@ UNIT
 }
 
 @test "all that is needed for building is in the package lists, and the versions are one" {
-    local version
-    version=$("$QUORUMFS_BIN/quorumctl" --version)
-    [ "quorumctl $(dpkg-parsechangelog -S Version)" = "$version" ]
-    grep -x "Version: *${version#* }" packaging/quorumfs.spec
+    local version program
+    version=$(packaging/version.sh)
+    for program in quorumctl quorumd quorumfs; do
+        [ "$("$QUORUMFS_BIN/$program" --version)" = "$program $version" ]
+    done
+    [ "$(dpkg-deb -f "$DEBS"/quorumfs_*.deb Version)" = "$version" ]
+    # A clone tells which build it is, and the next one is newer.
+    [ ! -e .git ] || [[ $version == *+20[0-9]*.*.$(git -c safe.directory='*' log -1 --format=%h --abbrev=8) ]]
+    [ "$(dpkg-parsechangelog -S Version)" = "${version%%+*}" ]
+    grep -x "Version: *${version%%+*}" packaging/quorumfs.spec
     # make, gcc and libc6-dev belong to every build of a package.
     diff <(sed -n '/^to_build="/,/"$/p' packaging/deps.sh | sed 's/to_build=//' | tr -s ' "' '\n' |
         grep -vxE 'gcc|make|libc6-dev|' | sort) \

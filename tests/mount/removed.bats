@@ -172,6 +172,87 @@ assert both == 0, both
 PYTHON
 }
 
+@test "nobody locks a file by a name that another host has taken away, nor writes to it" {
+    python3 - "$A" "$B" "${ROUNDS:-3}" 3>&- 8>&- <<'PYTHON'
+import fcntl, os, struct, sys
+a, b, rounds = sys.argv[1], sys.argv[2], int(sys.argv[3])
+
+def write(path, text):
+    with open(path, 'w') as file:
+        file.write(text)
+
+def sync():
+    descriptor = os.open(b, os.O_RDONLY)
+    os.fsync(descriptor)
+    os.close(descriptor)
+
+def flock(descriptor):
+    fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+
+def of_process(descriptor):
+    fcntl.lockf(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+
+def of_descriptor(descriptor):
+    F_OFD_SETLK = 37
+    fcntl.fcntl(descriptor, F_OFD_SETLK, struct.pack('hhqqi4x', fcntl.F_RDLCK, 0, 0, 0, 0))
+
+# Each takes the name d/sub/lock away, and returns where the file is now.
+def remove(d):
+    os.unlink(a + d + '/sub/lock')
+
+def replace(d):
+    write(a + d + '/sub/new', 'x')
+    os.rename(a + d + '/sub/new', a + d + '/sub/lock')
+    return d + '/sub/lock'
+
+def move(d):
+    os.rename(a + d + '/sub/lock', a + d + '/sub/old')
+    return d + '/sub/old'
+
+def move_above(d):
+    os.rename(a + d + '/sub', a + d + '/elsewhere')
+    return d + '/elsewhere/lock'
+
+def move_far_above(d):
+    os.rename(a + d, a + d + '-moved')
+    return d + '-moved/sub/lock'
+
+made = 0
+for lock in flock, of_process, of_descriptor:
+    for take_away in remove, replace, move, move_above, move_far_above:
+        for mode in [os.O_RDONLY] * rounds + [os.O_RDWR]:
+            made += 1
+            d = '/%d' % made
+            os.makedirs(a + d + '/sub')
+            write(a + d + '/sub/lock', '4711')
+            sync()
+            with open(b + d + '/sub/lock') as file:
+                file.read()
+            where = take_away(d)
+            what = '%s %s %o' % (lock.__name__, take_away.__name__, mode)
+            try:
+                descriptor = os.open(b + d + '/sub/lock', mode)
+            except FileNotFoundError:
+                descriptor = -1
+            if descriptor >= 0:
+                try:
+                    lock(descriptor)
+                    has_lock = True
+                except OSError:
+                    has_lock = False
+                sync()
+                is_named = (os.path.exists(b + d + '/sub/lock') and
+                            os.path.samestat(os.stat(b + d + '/sub/lock'), os.fstat(descriptor)))
+                assert is_named or (not has_lock and mode == os.O_RDONLY), what
+                os.close(descriptor)
+            if where: # By its new name it can be locked at once.
+                sync()
+                descriptor = os.open(b + where, mode)
+                lock(descriptor)
+                os.close(descriptor)
+PYTHON
+}
+
 @test "a file without a name can be opened for writing, through /proc and through a bind mount" {
     echo old >"$A/f"
     touch "$T/bound"

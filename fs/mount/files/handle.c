@@ -23,6 +23,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
     handle->inode = inode;
     handle->flags = flags;
     handle->opened_ms = uv_now(mount->loop);
+    handle->opened_mark = mount->change_count;
     /* One request less for most readers. Locks on bytes go at the first close(2) of their process. */
     handle->flushes = handle_may_change(flags) || inode->has_range_locks;
     handle->opener_tid = tid;

@@ -24,8 +24,10 @@ struct handle {
     struct handle *next;
     struct handle *all_previous; /* in mount->handles */
     struct handle *all_next;
-    int flags;          /* of open(2) */
-    uint64_t opened_ms; /* loop time */
+    int flags;            /* of open(2) */
+    uint64_t opened_ms;   /* loop time */
+    uint64_t opened_mark; /* mount->change_count */
+    bool names_unchecked; /* the way to the file may have changed before the open (lock.c) */
     pid_t opener_tid;
     struct process opener;
     struct caller *caller; /* who opened it; one reference, or NULL */

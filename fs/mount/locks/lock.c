@@ -10,6 +10,8 @@
  * Invariant 3: who has a ticket waits until the ensemble has said what became of it, or the session is
  * gone. A grant counts under a valid lease only; one that has ended is revived by an attach, behind which
  * the ticket is asked about again.
+ * Invariant 4: nobody gets a lock of a file through a descriptor that was opened by a name which another host had taken
+ * away. Opening a file for reading is no read barrier unless it is empty, so the first request for a lock is one.
  */
 #include "fs/mount/locks/lock.h"
 
@@ -24,6 +26,7 @@
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/locks/release.h"
+#include "fs/mount/nodes/moved.h"
 
 static struct release *note_of(const struct lock_task *lock)
 {
@@ -468,22 +471,18 @@ static enum err begin(struct lock_task *lock)
     return err;
 }
 
-void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted)
+static void change(struct lock_task *lock)
 {
-    struct lock_task *lock = lock_task_new(req, fi, wanted);
-    if (lock == NULL) {
-        return;
-    }
     struct task *task = &lock->task;
     lock->asks = true;
-    lock->wanted.holder = process_family(fuse_req_ctx(req)->pid);
+    lock->wanted.holder = process_family(fuse_req_ctx(task->req)->pid);
     task->hooks.lose = lose;
     task->release = release_new(task->mount, task->inode, &lock->wanted);
     if (task->release == NULL) {
         task_fail(task, ERR_MEMORY);
         return;
     }
-    if (wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE) {
+    if (lock->wanted.type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE) {
         give_back(task);
         return;
     }
@@ -492,5 +491,43 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
         task_fail(task, err);
     } else {
         take_turn(lock, ask);
+    }
+}
+
+/* All that was committed before the request is known here. */
+static void check_names(struct task *task)
+{
+    struct handle *handle = task->handle;
+    if (moved_before_open(task->mount, task->inode, handle->opened_mark, handle->opened_ms)) {
+        task_fail(task, ERR_STALE);
+        return;
+    }
+    handle->names_unchecked = false;
+    change((void *)task);
+}
+
+static void synced(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    (void)answer;
+    if (err != ERR_OK) {
+        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* It has changed nothing. */
+    } else {
+        task_reply(
+            task,
+            check_names); /* After a reconnect its turn comes when the mount knows what it missed. */
+    }
+}
+
+void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted)
+{
+    struct lock_task *lock = lock_task_new(req, fi, wanted);
+    if (lock == NULL) {
+        return;
+    }
+    if (wanted->type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE && lock->task.handle->names_unchecked) {
+        lock->task.patient = wanted->wait;
+        task_call(&lock->task, REQUEST_SYNC(), synced);
+    } else {
+        change(lock);
     }
 }

@@ -47,7 +47,9 @@ struct inode {
     bool is_removed;       /* removed.c: its data may have to be copied */
     bool pages;            /* the kernel may hold pages of the data */
     bool has_range_locks;  /* lock.c: programs of this host have asked for some */
-    uint64_t moved_ms;     /* when another host has given its name away; 0: never */
+    uint64_t
+        moved_ms; /* moved.c: loop time of the last name that another host took away; 0: none */
+    uint64_t moved_mark;   /* mount->change_count then */
     uint64_t changed_ms;   /* CLOCK_MONOTONIC of the last change of the data; 0: none */
     uint64_t busy_ms;      /* until then more changes are to be expected */
     uint64_t names_mark;   /* mount->change_count at the last change of names in it */

@@ -205,7 +205,8 @@ struct fill {
     char *bytes;
     size_t len;
     bool full;
-    bool holds; /* children come with attributes, and count as looked up */
+    enum err err; /* there is more, but no memory for it */
+    bool holds;   /* children come with attributes, and count as looked up */
 };
 
 /* Notes if an entry of this name does not fit any more. */
@@ -278,6 +279,7 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
                               ? inode_take(mount, &child->attr, listing->grant, true /* make */)
                               : NULL;
     if (inode == NULL) {
+        fill->err = fill->full ? ERR_OK : ERR_MEMORY;
         fill->full = true;
         return;
     }
@@ -347,7 +349,11 @@ static void readdir_reply(struct list_task *list, size_t from)
     }
     if (fill.len == 0) {
         free(fill.bytes);
-        reply_end(task);
+        if (fill.full) { /* An empty reply would say that nothing follows. */
+            task_fail(task, fill.err != ERR_OK ? fill.err : ERR_INVALID);
+        } else {
+            reply_end(task);
+        }
         return;
     }
     if (list->offset == 0) {

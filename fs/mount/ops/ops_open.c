@@ -20,6 +20,7 @@
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/owner.h"
+#include "fs/mount/nodes/moved.h"
 #include "fs/mount/nodes/versions.h"
 
 /* Files up to one page are read through the page cache, as long as no change is to be expected: one read(2) sees all
@@ -118,6 +119,7 @@ void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err 
 struct open_task {
     struct task task;
     uint64_t nodeid; /* by which the file is opened */
+    bool is_checked; /* behind a read barrier, so that its name meant this file */
 };
 
 static void open_reply(struct task *task)
@@ -140,7 +142,9 @@ static void open_ready(struct task *task, enum err err)
         task_fail_in_order(task, err);
         return;
     }
-    versions_opened(task->mount, ((struct open_task *)(void *)task)->nodeid);
+    const struct open_task *open = (void *)task;
+    task_handle(&task->fi)->names_unchecked = !open->is_checked;
+    versions_opened(task->mount, open->nodeid);
     task_reply(task, open_reply);
 }
 
@@ -185,18 +189,9 @@ static bool must_be_there(const struct task *task)
     return handle_may_change(task->fi.flags) || task->inode->attr.data_bytes == 0;
 }
 
-/* The name by which it is opened may mean another file now, or none. */
-static bool has_lost_name(const struct task *task)
-{
-    const struct inode *inode = task->inode;
-    return inode->gone ||
-           (inode->moved_ms != 0 && uv_now(task->mount->loop) - inode->moved_ms < AGAIN_MS);
-}
-
 static void open_start(struct task *task)
 {
-    bool is_first = must_be_there(task) && !ops_open_is_again(task);
-    if (!is_first || !has_lost_name(task) || !try_again(task)) {
+    if (ops_open_is_again(task) || !moved_lately(task->mount, task->inode) || !try_again(task)) {
         ops_open_fetch(task, open_ready);
     }
 }
@@ -207,6 +202,7 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
     if (err != ERR_OK && handle_may_change(task->fi.flags)) {
         task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* It has changed nothing. */
     } else {
+        ((struct open_task *)(void *)task)->is_checked = err == ERR_OK;
         /* What is only read can be opened without a leader, too. After a reconnect its turn comes when the mount
          * knows what has been removed since. */
         task_reply(task, open_start);

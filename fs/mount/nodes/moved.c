@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Told by changes.c; asked when a file is opened (ops_open.c) and when a lock is wanted (lock.c). The kernel holds all
+ * directories on the way to an open file, so their changes are known too.
+ */
+#include "fs/mount/nodes/moved.h"
+
+#include "common/limits.h"
+
+/* For the kernel to look up a path, and to hear of a changed name: both take a moment, but the machine may be busy. */
+#define LATELY_MS 1000u
+
+/* A rename that was committed before an open is known here within this time. After one that comes later a lock of the
+ * file still excludes those who open it by its new name. */
+#define LATE_NEWS_MS 10000u
+
+/* Names known here can lead in a circle while only some renames of directories are known. */
+#define STEPS_MAX (PATH_BYTES_MAX / 2u)
+
+void moved_note(const struct mount *mount, struct inode *inode)
+{
+    inode->moved_ms = uv_now(mount->loop);
+    inode->moved_mark = mount->change_count;
+}
+
+/* The next one on the way to the root, or NULL. */
+static struct inode *above(struct mount *mount, const struct inode *inode)
+{
+    return inode->ino != mount->root_ino ? inode_find(mount, inode->attr.parent) : NULL;
+}
+
+bool moved_lately(struct mount *mount, struct inode *inode)
+{
+    uint64_t now_ms = uv_now(mount->loop);
+    for (unsigned steps = 0; inode != NULL && steps < STEPS_MAX; steps++) {
+        if (inode->gone || (inode->moved_ms != 0 && now_ms - inode->moved_ms < LATELY_MS)) {
+            return true;
+        }
+        inode = above(mount, inode);
+    }
+    return false;
+}
+
+bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened_mark,
+                       uint64_t opened_ms)
+{
+    for (unsigned steps = 0; inode != NULL && steps < STEPS_MAX; steps++) {
+        if (inode->moved_mark > opened_mark &&
+            (inode->gone || inode->moved_ms - opened_ms < LATE_NEWS_MS)) {
+            return true;
+        }
+        inode = above(mount, inode);
+    }
+    return false;
+}

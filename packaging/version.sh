@@ -1,0 +1,16 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+#
+# Prints the version of these sources: that of common/version.h, in a clone with the time (UTC) and the commit behind it,
+# so that a newer build is a newer package. Copies without a history have the line in the file `version`.
+set -eu
+cd "$(dirname "$0")/.."
+release=$(sed -n 's/^#define QUORUMFS_RELEASE "\(.*\)"/\1/p' common/version.h)
+if [ -f version ]; then
+    cat version
+elif [ -e .git ] && build=$(TZ=UTC git -c safe.directory='*' log -1 --abbrev=8 --date=format-local:%Y%m%d.%H%M%S \
+    --format=%cd.%h 2>/dev/null); then
+    echo "$release+$build"
+else
+    echo "$release"
+fi
