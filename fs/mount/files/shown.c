@@ -53,7 +53,7 @@ void shown_stat(const struct mount *mount, const struct inode *inode, enum face 
     if (view.kills_suid_sgid && face == FACE_FILE) {
         out->st_mode &= ~(mode_t)(S_ISUID | S_ISGID);
     }
-    out->st_nlink = inode->gone ? 0 : attr->links > 1 ? attr->links : 1;
+    out->st_nlink = (nlink_t)(inode->gone ? 0 : attr->links > 1 ? attr->links : 1);
     out->st_uid = options->show_uid ? options->uid : rights.uid;
     out->st_gid = options->show_gid ? options->gid : rights.gid;
     out->st_rdev = attr->rdev;
@@ -62,7 +62,7 @@ void shown_stat(const struct mount *mount, const struct inode *inode, enum face 
     out->st_mtim = timespec_of(view.mtime_ns);
     out->st_ctim = timespec_of(view.ctime_ns);
     if (face == FACE_DIR) {
-        out->st_nlink = inode->gone ? 0 : 2 + attr->subdirs;
+        out->st_nlink = (nlink_t)(inode->gone ? 0 : 2 + attr->subdirs);
         out->st_size = 4096;
         out->st_mtim = timespec_of(attr->children_mtime_ns);
     }
