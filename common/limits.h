@@ -15,8 +15,8 @@
 #define SHORT_NAME_BYTES_MAX  255u         /* NAME_MAX of Linux: every mount can show it */
 #define NAME_BYTES_SHOWN      1024u        /* in a mount: FUSE_NAME_MAX of Linux 5.15 */
 #define XATTR_NAME_BYTES_MAX  255u         /* XATTR_NAME_MAX of Linux */
-#define FILE_BYTES_MAX        (1u * MIB)   /* data in one log entry; file_bytes_max by default */
-#define FILE_BYTES_LIMIT      (64u * MIB)  /* data of one node: the highest file_bytes_max */
+#define FILE_BYTES_MAX        (1u * MIB)   /* data in one log entry; the lowest file_bytes_max */
+#define FILE_BYTES_LIMIT      (64u * MIB)  /* data of one node; file_bytes_max by default */
 #define DATA_CHUNK_BYTES      (1u * MIB)   /* of large data, in a row each */
 #define STAGE_PARTS_MAX       1024u        /* parts of one staged write */
 #define STAGED_BYTES_MAX      (128u * MIB) /* of all stages of a session, each part with */

@@ -52,7 +52,7 @@ void config_default(struct config *config)
         .election_max_ms = 600,
         .log_keep_bytes = LOG_KEEP_BYTES,
         .feature_level = FEATURE_LEVEL_MAX,
-        .file_bytes_max = FILE_BYTES_MAX,
+        .file_bytes_max = FILE_BYTES_LIMIT,
         .zookeeper = {.timeout_ms_min = ZK_TIMEOUT_MS_MIN,
                       .timeout_ms_max = ZK_TIMEOUT_MS_MAX,
                       .connections_max = ZK_CONNECTIONS_DEFAULT,

@@ -17,7 +17,7 @@
  *     heartbeat_ms = 50
  *     election_min_ms = 300                at least 3 heartbeats
  *     election_max_ms = 600                more than election_min_ms
- *     file_bytes_max = 1M                  how long a file may become, 1M to 64M
+ *     file_bytes_max = 64M                 how long a file may become, 1M to 64M
  *     cache_bytes_max = SIZE               memory for nodes that are used; default: an eighth of all
  *     container_check_ms = 60000           how often a leader looks for containers and nodes with a
  *                                          time to live that are due

@@ -9,7 +9,7 @@ load ../lib/shared
 load ../lib/turns
 load ../lib/zookeeper # PYTHON
 
-SETTINGS=$'file_bytes_max = 64M\njute_maxbuffer = 64M\nzk_connections_max = 0\nzk_words = *'
+SETTINGS=$'jute_maxbuffer = 64M\nzk_connections_max = 0\nzk_words = *'
 PREFIX=with_turns
 
 setup_file()

@@ -4,7 +4,7 @@
 # Three replicas that the tests of a file share: `load ../lib/shared` in place of ensemble.bash. To start them
 # takes longer than most tests. Each test finds an empty tree. It may kill replicas and start them again.
 #
-# SETTINGS has lines for the configurations: SETTINGS='file_bytes_max = 64M'. Tests that need data folders or
+# SETTINGS has lines for the configurations: SETTINGS='file_bytes_max = 1M'. Tests that need data folders or
 # exit statuses of replicas are in files that use ensemble.bash.
 
 load ../lib/ensemble

@@ -11,7 +11,6 @@ setup()
 {
     ensemble_setup
     write_configs 1
-    sed -i 's/^\[members\]/file_bytes_max = 64M\n&/' "$T/1/conf"
     start_replicas
     OPTIONS="-o inotify=off" mount_tree a 1
     A=$T/a

@@ -15,9 +15,6 @@ setup()
 {
     ensemble_setup
     write_configs 3
-    for i in 1 2 3; do
-        sed -i 's/^\[members\]/file_bytes_max = 64M\n&/' "$T/$i/conf"
-    done
     start_replicas
     mount_tree a 1 2 3
     mount_tree b 2 3 1

@@ -487,7 +487,7 @@ PYTHON
     [[ $output == *"Operation not permitted"* ]]
     run mkdir "$B/$(printf 'n%.0s' $(seq 1 4100))"
     [[ $output == *"File name too long"* ]]
-    run sh -c "head -c 2000000 /dev/zero > '$B/big'"
+    run truncate -s $((64 * 1024 * 1024 + 1)) "$B/big"
     [[ $output == *"File too large"* ]]
     mv -T "$A/d" "$A/e"
     sync "$B"

@@ -6,8 +6,6 @@
 
 load ../lib/mounts
 
-SETTINGS='file_bytes_max = 64M'
-
 : "${STRESS_ROUNDS:=1}"
 
 setup()

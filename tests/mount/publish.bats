@@ -6,6 +6,8 @@
 
 load ../lib/mounts
 
+SETTINGS='file_bytes_max = 1M'
+
 # keeps COMMAND...: it fails as the file would be too long, and another host sees the old content.
 keeps()
 {

@@ -4,8 +4,6 @@
 # Owner and mode of a new file come with its content, in one log entry; and nobody elsewhere may ever read what the
 # program has kept from him.
 
-SETTINGS='file_bytes_max = 64M'
-
 load ../lib/mounts
 
 # entries: how many the log has.

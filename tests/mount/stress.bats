@@ -10,8 +10,6 @@
 
 load ../lib/mounts
 
-SETTINGS='file_bytes_max = 64M'
-
 : "${STRESS_SECONDS:=1}"
 
 # stressor NAME:OPERATIONS [OPTION...]: more for stress-ng. Options about a stressor must stand behind it. They end by

@@ -174,7 +174,7 @@ static void the_least_file_takes_the_defaults(void **state)
     assert_int_equal(config->heartbeat_ms, 50);
     assert_int_equal(config->election_min_ms, 300);
     assert_int_equal(config->election_max_ms, 600);
-    assert_int_equal(config->file_bytes_max, FILE_BYTES_MAX);
+    assert_int_equal(config->file_bytes_max, FILE_BYTES_LIMIT);
     assert_int_equal(config->container_check_ms, 60000);
     assert_string_equal(config->zookeeper.default_acl, "");
     assert_false(config->zookeeper.enforce_quota);
@@ -194,7 +194,7 @@ static void every_key_is_taken(void **state)
                          "0.0.0.0:2999\nkey_file = $\n"
                          "log_level = debug\nheartbeat_ms = 10\nelection_min_ms = 30\n"
                          "election_max_ms = 31\nfeature_level = 1\nfile_bytes_max = "
-                         "64M\ncontainer_check_ms = 7\nzk_reconfig_enabled = true\n"
+                         "32M\ncontainer_check_ms = 7\nzk_reconfig_enabled = true\n"
                          "zk_default_acl = world:anyone:r,ip:10.0.0.0/8:cdrwa\n"
                          "zk_enforce_quota = true\nzk_super_user = x509:CN=a:b\n"
                          "zk_read_only = true\njute_maxbuffer = 16M\n[members]\n3 = "
@@ -222,7 +222,7 @@ static void every_key_is_taken(void **state)
     assert_int_equal(config->election_min_ms, 30);
     assert_int_equal(config->election_max_ms, 31);
     assert_int_equal(config->feature_level, FEATURE_BASE);
-    assert_int_equal(config->file_bytes_max, FILE_BYTES_LIMIT);
+    assert_int_equal(config->file_bytes_max, 32 * MIB);
     assert_int_equal(config->container_check_ms, 7);
     assert_true(config->zookeeper.enforce_quota);
     assert_true(config->zookeeper.read_only);
