@@ -7,6 +7,9 @@
  *   1. The WAL is off. What a crash leaves is the state after some batch, as RocksDB keeps a batch
  *      whole in one memtable and flushes memtables in order; the log has all later entries.
  *   2. One column family: several tear at a crash without WAL.
+ *   3. No write waits inside RocksDB. From version 8.9 on its recovery from a full disk waits for
+ *      all writes to end, and a write that waits for a flush would never end.
+ *   4. No row is removed by a range, so iterators may ignore such removals.
  */
 #include "server/store/database_internal.h"
 
@@ -31,6 +34,8 @@
 
 /* A batch that has taken no more is used again: to get such memory anew takes longer than to fill it. */
 #define BATCH_BYTES_KEPT (4u * MIB)
+
+#define STALL_TEXT "Write stall" /* in the status of a write that RocksDB would have held back */
 
 struct database_cursor {
     rocksdb_t *db;
@@ -115,17 +120,19 @@ bool database_get_persisted(const struct database *database, const void *key, si
     return get(database, database->persisted_options, key, key_len, out);
 }
 
-/* What is to be done about the error of a write, which is freed: wait for space, or end. */
+/* What is to be done about the error of a write, which is freed: wait for space or for RocksDB, or end. */
 static enum err judge(const char *event, char *error)
 {
     if (error == NULL) {
         return ERR_OK;
     }
-    if (database_error(error) != ERR_NO_SPACE) {
+    enum err err = strstr(error, STALL_TEXT) != NULL ? ERR_BUSY : database_error(error);
+
+    if (err == ERR_IO) {
         store_die(event, error);
     }
     rocksdb_free(error);
-    return ERR_NO_SPACE;
+    return err;
 }
 
 /* Empties the batch. It keeps its memory, unless that is much. */
@@ -224,6 +231,9 @@ struct database_cursor *database_cursor_open(const struct database *database, co
     cursor->db = database->db;
     cursor->rows = 0;
     cursor->options = rocksdb_readoptions_create();
+    /* Before 8.7 the code for removed ranges drops the error of a read between two table files,
+     * and the scan skips rows. */
+    rocksdb_readoptions_set_ignore_range_deletions(cursor->options, 1);
     /* With the bound RocksDB does not walk over deleted rows behind the last one that we want. */
     bound_len = bound_of_prefix(from, prefix_len, cursor->bound);
     if (bound_len != 0) {

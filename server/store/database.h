@@ -47,7 +47,7 @@ bool database_get_persisted(const struct database *database, const void *key, si
 /* Any thread. Writes the whole map as one batch, tombstones as deletes. Not durable before a flush:
  * the WAL is off. ERR_NO_SPACE: nothing was changed, nothing of before is lost; RocksDB looks for
  * space every 5 s and then takes writes again. Never close it for that: its memory has what no file
- * has. */
+ * has. ERR_BUSY: nothing was changed, as RocksDB is behind with its flushes or compactions. */
 enum err database_write(struct database *database, const struct omap *map);
 
 /* Any thread. Makes durable what was written. Without `wait` only begins it, in the background.

@@ -17,6 +17,7 @@
 #include "common/check.h"
 #include "common/limits.h"
 #include "server/store/database_internal.h"
+#include "server/store/start_room.h"
 
 #define BLOCK_CACHE_BYTES_DEFAULT (16u * MIB)
 /* So large that as a rule the log asks for a flush before it is full (STORE_FLUSH_LOG_BYTES): each
@@ -124,15 +125,21 @@ static void set_file_options(rocksdb_options_t *options)
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES_MAX);
 }
 
-/* The rows of a batch come in the order of their keys: within a space (the first byte) the memtable
- * looks for the place of each from that of the one before. In C there is this option as text only. */
-static rocksdb_options_t *with_hints(rocksdb_options_t *options)
+/* Adds the options that C can set as text only. */
+static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
 {
+    static const char text[] =
+        /* The rows of a batch come in the order of their keys: within a space (the first byte) the
+         * memtable looks for the place of each from that of the one before. */
+        "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.1;"
+        /* RocksDB would reserve megabytes for a new file: on a nearly full disk all that is left. */
+        "allow_fallocate=false;"
+        /* Nothing reads the file OPTIONS. From 8.8 on a start would fail without space for it. */
+        "fail_if_options_file_error=false";
     rocksdb_options_t *all = rocksdb_options_create();
     char *error = NULL;
 
-    rocksdb_get_options_from_string(
-        options, "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.1", all, &error);
+    rocksdb_get_options_from_string(options, text, all, &error);
     CHECK(error == NULL);
     rocksdb_options_destroy(options);
     return all;
@@ -157,7 +164,7 @@ static rocksdb_options_t *make_options(const struct store_options *from)
     set_table_options(options, cache_bytes);
     set_memory_options(options, buffer_bytes);
     set_file_options(options);
-    return with_hints(options);
+    return with_text_options(options);
 }
 
 /* Whether the folder has table files but not the file that names the current state. RocksDB would
@@ -290,13 +297,20 @@ enum err database_open(const struct store_options *options, struct database **ou
     database->batch = rocksdb_writebatch_create();
     database->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(database->write_options, 1);
-    database->db = options->only_looks
-                       ? rocksdb_open_for_read_only(db_options, options->folder,
-                                                    /* error_if_wal_file_exists */ 0, &text)
-                       : rocksdb_open(db_options, options->folder, &text);
+    rocksdb_writeoptions_set_no_slowdown(database->write_options, 1); /* database.c, invariant 3 */
+    if (options->only_looks) {
+        database->db = rocksdb_open_for_read_only(db_options, options->folder,
+                                                  /* error_if_wal_file_exists */ 0, &text);
+    } else {
+        err = start_room_release(options->folder, error);
+        database->db = err == ERR_OK ? rocksdb_open(db_options, options->folder, &text) : NULL;
+        start_room_keep(options->folder);
+    }
     if (text != NULL) {
         CHECK(database->db == NULL);
         err = explain(options->folder, text, error);
+    }
+    if (err != ERR_OK) {
         goto out;
     }
     *out = database;

@@ -12,8 +12,8 @@
  * IDLE: the thread looks at no map. GIVEN: it reads the map, which nobody may change. DONE: what
  * the map holds is in RocksDB, unless it was given up at the close.
  *
- * A full disk is waited for as long as it takes, with the same job: later results must not come to
- * RocksDB before these, and the log holds them all.
+ * A full disk or a stall is waited for as long as it takes, with the same job: later results must not
+ * come to RocksDB before these, and the log holds them all.
  *
  * Invariants:
  *   1. All below `lock` is read and written under it; `busy` belongs to the loop.
@@ -43,6 +43,11 @@
 /* If there is space, but RocksDB finds none for this long, only a start helps. */
 #define RETRIES_WITH_SPACE_MAX 120
 #define ENOUGH_SPACE_BYTES     (256u * MIB) /* a flush of all that RocksDB has in memory, and more */
+
+/* A write that RocksDB holds back is tried again after so long. */
+#define STALL_RETRY_MS 10
+/* A stall of so many tries is logged, and a close waits no longer for its end. */
+#define STALL_RETRIES_LONG 1000
 
 enum job_state {
     JOB_IDLE,
@@ -167,6 +172,30 @@ static bool try_again(struct store_thread *thread, enum err err)
     return go_on;
 }
 
+/* Writes the map as soon as RocksDB takes it. ERR_NO_SPACE; ERR_BUSY only after a close began. */
+static enum err write_map(struct store_thread *thread, const struct omap *map)
+{
+    static const struct timespec rest = {.tv_nsec = STALL_RETRY_MS * 1000000L};
+    enum err err = database_write(thread->database, map);
+
+    for (uint64_t retries = 0; err == ERR_BUSY; retries++) {
+        if (retries == STALL_RETRIES_LONG) {
+            log_warn("store", "write_stalled",
+                     "reason=\"RocksDB is behind with its files\" action=retry");
+        }
+        lock(thread);
+        bool gives_up = thread->closing && retries >= STALL_RETRIES_LONG;
+        unlock(thread);
+        if (gives_up) {
+            break;
+        }
+        (void)nanosleep(&rest, NULL);
+        renew_disk_space(thread);
+        err = database_write(thread->database, map);
+    }
+    return err;
+}
+
 /* Does the job. Called without the lock; the map stays as it is while the state is GIVEN. */
 static struct store_result do_job(struct store_thread *thread, const struct store_job *job)
 {
@@ -177,7 +206,7 @@ static struct store_result do_job(struct store_thread *thread, const struct stor
 
     if (job->map != NULL && omap_count(job->map) > 0) {
         do {
-            err = database_write(thread->database, job->map);
+            err = write_map(thread, job->map);
         } while (try_again(thread, err));
         result.is_written = err == ERR_OK;
     }

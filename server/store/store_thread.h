@@ -24,7 +24,7 @@ struct store_job {
 };
 
 struct store_result {
-    bool is_written; /* false: nothing was, as the disk was full when the close began */
+    bool is_written; /* false: nothing was, as the disk was full or stalled at the close */
     enum err checkpoint_err;
 };
 

@@ -157,6 +157,35 @@ make_leader()
     check_load 2 x
 }
 
+@test "a replica starts three times in a row on a disk that others fill again each time" {
+    start_on_small_disks 2
+    make_leader 1
+    ctl 1 create /a x
+    local round
+    for round in 1 2 3; do
+        kill_replica 2
+        rm -f "$T/disk2/data/log/reserve" # as if entries had used it up
+        mkdir "$T/disk2/$round"
+        fill_folder "$T/disk2/$round"
+        ctl 1 set /a "$round"
+        : >"$T/2/log"
+        start_replica 2
+        wait_for 20 grep -q "event=leader_change .* leader=1" "$T/2/log"
+    done
+    # Without any space the start ends with a sentence.
+    kill_replica 2
+    rm "$T/disk2/data/store/reserve"
+    fill 2
+    run -1 timeout 20 "$QUORUMFS_BIN/quorumd" --config "$T/2/conf"
+    echo "$output"
+    [[ $output == *"its disk is full; free 2 MiB"* || $output == *"No space left on device"* ]]
+    make_room 2
+    rm -r "$T"/disk2/[123]
+    start_replica 2
+    wait_for 20 serves 2
+    [ "$(ctl 2 get /a)" = 3 ]
+}
+
 @test "all disks are full, one for a quota: what grows is refused in one clear line, deletes and reads work; then room" {
     give_quota_to_2
     start_on_small_disks 1 2 3

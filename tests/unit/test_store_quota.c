@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of the store on a disk whose quota is used up for a moment: the files of RocksDB get EDQUOT.
+ * And on one that takes no writes for a while.
  *
  * What disk_quota.c calls behind its functions is looked up by dlsym, which stands in for here.
  * link: -Wl,--wrap=dlsym
  */
 #include <errno.h>
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -16,12 +18,14 @@
 #include <cmocka.h>
 
 #include "common/limits.h"
+#include "server/store/database.h"
 #include "tests/lib/store_fixture.h"
 
 void *__real_dlsym(void *library, const char *name);
 void *__wrap_dlsym(void *library, const char *name);
 
 static atomic_int refusals_left;
+static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER; /* writes to files wait while it is held */
 static ssize_t (*real_write)(int fd, const void *bytes, size_t len);
 
 static ssize_t refused_write(int fd, const void *bytes, size_t len)
@@ -30,6 +34,10 @@ static ssize_t refused_write(int fd, const void *bytes, size_t len)
         (void)atomic_fetch_sub(&refusals_left, 1);
         errno = EDQUOT;
         return -1;
+    }
+    if (fd > STDERR_FILENO) {
+        (void)pthread_mutex_lock(&gate);
+        (void)pthread_mutex_unlock(&gate);
     }
     return real_write(fd, bytes, len);
 }
@@ -78,10 +86,43 @@ static void used_up_quota_is_waited_for_and_loses_nothing(void **state)
     store_fixture_done(&fixture);
 }
 
+static void a_write_behind_a_waiting_flush_is_busy_and_no_full_disk(void **state)
+{
+    static const uint8_t value[128 * KIB]; /* more than a memtable */
+    struct store_fixture fixture;
+    struct database *database = NULL;
+    struct buffer found = {0};
+    struct omap *map = omap_new();
+    enum err err = ERR_OK;
+    uint8_t key = 0;
+
+    (void)state;
+    store_fixture_init(&fixture);
+    const struct store_options options = {.folder = fixture.folder, .write_buffer_bytes = 64 * KIB};
+    assert_int_equal(database_open(&options, &database, &found), ERR_OK);
+    (void)pthread_mutex_lock(&gate);
+    while (err == ERR_OK && key < 20) {
+        key++;
+        assert_int_equal(omap_put(map, &key, 1, value, sizeof(value)), ERR_OK);
+        err = database_write(database, map);
+    }
+    (void)pthread_mutex_unlock(&gate);
+    assert_int_equal(err, ERR_BUSY);
+    assert_false(database_get(database, &key, 1, &found));
+    assert_int_equal(database_flush(database, /* wait */ true), ERR_OK);
+    assert_int_equal(database_write(database, map), ERR_OK);
+    assert_true(database_get(database, &key, 1, &found));
+    database_close(database);
+    buffer_done(&found);
+    omap_free(map);
+    store_fixture_done(&fixture);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(used_up_quota_is_waited_for_and_loses_nothing),
+        cmocka_unit_test(a_write_behind_a_waiting_flush_is_busy_and_no_full_disk),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
