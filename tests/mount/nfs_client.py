@@ -4,7 +4,7 @@ of libnfs.
 """
 import ctypes
 
-lib = ctypes.CDLL('libnfs.so.13')
+lib = ctypes.CDLL('libnfs.so')
 lib.nfs_init_context.restype = ctypes.c_void_p
 lib.nfs_parse_url_dir.restype = ctypes.c_void_p
 lib.nfs_get_error.restype = ctypes.c_char_p

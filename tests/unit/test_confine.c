@@ -195,7 +195,7 @@ static void expect_changes(const char *text)
                            .watch_more = WIRE(WatchMore, watch_more, .watch = 1)));
     conductor_turn(bound.fixture);
     assert_int_equal(buffer_append(&bound.changes, "", 1), ERR_OK);
-    assert_string_equal(bound.changes.data, text);
+    assert_string_equal((const char *)bound.changes.data, text);
     buffer_clear(&bound.changes);
 }
 

@@ -200,7 +200,7 @@ static void who_shows_a_certificate_of_the_authority_is_known_by_its_name(void *
         assert_int_equal(buffer_append_u8(&subject, 0), ERR_OK);
         /* As Java's X500Principal.getName writes it. */
         assert_string_equal(
-            subject.data,
+            (const char *)subject.data,
             "CN=client+UID=7,1.2.840.113549.1.9.1=#1603614062,O=Example\\, Inc.,C=DE");
         buffer_done(&plain);
         buffer_done(&subject);
