@@ -6,8 +6,26 @@
 #   make V=1 ...                    shows the commands
 #   make SAN=address,undefined ...  builds and tests with sanitizers
 #   make CC=clang ...               builds and tests with clang
+#   make ARCH=arm64 deb             builds for arm64; `unit` runs its tests under qemu-user
+#   make ROCKSDB=PREFIX ...         links in the static RocksDB that is installed there
 
-ifeq ($(origin CC),default)
+# Only from the command line: other tools leave ARCH in the environment, with other names in it.
+ifeq ($(origin ARCH),command line)
+export QUORUMFS_CROSS := $(filter-out $(shell dpkg --print-architecture),$(ARCH))
+endif
+PKG_CONFIG := pkg-config
+ifneq ($(QUORUMFS_CROSS),)
+processor_arm64 := aarch64
+processor_amd64 := x86_64
+processor := $(or $(processor_$(QUORUMFS_CROSS)),$(error ARCH=$(QUORUMFS_CROSS): must be arm64 or amd64))
+override CC := $(processor)-linux-gnu-gcc
+# packaging/deps.sh unpacks the libraries of that architecture there.
+export QUORUMFS_SYSROOT := /usr/local/lib/quorumfs-cross/$(QUORUMFS_CROSS)
+export QUORUMFS_EMULATOR := qemu-$(processor) -L $(QUORUMFS_SYSROOT)
+TARGET_FLAGS := --sysroot=$(QUORUMFS_SYSROOT)
+override PKG_CONFIG := PKG_CONFIG_SYSROOT_DIR=$(QUORUMFS_SYSROOT) \
+	PKG_CONFIG_LIBDIR=$(QUORUMFS_SYSROOT)/usr/lib/$(processor)-linux-gnu/pkgconfig pkg-config
+else ifeq ($(origin CC),default)
 CC := gcc
 endif
 SAN ?=
@@ -23,7 +41,7 @@ JOBS ?= $(shell nproc)
 
 comma := ,
 dash_san := $(subst $(comma),-,$(SAN))
-compiler := $(filter-out gcc,$(notdir $(CC)))
+compiler := $(or $(QUORUMFS_CROSS),$(filter-out gcc,$(notdir $(CC))))
 ifdef FUZZ
 BUILD := build/fuzz
 else ifdef PLANTS
@@ -35,8 +53,18 @@ endif
 # ---- Flags ----
 
 # Headers of others are system headers: their warnings are not ours.
-packages = $(subst -I,-isystem ,$(shell pkg-config $(1) 2>/dev/null))
-PKG_CFLAGS := $(call packages,--cflags fuse3 libuv libprotobuf-c rocksdb openssl jansson libsasl2 krb5)
+packages = $(subst -I,-isystem ,$(shell $(PKG_CONFIG) $(1) 2>/dev/null))
+ifdef ROCKSDB
+rocksdb := $(or $(firstword $(wildcard $(ROCKSDB)/lib*/pkgconfig/rocksdb.pc $(ROCKSDB)/lib/*/pkgconfig/rocksdb.pc)),\
+	$(error ROCKSDB=$(ROCKSDB): it has no lib/pkgconfig/rocksdb.pc; name the PREFIX that RocksDB was installed to))
+# RocksDB uses the libraries that its build has found, and its rocksdb.pc may not name them.
+LIBS_rocksdb := $(call packages,--libs-only-L $(rocksdb)) -l:librocksdb.a -l:libstdc++.so.6 -lm \
+	$(filter /%,$(foreach each,snappy z bz2 lz4 zstd uring,$(shell $(CC) -print-file-name=lib$(each).so)))
+else
+rocksdb := rocksdb
+LIBS_rocksdb := $(call packages,--libs rocksdb)
+endif
+PKG_CFLAGS := $(call packages,--cflags fuse3 libuv libprotobuf-c $(rocksdb) openssl jansson libsasl2 krb5)
 CPPFLAGS_ALL := -I. -isystem $(BUILD)/gen -D_GNU_SOURCE $(PKG_CFLAGS)
 WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Wcast-qual \
 	-Wstrict-prototypes -Wmissing-prototypes -Wundef -Wvla -Wswitch-enum -Wformat=2 \
@@ -57,11 +85,11 @@ endif
 ifdef PLANTS
 HARDENING += -DQUORUMFS_PLANTS
 endif
-C_FLAGS := -std=gnu11 -g -fPIE -pthread $(HARDENING) $(CPPFLAGS_ALL)
-LD_FLAGS := -pie -pthread -Wl,--as-needed $(LINKING)
+C_FLAGS := -std=gnu11 -g -fPIE -pthread $(HARDENING) $(strip $(TARGET_FLAGS) $(CPPFLAGS_ALL))
+LD_FLAGS := -pie -pthread -Wl,--as-needed $(strip $(TARGET_FLAGS) $(LINKING))
 
 LIBS_common := $(call packages,--libs libprotobuf-c libxxhash)
-LIBS_server := $(call packages,--libs libuv rocksdb openssl jansson libsystemd libsasl2 krb5 libmicrohttpd zlib)
+LIBS_server := $(LIBS_rocksdb) $(call packages,--libs libuv openssl jansson libsystemd libsasl2 krb5 libmicrohttpd zlib)
 # Threads of a replica free what others have allocated. glibc makes them wait for each other. A sanitizer has its own.
 LIB_malloc := $(if $(SAN),,$(call packages,--libs libtcmalloc_minimal))
 LIBS_fs := $(call packages,--libs libuv jansson openssl)
@@ -137,7 +165,8 @@ parallel = $(MAKE) $(if $(findstring -j,$(MAKEFLAGS)),,-j$(JOBS))
 .SECONDARY:
 .SUFFIXES:
 .PHONY: all everything unit-programs objects fuzzers deps up down check unit sim sim-teeth \
-	mount-tests cluster-tests soak format tidy analyze bench fuzz install uninstall deb help clean FORCE
+	mount-tests cluster-tests mixed-tests soak soak-faults format tidy analyze bench fuzz install uninstall deb image \
+	help clean rocksdb-version FORCE
 
 all: $(PROGRAMS) ## build quorumd, quorumfs and quorumctl
 
@@ -180,7 +209,18 @@ unit: ## run the unit tests and the tests of the Raft core
 cluster-tests: ## run the tests that start replicas
 	$(call run_tests,everything,cluster)
 
-soak: ## all kinds of faults at random over real replicas (SECONDS=300, SEED=n)
+# For tests/debian13.sh and tests/arm64.sh, which name the other build in OTHER_QUORUMD.
+mixed-tests:
+	$(call run_tests,all $(BUILD)/tests/cluster/free_ports,mixed)
+
+soak: ## the tests that are too slow for `check`: faults, sanitizers, Debian 13, arm64
+	@packaging/deps.sh soak
+	@$(MAKE) soak-faults
+	@$(MAKE) SAN=address,undefined mount-tests
+	@tests/debian13.sh
+	@tests/arm64.sh
+
+soak-faults: ## all kinds of faults at random over real replicas (SECONDS=300, SEED=n)
 	@packaging/deps.sh test
 	@$(parallel) everything
 	@tests/cluster/soak.sh $(or $(SECONDS),300) $(SEED)
@@ -247,7 +287,7 @@ install: all ## install to DESTDIR, PREFIX=/usr/local
 uninstall: ## remove what `make install` has installed, with the same PREFIX
 	@packaging/install.sh uninstall
 
-deb: ## build Debian packages into build/deb
+deb: ## build Debian packages into build/deb (ARCH=arm64)
 	@packaging/deps.sh package
 	@$(parallel) all
 	@packaging/deb.sh build/deb
@@ -259,7 +299,7 @@ clean: ## remove all build folders
 
 # Written only when the content changes: what depends on them is made anew when flags change, and
 # archives also when a source file disappears.
-$(BUILD)/flags: CONTENT = $(CC) $(C_FLAGS) $(WARNINGS) $(LD_FLAGS)
+$(BUILD)/flags: CONTENT = $(CC) $(C_FLAGS) $(WARNINGS) $(LD_FLAGS)$(ROCKSDB:%= %)
 $(BUILD)/sources: CONTENT = $(SOURCES_common) $(SOURCES_net) $(SOURCES_server) $(SOURCES_fsclient) \
 	$(SOURCES_mount) $(SOURCES_ctl) $(SOURCES_testlib) $(SOURCES_sim)
 $(BUILD)/version: CONTENT = $(shell packaging/version.sh)
@@ -267,9 +307,16 @@ $(BUILD)/flags $(BUILD)/sources $(BUILD)/version: FORCE
 	@mkdir -p $(@D)
 	@printf '%s\n' '$(CONTENT)' | cmp -s - $@ || printf '%s\n' '$(CONTENT)' > $@
 
-$(WIRE).c $(WIRE).h &: common/wire.proto
+# Everything waits for the generated header, so a refusal comes before the first file is compiled.
+rocksdb-version:
+	@case '$(call packages,--modversion $(rocksdb))' in 8.9.* | 8.1[01].* | 9.[0-4].*) \
+		echo "RocksDB $(call packages,--modversion $(rocksdb)) can lose a replica's store when the disk is full (8.9 to 9.4 can)." \
+			"Link in another version with ROCKSDB=PREFIX: see docs/installing.md" >&2; exit 1 ;; \
+	esac
+
+$(WIRE).c $(WIRE).h &: common/wire.proto | rocksdb-version
 	@mkdir -p $(BUILD)/gen
-	$(call say,GEN,$<) protoc-c --c_out=$(BUILD)/gen $<
+	$(call say,GEN,$<) protoc --c_out=$(BUILD)/gen $<
 
 # -MD, not -MMD: the generated header is a system header and must be among the dependencies.
 # They are linked in as they are.
@@ -302,7 +349,7 @@ $(BUILD)/version.o: common/version.c common/version.h $(BUILD)/version $(BUILD)/
 
 # Tests are linked in a fifth of the time where there is lld. What is installed always has the same linker.
 linker = $(if $(filter $(BUILD)/tests/%,$@),$(lld))
-lld := $(if $(shell command -v ld.lld),-fuse-ld=lld -Wl$(comma)--threads=1)
+lld := $(if $(QUORUMFS_CROSS),,$(if $(shell command -v ld.lld),-fuse-ld=lld -Wl$(comma)--threads=1))
 
 # link(libraries): objects and archives come from the prerequisites. A test may ask for more in
 # its source by a comment line ` * link: -Wl,--wrap=malloc`.

@@ -24,5 +24,7 @@ cd "$source"
 # The copy has no history.
 echo "$version" >version
 sed -i "1s/(.*)/($version)/" debian/changelog
-dpkg-buildpackage --build=binary --no-pre-clean --unsigned-changes --unsigned-buildinfo
+# The libraries of another architecture are unpacked, not installed: dpkg would miss them.
+dpkg-buildpackage --build=binary --no-pre-clean --unsigned-changes --unsigned-buildinfo \
+    ${QUORUMFS_CROSS:+"--host-arch=$QUORUMFS_CROSS" --no-check-builddeps}
 rm -rf "$source"

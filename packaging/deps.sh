@@ -1,49 +1,65 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-#   deps.sh [run|build|package|test]
+#   deps.sh [run|build|package|test|soak]
 #
-# Installs what quorumfs needs on Debian 12: to run, also to build, also to make
-# packages, or also to test (the default).
+# Installs what quorumfs needs on Debian 12 or 13: to run, also to build, also to make packages, also to test (the
+# default), or also for `make soak`. With QUORUMFS_CROSS, which `make ARCH=arm64` sets, it adds the compiler for that
+# architecture and unpacks its libraries in QUORUMFS_SYSROOT.
 # Says nothing and changes nothing when all is there. Servers among them stay off: tests start their own.
 set -eu
+here=$(dirname "$0")
+cross=${QUORUMFS_CROSS:-}
 
-tools="fuse3 attr inotify-tools" # the last two: for the tour of the README
-to_run="libuv1 libprotobuf-c1 librocksdb7.8 libxxhash0 libssl3 libjansson4 libsystemd0
-    libzookeeper-mt2 libsasl2-2 libsasl2-modules libsasl2-modules-gssapi-mit libkrb5-3 libmicrohttpd12
-    zlib1g libsnappy1v5 libtcmalloc-minimal4"
-to_build="gcc make pkg-config libc6-dev protobuf-c-compiler libfuse3-dev libuv1-dev
-    libprotobuf-c-dev librocksdb-dev libxxhash-dev uthash-dev libssl-dev libjansson-dev
-    libsystemd-dev libbsd-dev libzookeeper-mt-dev libsasl2-dev
-    libkrb5-dev libmicrohttpd-dev zlib1g-dev libsnappy-dev libgoogle-perftools-dev"
-to_package="debhelper po-debconf"
+# Only names that all releases have. The name of a shared library changes with its version, so apt finds it.
+tools="fuse3 libsasl2-modules libsasl2-modules-gssapi-mit
+    attr inotify-tools" # these two: for the tour of the README
+libraries=$(sed -n '/^Build-Depends:/,/^[^ B]/s/^ \(.*-dev\),$/\1/p' "$here/../debian/control")
+to_build="gcc make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libraries
+    ${cross:+crossbuild-essential-$cross}"
+to_package="build-essential debhelper po-debconf"
 to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellcheck openssl
     faketime curl prometheus e2fsprogs iproute2 nftables procps rsync python3 jq nginx-light
     lockfile-progs procmail openssh-client
     zookeeper python3-kazoo default-jre-headless ecj libcurator-recipes-java libnetty-java
     krb5-kdc krb5-admin-server
     acl git fio stress-ng sqlite3 vim-tiny zip unzip entr
-    samba smbclient nfs-ganesha-vfs libnfs13
-    user-mode-linux kmod lintian rpm rpmlint"
+    samba smbclient nfs-ganesha-vfs libnfs-dev
+    user-mode-linux kmod lintian rpm rpmlint systemd ${cross:+qemu-user}"
+to_soak="debootstrap qemu-user"
 
 case ${1:-test} in
-run) packages="$tools $to_run" ;;
-build) packages="$tools $to_run $to_build" ;;
-package) packages="$tools $to_run $to_build $to_package" ;;
-test) packages="$tools $to_run $to_build $to_package $to_test" ;;
+run) packages=$tools ;;
+build) packages="$tools $to_build" ;;
+package) packages="$tools $to_build $to_package" ;;
+test) packages="$tools $to_build $to_package $to_test" ;;
+soak) packages="$tools $to_build $to_package $to_test $to_soak" ;;
 *)
-    echo "deps.sh: '$1' is not one of run, build, package, test" >&2
+    echo "deps.sh: '$1' is not one of run, build, package, test, soak" >&2
     exit 2
     ;;
 esac
 
 if ! command -v dpkg-query >/dev/null; then
-    echo "deps.sh: not a Debian system; these packages of Debian 12 are needed: $packages" >&2
+    # shellcheck disable=SC2086 # one line is wanted
+    echo "deps.sh: this is not Debian; install the equivalents of these packages:" $packages >&2
     exit 1
 fi
 
+# The shared libraries that the packages for building lead to. Prints nothing while apt has no lists.
+shared_libraries()
+{
+    # shellcheck disable=SC2086 # the words of the list are wanted
+    LC_ALL=C apt-cache depends $libraries 2>/dev/null | awk '$1 == "Depends:" && $2 ~ /^(lib|zlib)/ && $2 !~ /-dev$/ { print $2 }'
+}
+
+if [ "${1:-}" = run ]; then
+    [ -n "$(shared_libraries)" ] || apt-get update -qq >&2
+    packages="$packages $(shared_libraries)"
+fi
+
 # dpkg-query tells the installed ones on stdout and fails for unknown ones, which is fine.
-# shellcheck disable=SC2086 # the words of the list are wanted
+# shellcheck disable=SC2086
 installed=$(dpkg-query -W -f '${Package} ${db:Status-Status}\n' $packages 2>/dev/null || true)
 missing=
 for package in $packages; do
@@ -59,15 +75,22 @@ done
 # Tests compare with ZooKeeper 3.9. Debian 13 has it, and its classes run with the libraries of Debian 12.
 peer=/usr/local/lib/quorumfs-tests/zookeeper-3.9
 peer_missing=
-if [ "${1:-test}" = test ] && [ ! -e "$peer/zookeeper.jar" ]; then
-    peer_missing=yes
+case ${1:-test} in
+test | soak) [ -e "$peer/zookeeper.jar" ] || peer_missing=yes ;;
+esac
+# Unpacked, not installed: some of these packages would remove their twins of this architecture.
+for_sysroot="libc6-dev libcmocka-dev $libraries"
+sysroot_missing=
+if [ -n "$cross" ] && [ "$(cat "$QUORUMFS_SYSROOT/packages" 2>/dev/null)" != "$for_sysroot" ]; then
+    sysroot_missing=yes
 fi
-if [ -z "$missing$peer_missing" ]; then
+if [ -z "$missing$peer_missing$sysroot_missing" ]; then
     exit 0
 fi
 
 if [ "$(id -u)" -ne 0 ]; then
-    echo "deps.sh: packages are missing; run as root: ${missing:+apt-get install$missing, and }packaging/deps.sh" >&2
+    echo "deps.sh: packages are missing${missing:+:$missing}; run as root:" \
+        "${cross:+QUORUMFS_CROSS=$cross QUORUMFS_SYSROOT=$QUORUMFS_SYSROOT }packaging/deps.sh ${1:-test}" >&2
     exit 1
 fi
 
@@ -91,26 +114,19 @@ $unit
     done
 }
 
-# With lists of its own: nothing else comes from there.
-install_peer()
-{
-    echo "deps.sh: installing ZooKeeper 3.9 of Debian 13 in $peer" >&2
-    work=$(mktemp -d)
-    mkdir -p "$work/state/lists/partial" "$work/cache/archives/partial" "${peer%/*}"
-    keys=/usr/share/keyrings/debian-archive-keyring.gpg
-    echo "deb [signed-by=$keys] http://deb.debian.org/debian trixie main" >"$work/sources"
-    later="-qq -o APT::Sandbox::User=root -o Acquire::Languages=none -o Dir::State=$work/state
-        -o Dir::State::status=/dev/null -o Dir::Cache=$work/cache -o Dir::Etc::sourcelist=$work/sources
-        -o Dir::Etc::sourceparts=/dev/null"
-    # shellcheck disable=SC2086
-    (cd "$work" && apt-get $later update && apt-get $later download libzookeeper-java && dpkg-deb -x ./*.deb .) >&2
-    rm -rf "$peer"
-    mv "$work/usr/share/java" "$peer"
-    rm -rf "$work"
-}
-
 if [ -n "$peer_missing" ]; then
-    install_peer
+    echo "deps.sh: installing ZooKeeper 3.9 of Debian 13 in $peer" >&2
+    rm -rf "$peer" "$peer.package"
+    "$here/unpack.sh" --alone trixie "$(dpkg --print-architecture)" "$peer.package" libzookeeper-java
+    mv "$peer.package/usr/share/java" "$peer"
+    rm -rf "$peer.package"
+fi
+if [ -n "$sysroot_missing" ]; then
+    echo "deps.sh: unpacking the libraries of $cross in $QUORUMFS_SYSROOT" >&2
+    rm -rf "$QUORUMFS_SYSROOT"
+    # shellcheck disable=SC2086
+    "$here/unpack.sh" "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$cross" "$QUORUMFS_SYSROOT" $for_sysroot
+    echo "$for_sysroot" >"$QUORUMFS_SYSROOT/packages"
 fi
 if [ -z "$missing" ]; then
     exit 0
@@ -119,10 +135,10 @@ echo "deps.sh: installing$missing" >&2
 export DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 # by this systemctl starts nothing
 before=$(enabled_units)
 trap disable_new_units EXIT
-# shellcheck disable=SC2086
-if ! apt-get install -qq -y --no-install-recommends $missing >/dev/null 2>&1; then
+# A fresh machine may be installing its updates.
+install="apt-get install -qq -y --no-install-recommends -o DPkg::Lock::Timeout=600 $missing"
+if ! $install >/dev/null 2>&1; then
     # The package lists may be missing or old.
     apt-get update -qq >&2
-    # shellcheck disable=SC2086
-    apt-get install -qq -y --no-install-recommends $missing >&2
+    $install >&2
 fi

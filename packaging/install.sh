@@ -27,6 +27,9 @@ files()
     for example in packaging/quorumd.conf.example packaging/examples/*; do
         echo "$example share/doc/quorumfs/examples/${example##*/}"
     done
+    for file in packaging/monitoring/*; do
+        echo "$file share/quorumfs/monitoring/${file##*/}"
+    done
     if [ "$whole_machine" = yes ]; then
         for unit in packaging/systemd/*; do
             echo "$unit lib/systemd/system/${unit##*/}"
@@ -65,7 +68,9 @@ uninstall)
     files | while read -r from to; do
         rm -f "$DESTDIR$PREFIX/$to"
     done
-    rmdir "$DESTDIR$PREFIX/share/doc/quorumfs/examples" "$DESTDIR$PREFIX/share/doc/quorumfs" 2>/dev/null || true
+    for folder in doc/quorumfs/examples doc/quorumfs quorumfs/monitoring quorumfs; do
+        rmdir "$DESTDIR$PREFIX/share/$folder" 2>/dev/null || true
+    done
     for link in "$sbin/mount.quorumfs" "$sbin/mount.fuse.quorumfs"; do
         # They may lead to another installation.
         if [ "$whole_machine" = yes ] && [ "$(readlink "$link")" = "$PREFIX/bin/quorumfs" ]; then

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # In a clone: rpmbuild -bb --build-in-place packaging/quorumfs.spec
+# With --define 'rocksdb PREFIX' it links in the RocksDB that is installed there (docs/installing.md, "RocksDB").
 
 Name:           quorumfs
 Version:        0.1.0
@@ -14,7 +15,10 @@ BuildRequires:  gcc
 BuildRequires:  libbsd-devel
 BuildRequires:  make
 BuildRequires:  protobuf-c-compiler
+BuildRequires:  protobuf-compiler
+%if %{undefined rocksdb}
 BuildRequires:  rocksdb-devel
+%endif
 BuildRequires:  systemd-rpm-macros
 BuildRequires:  uthash-devel
 BuildRequires:  pkgconfig(fuse3)
@@ -58,10 +62,12 @@ loss of one. ZooKeeper clients can use the same tree.
 %autosetup
 
 %build
-%make_build
+%make_build %{?rocksdb:ROCKSDB=%{rocksdb}}
 
 %install
-%make_install PREFIX=%{_prefix}
+%make_install PREFIX=%{_prefix} %{?rocksdb:ROCKSDB=%{rocksdb}}
+# From Fedora 42 on, sbin is bin.
+[ %{_sbindir} = %{_prefix}/sbin ] || mv %{buildroot}%{_prefix}/sbin/* %{buildroot}%{_sbindir}
 install -D -m 644 packaging/user/quorumfs.conf %{buildroot}%{_sysusersdir}/quorumfs-server.conf
 install -D -m 644 -t %{buildroot}%{_unitdir}/quorumd.service.d packaging/user/quorumd.service.d/user.conf
 
@@ -95,4 +101,5 @@ systemd-sysusers quorumfs-server.conf
 %{_unitdir}/quorumfs-snapshot.*
 %{_sysusersdir}/quorumfs-server.conf
 %{_mandir}/man8/quorumd.8*
+%{_datadir}/%{name}
 %{_datadir}/bash-completion/completions/quorumd.bash

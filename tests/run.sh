@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Runs the tests of the kinds given as arguments (none: all) and closes with the line
-# `N passed, N failed`. Started by make, which exports BUILD, QUORUMFS_BIN, QUORUMFS_TESTS and
-# QUORUMFS_SAN.
+# `N passed, N failed`. Started by make, which exports BUILD, QUORUMFS_BIN, QUORUMFS_TESTS,
+# QUORUMFS_SAN and, for programs of another architecture, QUORUMFS_EMULATOR.
 #
 # Every test file is one program that writes TAP. A file that ends with an error although all its
 # tests passed, that runs fewer tests than it planned, or that needs more than its time counts as
@@ -17,7 +17,9 @@
 # is read without their pages. What depends on that has the tag `kernel`. The kind `kernel` runs some tests on that
 # kernel itself.
 #
-#   ONLY=word make check      only files whose path contains the word
+# The kind `mixed` is no part of `make check`: it needs a second build (tests/mixed/ensemble.bats).
+#
+#   ONLY='word...' make check      only files whose path contains one of the words
 set -u
 cd "$(dirname "$0")/.." || exit 1
 
@@ -30,15 +32,21 @@ longest='kernel/debian tidy clients/import cluster/packages clients/differential
     mount/examples cluster/disk clients/pipeline cluster/members cluster/ensemble cluster/network cluster/lock. sim/sim
     cluster/soak mount/locks clients/config cluster/freeze cluster/demo cluster/faults'
 
+# Sanitizers and emulators make programs several times slower: fewer files run at once, and time limits are longer.
+if [ -n "${QUORUMFS_SAN:-}${QUORUMFS_EMULATOR:-}" ]; then
+    jobs=${TEST_JOBS:-$((2 * $(nproc)))}
+    export SLOWNESS="${SLOWNESS:-4}"
+fi
+
 # Seconds that a file may take.
 limit_of()
 {
     case $1 in
-    *.bats | *.bats@*) echo 1800 ;;
-    *tidy.sh) echo 2700 ;;
-    */sim/sim | */kernel/*) echo 1800 ;;
-    *) echo 300 ;;
+    *.bats | *.bats@* | */sim/sim | */kernel/*) seconds=1800 ;;
+    *tidy.sh) seconds=2700 ;;
+    *) seconds=300 ;;
     esac
+    echo $((seconds * ${SLOWNESS:-1}))
 }
 
 # For a second pass with another kernel one replica will do, but for tests that kill one of several.
@@ -61,7 +69,11 @@ run_file()
         set -- "$1" env REPLICAS="$(replicas_of "$1")" QUORUMFS_KERNEL="${1##*@}" tests/bats.bash -t kernel "${1%@*}"
         ;;
     */sim/sim) set -- "$1" "$1" "$((${SEEDS:-400} / 8))" "${FIRST:-1}" ;;
-    *) set -- "$1" "$1" ;;
+    *.sh) set -- "$1" "$1" ;;
+    *)
+        # shellcheck disable=SC2086 # words are wanted
+        set -- "$1" ${QUORUMFS_EMULATOR:-} "$1"
+        ;;
     esac
     file=$1
     shift
@@ -141,9 +153,7 @@ files_of()
         [ -e tests/sim/sim_main.c ] && echo "$BUILD/tests/sim/sim"
         ;;
     cluster) ls tests/*.bats tests/cluster/*.bats 2>/dev/null ;;
-    clients) ls tests/clients/*.bats 2>/dev/null ;;
-    # A sanitizer slows the mount so much that its time limits say nothing.
-    mount) [ -n "${QUORUMFS_SAN:-}" ] || ls tests/mount/*.bats 2>/dev/null ;;
+    clients | mixed | mount) ls tests/"$1"/*.bats 2>/dev/null ;;
     mount@*) files_of mount | xargs -r grep -l '^# bats .*_tags=kernel$' | sed "s/$/@${1#mount@}/" ;;
     kernel) [ -n "${QUORUMFS_SAN:-}" ] || echo tests/kernel/debian.sh ;;
     tidy) [ -n "${QUORUMFS_SAN:-}" ] || echo tests/tidy.sh ;;
@@ -178,7 +188,7 @@ files_of_all()
 {
     for kind; do
         files_of "$kind"
-    done | grep -F -e "${ONLY:-}" | longest_first
+    done | grep -F -e "$(printf '%s' "${ONLY:-}" | xargs -n 1)" | longest_first
 }
 
 # Unit tests first: they say most precisely what is wrong. The others do not wait for the last of them.

@@ -8,7 +8,7 @@ load ../lib/ensemble
 load ../lib/netns
 load ../lib/history
 
-: "${FAULT_SECONDS:=6}" # of each kind; for minutes: make soak
+: "${FAULT_SECONDS:=6}" # of each kind; for minutes: make soak-faults
 
 setup() { ensemble_setup; }
 

@@ -54,3 +54,28 @@ $T/root/usr/local/bin/other" ]
     [[ $output == *"Not installed"* ]]
     [ "$(links_of_this_machine)" = "$before" ]
 }
+
+# rocksdb_of VERSION: $T/lib/pkgconfig describes such a RocksDB.
+rocksdb_of()
+{
+    mkdir -p "$T/lib/pkgconfig"
+    printf 'Name: rocksdb\nDescription: a store\nVersion: %s\n' "$1" >"$T/lib/pkgconfig/rocksdb.pc"
+}
+
+@test "the build refuses a RocksDB that can lose the store, unless another one is linked in" {
+    local version header=$T/build/gen/common/wire.pb-c.h make=(make "BUILD=$T/build")
+    for version in 8.9.1 8.10.0 8.11.4 9.0.0 9.4.1; do
+        rocksdb_of "$version"
+        PKG_CONFIG_PATH=$T/lib/pkgconfig run -2 "${make[@]}" "$header"
+        [[ $output == *"RocksDB $version can lose"*"ROCKSDB=PREFIX"* ]]
+    done
+    run -2 "${make[@]}" "ROCKSDB=$T" "$header"
+    [ ! -e "$header" ]
+    PKG_CONFIG_PATH=$T/lib/pkgconfig "${make[@]}" ROCKSDB=/usr "$header"
+    for version in 8.1.1 8.8.1 9.5.2 9.10.0; do
+        rocksdb_of "$version"
+        PKG_CONFIG_PATH=$T/lib/pkgconfig "${make[@]}" "$header"
+    done
+    run -2 "${make[@]}" "ROCKSDB=$T/none"
+    [[ $output == *"has no lib/pkgconfig/rocksdb.pc"* ]]
+}

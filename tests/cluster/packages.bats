@@ -127,9 +127,10 @@ UNIT
         [[ $output == *libc6* && $output == *libuv1* ]]
         [[ $output != *-dev* && $output != *gcc* && $output != *make* ]]
     done
+    [ "$(dpkg-deb -c "$DEBS"/quorumfs-server_*.deb | grep -cE '/monitoring/(alerts.yml|grafana.json)$')" = 2 ]
 }
 
-@test "all that is needed for building is in the package lists, and the versions are one" {
+@test "programs and packages have one version" {
     local version program
     version=$(packaging/version.sh)
     for program in quorumctl quorumd quorumfs; do
@@ -140,11 +141,6 @@ UNIT
     [ ! -e .git ] || [[ $version == *+20[0-9]*.*.$(git -c safe.directory='*' log -1 --format=%h --abbrev=8) ]]
     [ "$(dpkg-parsechangelog -S Version)" = "${version%%+*}" ]
     grep -x "Version: *${version%%+*}" packaging/quorumfs.spec
-    # make, gcc and libc6-dev belong to every build of a package.
-    diff <(sed -n '/^to_build="/,/"$/p' packaging/deps.sh | sed 's/to_build=//' | tr -s ' "' '\n' |
-        grep -vxE 'gcc|make|libc6-dev|' | sort) \
-        <(sed -n '/^Build-Depends:/,/^[^ B]/s/^ \([^ ,]*\).*/\1/p' debian/control |
-            grep -vE 'debhelper|^dh-|po-debconf' | sort)
 }
 
 @test "packages for building and testing start no servers on this host, neither now nor with it" {
@@ -320,9 +316,12 @@ SCRIPT
     run rpmlint packaging/quorumfs.spec
     echo "$output"
     [[ $output == *" 0 errors"* ]]
-    # Debian has no macros for systemd.
-    rpmbuild -bb --build-in-place --nodeps --define "_topdir $T/rpm" --define "debug_package %{nil}" \
-        --define "_unitdir /usr/lib/systemd/system" --define "_sysusersdir /usr/lib/sysusers.d" \
-        --define "__os_install_post %{nil}" --define "_binary_payload w0.gzdio" \
-        packaging/quorumfs.spec
+    # Debian has no macros for systemd. Fedora 42 has no sbin.
+    for sbin in /usr/sbin /usr/bin; do
+        rpmbuild -bb --build-in-place --nodeps --define "_topdir $T/rpm" --define "debug_package %{nil}" \
+            --define "_unitdir /usr/lib/systemd/system" --define "_sysusersdir /usr/lib/sysusers.d" \
+            --define "__os_install_post %{nil}" --define "_binary_payload w0.gzdio" --define "_sbindir $sbin" \
+            packaging/quorumfs.spec
+        rpm -qlp "$T"/rpm/RPMS/*/quorumfs-server-*.rpm | grep -x "$sbin/quorumd"
+    done
 }

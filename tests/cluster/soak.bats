@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Short runs of soak.sh, by a new seed each time. For minutes: make soak SECONDS=300
+# Short runs of soak.sh, by a new seed each time. For minutes: make soak-faults SECONDS=300
 
 # soak SECONDS: what it said is shown if it fails.
 soak()

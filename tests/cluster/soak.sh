@@ -8,7 +8,7 @@
 # or doubled, no session have expired, and all replicas hold the same.
 #
 # The order of faults comes from the seed, which is printed; when they come does not. Prints a line
-# for each fault. Part of `make soak`; a short run is a test (soak.bats).
+# for each fault. It is `make soak-faults`; a short run is a test (soak.bats).
 set -eu
 
 cd "$(dirname "$0")/../.."

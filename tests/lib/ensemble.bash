@@ -17,7 +17,8 @@ PATH=/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 
 # Milliseconds that other tests may take of the processors: added to each time that is promised. On a machine
 # that does nothing else: BUSY_MS=0.
-export BUSY_MS="${BUSY_MS:-3000}"
+# SLOWNESS multiplies this and the time that wait_for waits: run.sh sets it for sanitizers and emulators.
+export BUSY_MS="${BUSY_MS:-$((3000 * ${SLOWNESS:-1}))}"
 
 # From which nothing ever comes: to wait on for a moment without a process.
 exec {IDLE}<> <(:)
@@ -100,7 +101,7 @@ free_ports()
 # tests to run; looks less often after a quarter of a second.
 wait_for()
 {
-    local end=$((SECONDS + ($1 > 10 ? $1 : 10))) tries=0
+    local end=$((SECONDS + ($1 > 10 ? $1 : 10) * ${SLOWNESS:-1})) tries=0
     shift
     until "$@" >/dev/null 2>&1; do
         if [ $SECONDS -ge "$end" ]; then

@@ -1,0 +1,48 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+#
+#   unpack.sh [--alone] RELEASE ARCHITECTURE FOLDER PACKAGE...
+#
+# Unpacks packages of any release and architecture of Debian into a new folder, with the packages that they depend on
+# or alone. It installs nothing and needs no root: apt works with lists of its own. The folder appears when it is whole.
+set -eu
+
+fetch="install --download-only -y --no-install-recommends"
+if [ "$1" = --alone ]; then
+    fetch=download
+    shift
+fi
+release=$1 architecture=$2 folder=$(realpath -m "$3")
+shift 3
+
+mkdir -p "${folder%/*}"
+work=$(mktemp -d "$folder.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+mkdir -p state/lists/partial cache/archives/partial files/DEBIAN files/usr/lib
+ln -s usr/lib files/lib # as on an installed system
+echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian $release main" >sources
+cat >apt.conf <<CONF
+APT { Architecture "$architecture"; Sandbox::User "$(id -un)"; };
+#clear APT::Architectures;
+#clear APT::Update;
+Acquire::Languages "none";
+Dir { State "$work/state"; State::status "/dev/null"; Cache "$work/cache"; };
+Dir::Etc { SourceList "$work/sources"; SourceParts "/dev/null"; };
+CONF
+apt-get -qq -c "$work/apt.conf" -o "APT::Architectures=$architecture" update >&2
+cd cache/archives
+# shellcheck disable=SC2086 # the words are wanted
+apt-get -qq -c "$work/apt.conf" -o "APT::Architectures=$architecture" $fetch "$@" >&2
+
+for package in *.deb; do
+    dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$work/files"
+    # dpkg-shlibdeps reads here which package has a library.
+    dpkg-deb --info "$package" shlibs >>"$work/files/DEBIAN/shlibs" 2>/dev/null || true
+done
+# An absolute link would lead to a file of this machine.
+cd "$work/files"
+find . -type l -lname '/*' | while read -r link; do
+    ln -sfnr ".$(readlink "$link")" "$link"
+done
+mv -T "$work/files" "$folder"

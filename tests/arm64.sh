@@ -1,0 +1,34 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+#
+# Builds for arm64 with Debian's cross compiler and tests the result under qemu-user, as root: the unit tests, a replica
+# with two mounts from the Debian packages, and ensembles of both architectures.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+if [ "$(dpkg --print-architecture)" = arm64 ]; then
+    echo "arm64.sh: this machine is arm64, so make check tests it"
+    exit 0
+fi
+make ARCH=arm64 unit
+make ARCH=arm64 deb
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+emulator="qemu-aarch64 -L /usr/local/lib/quorumfs-cross/arm64"
+for package in build/deb/quorumfs{,-server}_*_arm64.deb; do
+    # Libraries that dpkg-shlibdeps has not found would be missing here.
+    dpkg-deb --field "$package" Depends | grep libuv1
+    dpkg-deb --extract "$package" "$work"
+done
+mkdir "$work/bin"
+for program in sbin/quorumd bin/quorumfs bin/quorumctl; do
+    # The tests know a process by its name.
+    ln -s "$(command -v qemu-aarch64)" "$work/${program#*/}"
+    printf '#!/bin/sh\nexec %s "$@"\n' "$work/${program#*/} ${emulator#* } $work/usr/$program" >"$work/bin/${program#*/}"
+done
+chmod +x "$work"/bin/*
+
+OTHER_QUORUMD=$work/bin/quorumd SLOWNESS=4 make mixed-tests
+QUORUMFS_BIN=$work/bin QUORUMFS_TESTS=$PWD/build/release/tests REPLICAS=1 SLOWNESS=4 \
+    tests/bats.bash tests/mount/{links,names,publish,xattr}.bats
