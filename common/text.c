@@ -4,7 +4,9 @@
  */
 #include "common/text.h"
 
+#include <inttypes.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 /* Length of the UTF-8 character at `bytes`; 0: none. Overlong forms and surrogates are none. */
@@ -106,4 +108,49 @@ enum err text_unescape(struct buffer *out, const char *text, size_t len)
         }
     }
     return err;
+}
+
+void text_plain(char *out, size_t out_bytes, const void *bytes, size_t len)
+{
+    const uint8_t *from = bytes;
+
+    len = len < out_bytes ? len : out_bytes - 1;
+    for (size_t i = 0; i < len; i++) {
+        bool is_plain = from[i] >= ' ' && from[i] <= '~' && from[i] != '"' && from[i] != '\\';
+        out[i] = (char)(is_plain ? from[i] : '?');
+    }
+    out[len] = '\0';
+}
+
+struct short_text text_of_bytes(uint64_t bytes)
+{
+    static const char *const units[] = {"KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
+    struct short_text out;
+    double value = (double)bytes / 1024;
+    size_t unit = 0;
+
+    while (value >= 1024) {
+        value /= 1024;
+        unit++;
+    }
+    (void)snprintf(out.text, sizeof out.text, "%.*f %s", unit != 0 && value < 10 ? 1 : 0, value,
+                   units[unit]);
+    return out;
+}
+
+struct short_text text_of_ms(uint64_t ms)
+{
+    static const struct {
+        uint64_t ms;
+        const char *name;
+    } units[] = {{86400000, "days"}, {3600000, "h"}, {60000, "min"}, {1000, "s"}, {1, "ms"}};
+    struct short_text out;
+    size_t i = 0;
+
+    while (units[i].ms != 1 && ms < 2 * units[i].ms) {
+        i++;
+    }
+    (void)snprintf(out.text, sizeof out.text, "%" PRIu64 " %s",
+                   ms / units[i].ms + (ms % units[i].ms * 2 >= units[i].ms), units[i].name);
+    return out;
 }

@@ -37,6 +37,7 @@
 #include "server/ensemble/members.h"
 #include "server/ensemble/reap.h"
 #include "server/ensemble/reconfig.h"
+#include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
 #include "server/native/feed.h"
 #include "server/native/kept.h"
@@ -534,6 +535,7 @@ uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
     } else {
         form(replica);
     }
+    reports_turn(replica, time_ns);
     replica->conductor->deadline_ms = least(deadline, now_ms + 1000u);
     return replica->conductor->deadline_ms;
 }

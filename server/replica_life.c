@@ -27,6 +27,7 @@
 #include "server/ensemble/members.h"
 #include "server/ensemble/reap.h"
 #include "server/ensemble/reconfig.h"
+#include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
 #include "server/native/feed.h"
 #include "server/native/kept.h"
@@ -54,8 +55,8 @@ static bool make_parts(struct replica *replica)
            (replica->peers = calloc(1, sizeof *replica->peers)) != NULL &&
            (replica->reaper = reaper_new()) != NULL &&
            (replica->reconfig = reconfig_new()) != NULL &&
-           (replica->upkeep = upkeep_new()) != NULL && (replica->clients = clients_new()) != NULL &&
-           (replica->waits = waits_new()) != NULL &&
+           (replica->reports = reports_new()) != NULL && (replica->upkeep = upkeep_new()) != NULL &&
+           (replica->clients = clients_new()) != NULL && (replica->waits = waits_new()) != NULL &&
            (replica->forward = forward_new(options->seed)) != NULL &&
            (replica->leases = leases_new()) != NULL &&
            (replica->member_asks = member_asks_new()) != NULL &&
@@ -121,6 +122,7 @@ void replica_free(struct replica *replica)
     forward_free(replica->forward);
     waits_free(replica->waits);
     upkeep_free(replica->upkeep);
+    reports_free(replica->reports);
     reconfig_free(replica->reconfig);
     reaper_free(replica->reaper);
     free(replica->peers);

@@ -18,7 +18,7 @@
 #include "server/ensemble/agreement.h"
 #include "server/ensemble/forming.h"
 #include "server/ensemble/members.h"
-#include "server/ensemble/upkeep.h"
+#include "server/ensemble/reports.h"
 #include "server/replica.h"
 
 /* Why a replica is refused, and what its operator can do. */
@@ -123,21 +123,37 @@ bool replica_must_encrypt(const struct replica *replica)
 
 /* ---- connections and messages ---- */
 
-void replica_peer_connected(struct replica *replica, uint64_t id)
-{
-    if (replica->role == RAFT_LEADER) {
-        replica_peer_closed(replica, id); /* What was on the old connection is sent again. */
-    } else if (id == replica->leader) {
-        forward_anew(replica); /* What was on the old connection may be lost. */
-    }
-}
-
-void replica_peer_closed(struct replica *replica, uint64_t id)
+static void tell_core_closed(struct replica *replica, uint64_t id)
 {
     if (replica->raft != NULL) {
         struct raft_event event = {.type = RAFT_EV_PEER_CLOSED, .peer = id};
         (void)replica_step(replica, &event);
     }
+}
+
+void replica_peer_connected(struct replica *replica, uint64_t id)
+{
+    struct peer *peer = peers_find(replica->peers, id);
+
+    if (peer != NULL) {
+        reports_heard(replica, peer);
+    }
+    if (replica->role == RAFT_LEADER) {
+        tell_core_closed(replica, id); /* What was on the old connection is sent again. */
+    } else if (id == replica->leader) {
+        forward_anew(replica); /* What was on the old connection may be lost. */
+    }
+    reports_hurry(replica);
+}
+
+void replica_peer_closed(struct replica *replica, uint64_t id)
+{
+    struct peer *peer = peers_find(replica->peers, id);
+
+    if (peer != NULL) {
+        peer->version[0] = '\0'; /* It may come back with a program that reports nothing. */
+    }
+    tell_core_closed(replica, id);
 }
 
 /* Whether the message is counted towards a majority. */
@@ -167,6 +183,7 @@ enum err replica_peer_raft(struct replica *replica, const struct raft_message *m
     if (peer == NULL || message->to != replica->identity.id) {
         return ERR_MALFORMED;
     }
+    reports_heard(replica, peer);
     if (replica->raft == NULL || (is_counted(message->type) && !members_is_member(replica, peer))) {
         return ERR_OK; /* We have not formed, or its new incarnation is no member yet. Raft sends it again. */
     }
@@ -200,6 +217,10 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
     if (peer == NULL) {
         return ERR_MALFORMED;
     }
+    reports_heard(replica, peer);
+    if (message->body_case == WIRE__PEER_MESSAGE__BODY_REPORT) {
+        return reports_take(replica, peer, message->report);
+    }
     if (message->body_case == WIRE__PEER_MESSAGE__BODY_FORM) {
         return take_form(replica, message->form);
     }
@@ -219,9 +240,6 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
     case WIRE__PEER_MESSAGE__BODY_TOUCHED:
         leases_take_touched(replica, message->touched);
         return ERR_OK;
-    case WIRE__PEER_MESSAGE__BODY_SPACE:
-        upkeep_take_space(replica, peer, message->space);
-        return ERR_OK;
     case WIRE__PEER_MESSAGE__BODY_STATE_DIGESTS:
         return agreement_take_digests(replica, peer, message->state_digests);
     case WIRE__PEER_MESSAGE__BODY_MEMBERS_ASK:
@@ -238,6 +256,7 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
     case WIRE__PEER_MESSAGE__BODY_SNAPSHOT_CHUNK:
     case WIRE__PEER_MESSAGE__BODY_SNAPSHOT_END:
     case WIRE__PEER_MESSAGE__BODY_FORM: /* See above. */
+    case WIRE__PEER_MESSAGE__BODY_REPORT:
     case WIRE__PEER_MESSAGE__BODY__NOT_SET:
     case _WIRE__PEER_MESSAGE__BODY__CASE_IS_INT_SIZE:
         break;

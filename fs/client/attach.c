@@ -20,6 +20,7 @@
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/logging.h"
+#include "common/text.h"
 #include "fs/client/chance.h"
 #include "fs/client/client_internal.h"
 
@@ -100,7 +101,7 @@ static void send_hello(struct client *client, struct link *link)
                  TO_REPLICA(HELLO, hello,
                             WIRE(ClientHello, client_hello, .version = PROTOCOL_VERSION,
                                  .program = wire_bytes(program, strlen(program)), .faces = true,
-                                 .host = wire_bytes(host, strlen(host)),
+                                 .health = true, .host = wire_bytes(host, strlen(host)),
                                  .name_bytes_max = client->options.promises ? NAME_BYTES_SHOWN
                                                                             : NAME_BYTES_MAX)));
 }
@@ -370,6 +371,7 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
         return;
     }
     phase_set(client, PHASE_WELCOMED);
+    client->servers.list[client->server].health[0] = '\0';
     client->replica = welcome->replica;
     client->replica_zxid = welcome->applied_zxid;
     client->file_bytes_max = welcome->file_bytes_max;
@@ -559,6 +561,16 @@ static void on_connected(void *arg, struct link *link)
     send_hello(arg, link);
 }
 
+static void on_health(struct client *client, const Wire__Health *health)
+{
+    struct server *server = &client->servers.list[client->server];
+
+    text_plain(server->health, sizeof server->health, health->summary.data, health->summary.len);
+    if (client->options.health != NULL) {
+        client->options.health(client->options.arg, health);
+    }
+}
+
 static void on_message(struct client *client, const struct link *link, Wire__ToClient *message)
 {
     if (link == client->probe) {
@@ -572,6 +584,9 @@ static void on_message(struct client *client, const struct link *link, Wire__ToC
     switch (message->body_case) {
     case WIRE__TO_CLIENT__BODY_WELCOME:
         on_welcome(client, message->welcome);
+        break;
+    case WIRE__TO_CLIENT__BODY_HEALTH:
+        on_health(client, message->health);
         break;
     case WIRE__TO_CLIENT__BODY_OPENED:
         on_opened(client, message->opened);
@@ -611,6 +626,7 @@ static void on_broken(void *arg, struct link *link, const char *reason, bool ref
         probe_close(client);
     } else {
         CHECK(link == client->link);
+        client->servers.list[client->server].health[0] = '\0';
         lose(client, reason, /* same_server */ false, refused);
     }
 }

@@ -62,6 +62,8 @@ struct client_options {
      * promises: client_reclaim). */
     void (*event)(void *arg, const Wire__Event *event);
     void (*state)(void *arg, enum client_state state);
+    /* A replica runs but does not serve, and says why; valid during the callback. */
+    void (*health)(void *arg, const Wire__Health *health);
     void *arg;
 };
 

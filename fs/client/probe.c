@@ -35,6 +35,9 @@ void probe_message(struct client *client, const Wire__ToClient *message)
 {
     struct link *probe = client->probe;
 
+    if (message->body_case == WIRE__TO_CLIENT__BODY_HEALTH) {
+        return; /* Its Welcome may follow. */
+    }
     if (message->body_case == WIRE__TO_CLIENT__BODY_WELCOME &&
         message->welcome->version == PROTOCOL_VERSION && message->welcome->leader != 0 &&
         attach_is_ours(client, client->probe_server, message->welcome)) {

@@ -183,7 +183,8 @@ void servers_explain(const struct servers *servers, struct buffer *out)
 {
     for (size_t i = 0; i < servers->count; i++) {
         const struct server *server = &servers->list[i];
+        const char *reason = server->health[0] != '\0' ? server->health : server->reason;
         (void)buffer_printf(out, "%s%s: %s", i > 0 ? "; " : "", server->address,
-                            server->reason[0] != '\0' ? server->reason : "no answer");
+                            reason[0] != '\0' ? reason : "no answer");
     }
 }

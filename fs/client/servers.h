@@ -15,11 +15,14 @@
 #define SERVERS_NAMED_MAX   16u /* as many as members of an ensemble (MEMBERS_MAX), */
 #define SERVERS_MAX         32u /* which may have other names */
 #define SERVER_REASON_BYTES 128u
+#define SERVER_HEALTH_BYTES 400u
 
 struct server {
     char *address;                    /* as it was given, for link_open; owned */
     bool is_refusing;                 /* it would not have us when it was tried last; why: */
     char reason[SERVER_REASON_BYTES]; /* it could not be used then; "": unknown */
+    char health
+        [SERVER_HEALTH_BYTES]; /* it runs, and has said why it does not serve; "": it has not */
 };
 
 struct servers {

@@ -91,7 +91,7 @@ struct question {
 };
 
 /* The answer of a client is valid during the callback only. */
-static enum err copy_answer(const Wire__Answer *answer, Wire__Answer **out)
+enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out)
 {
     struct buffer bytes = {0};
     ProtobufCMessage *copy = NULL;
@@ -112,7 +112,7 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
     question->done = true;
     question->err = err;
     if (err == ERR_OK && answer != NULL && question->out != NULL) {
-        question->err = copy_answer(answer, question->out);
+        question->err = ctl_copy(answer, question->out);
     }
 }
 
@@ -190,6 +190,8 @@ void ctl_close(struct ctl *ctl)
     (void)uv_run(&ctl->loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&ctl->loop);
     ctl->loop_open = false;
+    ctl_free(ctl->waiting);
+    ctl->waiting = NULL;
 }
 
 static void on_pause_over(uv_timer_t *timer)

@@ -123,14 +123,20 @@ static enum err failure_text(const struct ctl *ctl, const char *path, enum err e
 
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
 {
+    return ctl_fail_with(ctl, path, err, NULL);
+}
+
+enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, json_t *object)
+{
     struct buffer text = {0};
 
     if (failure_text(ctl, path, err, &text) != ERR_OK) {
         (void)fprintf(stderr, "quorumctl: %s\n", err_text(ERR_MEMORY));
+        json_decref(object);
         return ctl_failed(ctl);
     }
     if (ctl->json) {
-        json_t *object = json_object();
+        object = object != NULL ? object : json_object();
         (void)json_object_set_new(object, "error", json_string(err_name(err)));
         (void)json_object_set_new(object, "text", json_string((const char *)text.data));
         if (path != NULL) {

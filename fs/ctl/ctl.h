@@ -71,6 +71,8 @@ struct ctl {
     uv_loop_t loop;
     bool loop_open;
     struct client *client;
+    Wire__Answer
+        *waiting; /* of `status`: the health of a replica that does not serve; NULL: none */
 };
 
 /* A command. Its file ends with this struct. */
@@ -128,6 +130,9 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
  * `path` may be NULL. Returns the command's exit code for it. */
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err);
 
+/* The same; with --json the error is added to `object`, which is freed. NULL: a new one. */
+enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, json_t *object);
+
 /* That exit code. */
 enum ctl_exit ctl_failed(const struct ctl *ctl);
 
@@ -158,6 +163,8 @@ void ctl_pause(struct ctl *ctl);
 /* Asks and waits. With ERR_OK *out is a copy of the answer, for ctl_free; NULL else. `out` may be NULL. */
 enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
 
+/* *out is for ctl_free. ERR_MEMORY: it is NULL. */
+enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out);
 void ctl_free(Wire__Answer *answer); /* NULL is fine */
 
 /* All of standard input, or the text itself if it is not "-". ERR_FILE_TOO_BIG above bytes_max. */

@@ -12,6 +12,9 @@
 
 #define WAIT_S_DEFAULT 60u
 #define WAIT_S_MAX     86400u
+#define AWAY_MS        2000u /* a member that has just started is reached within this time */
+#define TRANSFER_MS    3000u /* the leader has given up a transfer by then */
+#define TRANSFERS_MAX  3u
 #define ID_MAX         65535u
 
 /* ---- showing ---- */
@@ -131,10 +134,14 @@ static enum err ask_leader(struct ctl *ctl, uint64_t *out_replica, uint64_t *out
 /* Asks until it has begun. */
 static enum err begin(struct ctl *ctl, struct wish *wish)
 {
+    uint64_t away_until_ms = clock_monotonic_ms() + AWAY_MS;
+
     for (;;) {
         enum err err = ctl_ask(ctl, REQUEST_MEMBERS_CHANGE(&wish->message), NULL);
+        uint64_t now_ms = clock_monotonic_ms();
+        bool may_pass = is_transient(err) || (err == ERR_MEMBER_AWAY && now_ms < away_until_ms);
 
-        if (!is_transient(err) || clock_monotonic_ms() >= wish->until_ms) {
+        if (!may_pass || now_ms >= wish->until_ms) {
             return err;
         }
         ctl_pause(ctl);
@@ -211,15 +218,33 @@ static enum err explain(struct ctl *ctl, const struct wish *wish, enum err err)
     return err;
 }
 
+/* False: the change has not ended by `until_ms`, or in the time of --wait. */
+static bool await_end(struct ctl *ctl, const struct wish *wish, uint64_t until_ms)
+{
+    while (!has_ended(ctl, wish)) {
+        uint64_t now_ms = clock_monotonic_ms();
+        if (now_ms >= until_ms || now_ms >= wish->until_ms) {
+            return false;
+        }
+        ctl_pause(ctl);
+    }
+    return true;
+}
+
+/* A transfer does not go on by itself as other changes do, so it is asked for again. */
 static enum ctl_exit carry_out(struct ctl *ctl, struct wish *wish)
 {
+    bool is_transfer = wish->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER;
     enum err err = ask_leader(ctl, &wish->replica, &wish->leader_before);
 
-    err = err == ERR_OK ? begin(ctl, wish) : err;
-    if (err != ERR_OK) {
-        return ctl_fail(ctl, wish->change->name, explain(ctl, wish, err));
-    }
-    while (!has_ended(ctl, wish)) {
+    for (unsigned tries = 1;; tries++) {
+        err = err == ERR_OK ? begin(ctl, wish) : err;
+        if (err != ERR_OK) {
+            return ctl_fail(ctl, wish->change->name, explain(ctl, wish, err));
+        }
+        if (await_end(ctl, wish, is_transfer ? clock_monotonic_ms() + TRANSFER_MS : UINT64_MAX)) {
+            break;
+        }
         if (clock_monotonic_ms() >= wish->until_ms) {
             (void)fprintf(stderr,
                           "quorumctl: members %s: it has begun, but has not ended in the time of "
@@ -227,7 +252,12 @@ static enum ctl_exit carry_out(struct ctl *ctl, struct wish *wish)
                           wish->change->name);
             return CTL_FAILED;
         }
-        ctl_pause(ctl);
+        if (tries == TRANSFERS_MAX) {
+            (void)fputs("quorumctl: members transfer: the member did not take over, or handed over "
+                        "again: see quorumctl status\n",
+                        stderr);
+            return CTL_FAILED;
+        }
     }
     if (asked_itself_away(wish)) {
         (void)fprintf(stderr, "quorumctl: members %s: replica %llu serves no clients any more\n",
@@ -293,11 +323,12 @@ const struct command command_members = {
             "CHANGE is one of these. The command ends when it is committed:\n"
             "  add ID HOST:PORT       add a replica, started with --join (quorumd(8));\n"
             "                         ID must be higher than all that were ever used\n"
-            "  remove ID              remove a replica for good\n"
+            "  remove ID              remove a replica for good; may be repeated\n"
             "  promote ID             a learner becomes a voter when it has caught up\n"
             "  demote ID              a voter becomes a learner and stays one\n"
             "  move ID HOST:PORT      a replica has another address\n"
-            "  transfer [ID]          ID, or the most complete voter, becomes the leader\n"
+            "  transfer [ID]          ID, or the most complete voter, becomes the leader;\n"
+            "                         refused if it is unreachable, behind or out of space\n"
             "\n"
             "  -w, --wait SECONDS     stop waiting after this time (default 60); the change\n"
             "                         continues\n",

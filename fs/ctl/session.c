@@ -5,6 +5,7 @@
 #include "fs/ctl/session.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/parse.h"
@@ -104,6 +105,17 @@ static enum ctl_exit kill_session(struct ctl *ctl, const char *argument, uint64_
     return ctl_end(ctl, argument, err);
 }
 
+/* Decimal as this program prints it, or with 0x as ZooKeeper's tools do. */
+static bool parse_id(const char *text, uint64_t *out)
+{
+    if (strncmp(text, "0x", 2) != 0) {
+        return parse_u64(text, 1, UINT64_MAX, out) == ERR_OK;
+    }
+    size_t digits = strspn(text + 2, "0123456789abcdefABCDEF");
+    *out = strtoull(text + 2, NULL, 16);
+    return text[2 + digits] == '\0' && digits <= 16 && *out != 0;
+}
+
 static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
 {
     bool kills = strcmp(argv[0], "kill") == 0;
@@ -115,7 +127,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     if (argc != (kills ? 2 : 1)) {
         return ctl_usage(ctl, kills ? "kill needs the number of a session" : "too many arguments");
     }
-    if (kills && parse_u64(argv[1], 1, UINT64_MAX, &id) != ERR_OK) {
+    if (kills && !parse_id(argv[1], &id)) {
         return ctl_usage(ctl, "'%s' is not the number of a session", argv[1]);
     }
     if (!ctl_connect(ctl, /* session */ false)) {
@@ -135,7 +147,8 @@ const struct command command_session = {
             "                         to the replica that answers\n"
             "  kill ID                end a session as if it had expired, with its ephemeral\n"
             "                         nodes and locks. Needs root on the host of a replica,\n"
-            "                         or a key with --admin\n",
+            "                         or a key with --admin. ID is decimal, or hexadecimal\n"
+            "                         behind 0x\n",
     .arguments_min = 1,
     .arguments_max = 2,
     .run = run,

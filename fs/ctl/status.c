@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "fs/ctl/ctl.h"
+#include "fs/ctl/health.h"
 
 struct number {
     const char *key;
@@ -25,6 +26,7 @@ static void print_text(const Wire__Status *status)
         {"promises", status->promises},
     };
 
+    health_print_summary(status->health);
     (void)printf("%-14s %llu\n", "replica", (unsigned long long)status->replica);
     (void)printf("%-14s ", "role");
     ctl_print_name(status->role.data, status->role.len);
@@ -50,6 +52,7 @@ static void print_text(const Wire__Status *status)
         (void)printf("%02x", status->ensemble.data[i]);
     }
     (void)putchar('\n');
+    health_print_members(status->health);
 }
 
 static void print_json(const Wire__Status *status)
@@ -82,41 +85,78 @@ static void print_json(const Wire__Status *status)
         (void)snprintf(&ensemble[2 * i], 3, "%02x", status->ensemble.data[i]);
     }
     (void)json_object_set_new(object, "ensemble", json_string(ensemble));
+    health_put_json(object, status->health);
     ctl_json_print(object);
+}
+
+static void keep_health(void *arg, const Wire__Health *health)
+{
+    Wire__Answer **kept = arg;
+    Wire__Health copy = *health; /* protobuf-c takes no const */
+
+    ctl_free(*kept);
+    (void)ctl_copy(WIRE(Answer, answer, .status = WIRE(Status, status, .health = &copy)), kept);
+}
+
+/* No replica serves, but one has said why. */
+static enum ctl_exit fail_with_health(const struct ctl *ctl, enum err err,
+                                      const Wire__Health *health)
+{
+    json_t *object = ctl->json ? json_object() : NULL;
+
+    if (ctl->json) {
+        health_put_json(object, health);
+    } else {
+        health_print_summary(health);
+        health_print_members(health);
+    }
+    return ctl_fail_with(ctl, NULL, err, object);
+}
+
+static enum ctl_exit show(const struct ctl *ctl, const Wire__Status *status)
+{
+    if (status == NULL) {
+        return ctl_fail(ctl, NULL, ERR_MALFORMED);
+    }
+    if (ctl->json) {
+        print_json(status);
+    } else {
+        print_text(status);
+    }
+    /* Older replicas do not say why. */
+    return status->refusal.len == 0 && status->leader != 0 ? CTL_OK : CTL_FAILED;
 }
 
 static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
 {
     Wire__Answer *answer = NULL;
+    enum ctl_exit code = CTL_FAILED;
     (void)argc;
     (void)argv;
 
-    if (!ctl_connect(ctl, /* session */ false)) {
+    if (!ctl_connect_as(ctl,
+                        &(struct client_options){.health = keep_health, .arg = &ctl->waiting})) {
         return CTL_FAILED;
     }
     enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
-    if (err == ERR_OK && answer->status == NULL) {
-        err = ERR_MALFORMED;
+    if (err == ERR_OK) {
+        code = show(ctl, answer->status);
+    } else if (ctl->waiting != NULL) {
+        code = fail_with_health(ctl, err, ctl->waiting->status->health);
+    } else {
+        code = ctl_fail(ctl, NULL, err);
     }
-    if (err == ERR_OK && ctl->json) {
-        print_json(answer->status);
-    } else if (err == ERR_OK) {
-        print_text(answer->status);
-    }
-    /* Older replicas do not say why. */
-    bool takes_changes =
-        err == ERR_OK && answer->status->refusal.len == 0 && answer->status->leader != 0;
     ctl_free(answer);
-    enum ctl_exit code = ctl_end(ctl, NULL, err);
-    return code == CTL_OK && !takes_changes ? CTL_FAILED : code;
+    return code;
 }
 
 const struct command command_status = {
     .name = "status",
     .arguments = "",
-    .summary = "show the state of the replica that answers",
-    .help = "Show the state of the replica that answers: its role, the leader, the positions\n"
-            "of its log and tree. The exit status is 1 if it takes no changes now, and the\n"
-            "output says why.\n",
+    .summary = "show the health of the ensemble and the state of a replica",
+    .help = "Show the health of the ensemble as the replica that answers sees it: works, at\n"
+            "risk, or no changes, with the reasons. Then the role of that replica, the\n"
+            "leader, the positions of its log and tree, and version, disk, clock and lag of\n"
+            "each member. The exit status is 1 if it takes no changes now, and 0 at risk.\n",
     .run = run,
 };

@@ -12,7 +12,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No replica takes changes
-          description: Fewer than half of the members reach each other, or a disk is full. See docs/operations.md, "A majority is lost".
+          description: No majority of the members reach each other, or their disks are full. `quorumctl status` says which; see docs/operations.md, "Health".
       - alert: QuorumfsReplicaDown
         expr: up{job="quorumfs"} == 0 or quorumfs_up == 0
         for: 1m
@@ -20,13 +20,42 @@ groups:
         annotations:
           summary: The replica {{ $labels.instance }} does not serve
           description: One more lost replica may stop all changes. Look at its log.
+      # Every replica reports on all members, so these rules also cover a member that is no target.
+      - alert: QuorumfsMemberUnreachable
+        expr: max by (job, member) (quorumfs_member_risk{reason="unreachable"} and on (job, instance) quorumfs_ready == 1) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.member }} is unreachable
+          description: '`quorumctl status` says since when, why, and whether one more failure stops all changes.'
       - alert: QuorumfsReplicaBehind
-        expr: quorumfs_member_lag_entries > 10000
+        expr: max by (job, member) (quorumfs_member_lag_entries > 10000 or quorumfs_member_risk{reason="behind"} == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Member {{ $labels.member }} lacks {{ $value }} entries
-          description: Its disk or its network is too slow.
+          summary: Member {{ $labels.member }} is behind the leader
+          description: Its disk is full, or its disk or its network is too slow.
+      - alert: QuorumfsMemberOutOfSpace
+        expr: max by (job, member) (quorumfs_member_risk{reason="disk"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of member {{ $labels.member }} is nearly full
+          description: A member with a full disk saves no changes. Make space; no restart is needed.
+      - alert: QuorumfsClockWrong
+        expr: max by (job, member) (quorumfs_member_risk{reason="clock"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of member {{ $labels.member }} is more than 10 s off
+          description: Files keep correct times while a majority of the clocks agrees. Run a time service.
+      - alert: QuorumfsVersionsDiffer
+        expr: count by (job) (count by (job, version) (quorumfs_member_info)) > 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The members run {{ $value }} versions
+          description: An upgrade is not finished. `quorumctl status` shows the version of each member.
       - alert: QuorumfsDiskNearlyFull
         expr: quorumfs_disk_free_bytes / quorumfs_disk_bytes < 0.1
         for: 1m

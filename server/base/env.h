@@ -83,6 +83,8 @@ struct save_state {
     char path[SAVE_PATH_BYTES];
 };
 
+#define PEER_HAS_OTHER_KEY "it has another key" /* a peer_trouble */
+
 /* What the rim does for the conductor. None calls back into the conductor. */
 struct replica_env {
     void *context;
@@ -90,6 +92,9 @@ struct replica_env {
     void (*peer_send_raft)(void *context, const struct raft_message *message);
     void (*peer_send)(void *context, uint64_t replica, const Wire__PeerMessage *message);
     bool (*peer_is_connected)(void *context, uint64_t replica);
+    /* Why the connection to it is not up, as plain text (text_plain); "": it is up, or the reason is unknown. Valid
+     * until the next event. May be NULL. */
+    const char *(*peer_trouble)(void *context, uint64_t replica);
     /* Whether less than FORWARD_UNSENT_BYTES_MAX to it are unsent. */
     bool (*peer_has_room)(void *context, uint64_t replica);
     /* To a client: packed at once. Above SEND_QUEUE_BYTES_MAX the rim closes the connection and

@@ -39,6 +39,7 @@ struct replica {
     struct peers *peers;
     struct reaper *reaper;
     struct reconfig *reconfig;
+    struct reports *reports;
     struct upkeep *upkeep;
 
     /* server/clients */

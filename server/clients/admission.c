@@ -132,14 +132,3 @@ enum err requests_check_command(const struct replica *replica, const struct buff
     uint32_t level = tree_feature_level(replica->tree);
     return tree_command_is_known(packed->data, packed->len, level) ? ERR_OK : ERR_UNSUPPORTED;
 }
-
-const char *requests_refusal(const struct replica *replica)
-{
-    if (!replica->serving) {
-        return "this replica has not caught up with the others yet";
-    }
-    if (replica->leader == 0) {
-        return "there is no leader: fewer than half of the members reach each other";
-    }
-    return upkeep_refuses_growth(replica) ? "the disk of a member is nearly full" : NULL;
-}

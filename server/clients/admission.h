@@ -15,8 +15,6 @@
 
 struct replica;
 
-/* NULL: this replica takes changes; else why not. */
-const char *requests_refusal(const struct replica *replica);
 /* Whether one more session may be opened; else the log says so. */
 bool requests_have_session_left(struct replica *replica, bool is_zookeeper);
 /* How long a client may make data. */

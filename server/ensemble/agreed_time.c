@@ -12,9 +12,8 @@
 #include "server/base/state.h"
 
 #define NS_PER_MS INT64_C(1000000)
-/* Clocks this near agree: many machines are seconds apart, which does no harm. */
-#define NEAR_NS  (10000 * NS_PER_MS)
-#define HEARD_MS 3000u /* a clock counts for so long: many heartbeats */
+#define NEAR_NS   (CLOCK_NEAR_MS * NS_PER_MS)
+#define HEARD_MS  3000u /* a clock counts for so long: many heartbeats */
 
 struct agreed_time *agreed_time_new(void)
 {
@@ -161,4 +160,17 @@ int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *mem
         tell(time, members, now_ms, told != NULL);
     }
     return time->offset_ns + (int64_t)now_ms * NS_PER_MS;
+}
+
+bool agreed_time_ahead(const struct agreed_time *time, uint64_t id, uint64_t now_ms,
+                       int64_t *out_ms)
+{
+    for (size_t i = 0; i < time->told_count; i++) {
+        const struct clock_told *told = &time->told[i];
+        if (told->id == id && now_ms - told->heard_ms <= HEARD_MS) {
+            *out_ms = told->offset_ns / NS_PER_MS - time->offset_ns / NS_PER_MS;
+            return true;
+        }
+    }
+    return false;
 }

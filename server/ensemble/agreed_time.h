@@ -2,7 +2,7 @@
  *
  * The date that entries get: that of a majority of the voters, so that one wrong clock, be it the
  * leader's, changes no time of a file. Replicas tell each other their clocks with every message of the
- * core.
+ * core, and in their reports.
  */
 #ifndef QUORUMFS_SERVER_ENSEMBLE_AGREED_TIME_H
 #define QUORUMFS_SERVER_ENSEMBLE_AGREED_TIME_H
@@ -12,6 +12,9 @@
 #include <stdint.h>
 
 #include "server/raft/raft.h"
+
+/* Clocks this near agree: many machines are seconds apart, which does no harm. */
+#define CLOCK_NEAR_MS 10000
 
 struct clock_told {
     uint64_t id;
@@ -41,5 +44,9 @@ void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, 
  * the last entry. A leader logs which clocks are wrong. */
 int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *members, uint64_t self,
                         uint64_t now_ms, int64_t last_ns, bool leads);
+
+/* How far the clock of that replica is ahead of the date above. False: it has not told its clock lately. */
+bool agreed_time_ahead(const struct agreed_time *time, uint64_t id, uint64_t now_ms,
+                       int64_t *out_ms);
 
 #endif

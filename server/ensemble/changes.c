@@ -28,6 +28,8 @@
 #include "server/ensemble/handover.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
+#include "server/ensemble/reports.h"
+#include "server/ensemble/upkeep.h"
 
 #define LOOK_MS    100u  /* the leader looks so often whether a change is due */
 #define CAUGHT_UP  1000u /* entries that a new voter may lack */
@@ -163,19 +165,36 @@ static enum err edit(const Wire__MembersChange *wanted, struct raft_members *mem
     return ERR_OK;
 }
 
+/* A leader without space hands over again at once, unless no voter has space. */
+static bool would_bounce(const struct replica *replica, uint64_t id)
+{
+    return upkeep_is_low(replica, id) &&
+           (!upkeep_is_low(replica, replica->identity.id) ||
+            handover_successor(replica, members_now(replica), /* has_space */ true) != 0);
+}
+
+/* Changes wait during a transfer, so one that cannot succeed does not begin. */
 static enum err transfer(const struct replica *replica, uint64_t id)
 {
+    const struct raft_members *members = members_now(replica);
     struct raft_event event = {.type = RAFT_EV_TRANSFER, .peer = id};
+    struct progress progress = {.id = id};
 
     if (id == replica->identity.id) {
         return ERR_OK;
     }
-    if (id == 0 && raft_members_voters(members_now(replica)) == 1) {
+    if (id == 0 && raft_members_voters(members) == 1) {
         return ERR_LAST_VOTER;
     }
     if (id == 0) {
-        handover(replica, members_now(replica));
-        return ERR_OK;
+        event.peer = handover_choice(replica, members);
+    }
+    (void)reports_progress(replica, event.peer, &progress);
+    if (would_bounce(replica, event.peer)) {
+        return ERR_MEMBER_FULL;
+    }
+    if (event.peer == 0 || progress.absence.is_absent || progress.is_behind) {
+        return ERR_MEMBER_AWAY;
     }
     return replica_step(replica, &event);
 }
@@ -259,11 +278,24 @@ static enum err execute_parts(const struct replica *replica, Wire__MembersChange
     return err;
 }
 
+/* No id is used twice, so a committed list that has passed this id and lacks it has removed it for good. */
+static bool was_removed(const struct replica *replica, uint64_t id)
+{
+    uint64_t index = 0;
+    const struct raft_members *members = members_committed(replica, &index);
+
+    return id != 0 && id <= members->last_id && raft_members_find(members, id) == NULL;
+}
+
 /* On the leader. */
 static enum err execute(const struct replica *replica, Wire__MembersChange *wanted)
 {
     if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER) {
         return transfer(replica, wanted->id);
+    }
+    if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE &&
+        was_removed(replica, wanted->id)) {
+        return ERR_OK; /* The operator did not get the answer, and asks again. */
     }
     return execute_parts(replica, &wanted, 1);
 }

@@ -17,7 +17,7 @@ uint64_t handover_successor(const struct replica *replica, const struct raft_mem
         const struct raft_peer_status *peer = &status.peer[i];
         const struct raft_member *member = raft_members_find(members, peer->id);
         if (peer->active && member != NULL && member->voter &&
-            !(has_space && upkeep_peer_is_low(replica, peer->id)) &&
+            !(has_space && upkeep_is_low(replica, peer->id)) &&
             (best == NULL || peer->match_index > best->match_index)) {
             best = peer;
         }
@@ -25,11 +25,17 @@ uint64_t handover_successor(const struct replica *replica, const struct raft_mem
     return best != NULL ? best->id : 0;
 }
 
+uint64_t handover_choice(const struct replica *replica, const struct raft_members *members)
+{
+    uint64_t id = handover_successor(replica, members, /* has_space */ true);
+
+    return id != 0 ? id : handover_successor(replica, members, /* has_space */ false);
+}
+
 void handover(const struct replica *replica, const struct raft_members *members)
 {
-    struct raft_event event = {.type = RAFT_EV_TRANSFER};
+    struct raft_event event = {.type = RAFT_EV_TRANSFER, .peer = handover_choice(replica, members)};
 
-    event.peer = handover_successor(replica, members, /* has_space */ false);
     if (event.peer != 0) {
         (void)replica_step(replica, &event);
     }

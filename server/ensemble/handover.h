@@ -11,7 +11,9 @@
  * low. 0: there is none. */
 uint64_t handover_successor(const struct replica *replica, const struct raft_members *members,
                             bool has_space);
-/* Hands leadership to the successor among these, if there is one. */
+/* The successor with space, or else one without. 0: there is none. */
+uint64_t handover_choice(const struct replica *replica, const struct raft_members *members);
+/* Hands leadership to that choice, if there is one. */
 void handover(const struct replica *replica, const struct raft_members *members);
 
 #endif

@@ -23,6 +23,14 @@ enum peer_alarm {
     PEER_DIVERGED, /* from a majority's, and that is ours */
 };
 
+/* An index that the leader had, and that a follower or the commit index should reach soon. */
+struct goal {
+    uint64_t index;
+    uint64_t rounds; /* of reports that have passed without that */
+};
+
+#define VERSION_BYTES 64u
+
 struct peer {
     /* What it said of itself. */
     uint64_t id;
@@ -40,6 +48,12 @@ struct peer {
     /* upkeep.c */
     uint64_t low_space_ms; /* it said then that its disk is low; 0: it is not */
     bool refuses_growth;   /* and that it leads and refuses writes that grow */
+    /* reports.c */
+    uint64_t heard_ms;           /* its last sign of life, or when it became a peer */
+    char version[VERSION_BYTES]; /* "": it has reported neither this nor its disk */
+    uint64_t disk_bytes;
+    uint64_t disk_free_bytes;
+    struct goal goal;
     /* agreement.c */
     enum peer_alarm alarm;
     struct digest_note digests[DIGEST_NOTES];

@@ -16,19 +16,17 @@
 #include "common/plant.h"
 #include "server/ensemble/handover.h"
 #include "server/ensemble/members.h"
+#include "server/ensemble/reports.h"
 
 #define COMPACT_MS      1000u  /* the length of the log is looked at so often */
 #define SLOW_SYNC_MS    500u   /* a leader whose disk takes longer than this hands over */
 #define SLOW_AGAIN_MS   10000u /* but not twice within this */
-#define SPACE_MS        1000u  /* the others are told so often that space is low */
 #define STUCK_MS        2000u /* applies nothing for so long on a full disk: clients go elsewhere */
 #define SPACE_BELIEF_MS 5000u /* what a peer said of its space counts so long */
 
 struct upkeep {
     uint64_t compact_due_ms;
-    uint64_t space_due_ms; /* the others are told then */
-    bool low_space;        /* of the own disk */
-    bool low_space_told;
+    bool low_space;         /* of the own disk */
     bool refuses_growth;    /* low, leading, and nobody with space can lead */
     uint64_t slow_ms;       /* handed over for a slow disk then; 0: never */
     uint64_t leader_commit; /* when it was looked at last */
@@ -76,36 +74,19 @@ static void compact(const struct replica *replica)
 
 /* ---- space ---- */
 
-static void tell_space(const struct replica *replica)
+void upkeep_take_space(const struct replica *replica, struct peer *from, const Wire__Report *report)
 {
-    struct upkeep *upkeep = replica->upkeep;
-    Wire__Space space = WIRE__SPACE__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
-
-    upkeep->space_due_ms = replica->now_ms + SPACE_MS;
-    if (!upkeep->low_space && !upkeep->low_space_told) {
-        return;
-    }
-    upkeep->low_space_told = upkeep->low_space;
-    space.low = upkeep->low_space;
-    space.refuses = upkeep->refuses_growth;
-    message.body_case = WIRE__PEER_MESSAGE__BODY_SPACE;
-    message.space = &space;
-    for (size_t i = 0; i < replica->peers->count; i++) {
-        replica->env.peer_send(replica->env.context, replica->peers->peer[i].id, &message);
-    }
+    from->low_space_ms = report->low ? replica->now_ms : 0;
+    from->refuses_growth = report->refuses;
 }
 
-void upkeep_take_space(const struct replica *replica, struct peer *from, const Wire__Space *space)
-{
-    from->low_space_ms = space->low ? replica->now_ms : 0;
-    from->refuses_growth = space->refuses;
-}
-
-bool upkeep_peer_is_low(const struct replica *replica, uint64_t id)
+bool upkeep_is_low(const struct replica *replica, uint64_t id)
 {
     const struct peer *peer = peers_find(replica->peers, id);
 
+    if (id == replica->identity.id) {
+        return replica->upkeep->low_space;
+    }
     return peer != NULL && peer->low_space_ms != 0 &&
            replica->now_ms - peer->low_space_ms < SPACE_BELIEF_MS;
 }
@@ -118,7 +99,7 @@ bool upkeep_refuses_growth(const struct replica *replica)
     if (replica->role == RAFT_LEADER) {
         return upkeep->refuses_growth;
     }
-    return leader != NULL && leader->refuses_growth && upkeep_peer_is_low(replica, leader->id);
+    return leader != NULL && leader->refuses_growth && upkeep_is_low(replica, leader->id);
 }
 
 /* A leader without space hands over, or refuses what grows if nobody can take over. */
@@ -138,7 +119,7 @@ static void leave_low_disk(const struct replica *replica)
     }
     if (refuses != upkeep->refuses_growth) {
         upkeep->refuses_growth = refuses;
-        upkeep->space_due_ms = 0;
+        reports_hurry(replica);
         log_warn("replica", "growing_writes", "refused=%d", refuses ? 1 : 0);
     }
 }
@@ -167,7 +148,7 @@ static void follow_space(const struct replica *replica, bool low)
         return;
     }
     upkeep->low_space = low;
-    upkeep->space_due_ms = 0;
+    reports_hurry(replica);
     if (low) {
         log_error("replica", "disk_low",
                   "applied=%" PRIu64 " action=\"a leader hands over or refuses writes that grow\"",
@@ -218,9 +199,6 @@ bool upkeep_turn(const struct replica *replica)
         raft_status(replica->raft, &status);
         upkeep->leader_commit = status.commit_index;
         stuck = is_stuck(replica);
-    }
-    if (replica->now_ms >= upkeep->space_due_ms) {
-        tell_space(replica);
     }
     return stuck;
 }

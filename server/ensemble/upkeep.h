@@ -17,9 +17,10 @@ void upkeep_free(struct upkeep *upkeep);
 void upkeep_log_saved(const struct replica *replica, const struct log_saved *saved);
 /* Peers that need a snapshot, among the effects of the core. */
 void upkeep_snapshots(const struct replica *replica, const struct raft_effects *effects);
-void upkeep_take_space(const struct replica *replica, struct peer *from, const Wire__Space *space);
-/* Whether that peer said a moment ago that its disk is low. */
-bool upkeep_peer_is_low(const struct replica *replica, uint64_t id);
+void upkeep_take_space(const struct replica *replica, struct peer *from,
+                       const Wire__Report *report);
+/* Whether the disk of this replica, or of a peer that said so a moment ago, is low. */
+bool upkeep_is_low(const struct replica *replica, uint64_t id);
 /* Whether writes that make the tree grow are refused now: the leader's disk is low, and nobody with
  * space can lead. */
 bool upkeep_refuses_growth(const struct replica *replica);

@@ -31,6 +31,7 @@
 #include "server/host/ports.h"
 #include "server/host/reload.h"
 #include "server/host/snapshots.h"
+#include "server/host/verdict.h"
 #include "server/http/http.h"
 #include "server/net/client_conn.h"
 #include "server/net/peer_conn.h"
@@ -63,6 +64,7 @@ struct daemon {
     struct ports ports;
     struct http *http;
     struct snapshots *snapshots;
+    struct verdict verdict;
     bool start_due; /* consensus starts in the next turn */
     bool is_serving;
     uint64_t sweep_ms;
@@ -90,6 +92,11 @@ static void env_send(void *context, uint64_t replica, const Wire__PeerMessage *m
 static bool env_is_connected(void *context, uint64_t replica)
 {
     return peer_conns_is_connected(((struct daemon *)context)->peers, replica);
+}
+
+static const char *env_trouble(void *context, uint64_t replica)
+{
+    return peer_conns_trouble(((struct daemon *)context)->peers, replica);
 }
 
 static bool env_has_room(void *context, uint64_t replica)
@@ -302,7 +309,7 @@ static void tell_serving(struct daemon *daemon)
         return;
     }
     daemon->is_serving = true;
-    (void)sd_notify(0, "READY=1\nSTATUS=serving");
+    (void)sd_notify(0, "READY=1");
 }
 
 static void tell_watchdog(struct daemon *daemon, uint64_t now_ms)
@@ -395,6 +402,7 @@ static void turn(uv_prepare_t *prepare)
     snapshots_turn(daemon->snapshots, now_ms);
     if (now_ms >= daemon->sweep_ms) {
         client_conns_sweep(daemon->clients, now_ms);
+        verdict_tell(&daemon->verdict, daemon->replica);
         daemon->sweep_ms = now_ms + SWEEP_MS;
     }
     tell_serving(daemon);
@@ -508,6 +516,7 @@ static enum err open_replica(struct daemon *daemon)
         .peer_send_raft = env_send_raft,
         .peer_send = env_send,
         .peer_is_connected = env_is_connected,
+        .peer_trouble = env_trouble,
         .peer_has_room = env_has_room,
         .client_send = env_client_send,
         .client_send_bytes = env_client_send_bytes,

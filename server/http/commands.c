@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "server/base/state.h"
-#include "server/clients/admission.h"
+#include "server/ensemble/health.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
 #include "server/http/answer.h"
@@ -110,7 +110,10 @@ static void put_dirs(struct replica *replica, json_t *to)
 
 static void put_read_only(struct replica *replica, json_t *to)
 {
-    (void)json_object_set_new(to, "read_only", json_boolean(requests_refusal(replica) != NULL));
+    struct health health;
+
+    health_judge(replica, &health);
+    (void)json_object_set_new(to, "read_only", json_boolean(health.state == HEALTH_NO_CHANGES));
 }
 
 static void put_leader(struct replica *replica, json_t *to)

@@ -3,22 +3,25 @@
  * For those who send clients to a replica, or restart it: does it answer? Without a majority replicas still answer
  * reads that may be old, but take no change.
  */
-#include "server/base/state.h"
-#include "server/clients/admission.h"
+#include "server/ensemble/health.h"
 #include "server/http/answer.h"
 
-static enum err tell(struct answer *answer, const char *refusal)
+static enum err tell(const struct replica *replica, bool is_good_anyway, struct answer *answer)
 {
-    answer->status = refusal == NULL ? 200 : 503;
-    return buffer_printf(&answer->body, "%s\n", refusal == NULL ? "ok" : refusal);
+    struct health health;
+
+    health_judge(replica, &health);
+    bool is_good = is_good_anyway || health.state != HEALTH_NO_CHANGES;
+    answer->status = is_good ? 200 : 503;
+    return buffer_printf(&answer->body, "%s\n", is_good ? "ok" : health.refusal);
 }
 
 enum err answer_health(const struct question *question, struct answer *answer)
 {
-    return tell(answer, question->replica->serving ? NULL : requests_refusal(question->replica));
+    return tell(question->replica, question->replica->serving, answer);
 }
 
 enum err answer_ready(const struct question *question, struct answer *answer)
 {
-    return tell(answer, requests_refusal(question->replica));
+    return tell(question->replica, /* is_good_anyway */ false, answer);
 }

@@ -8,12 +8,12 @@
 #include "common/prometheus.h"
 #include "common/version.h"
 #include "server/base/state.h"
-#include "server/clients/admission.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
-#include "server/ensemble/members.h"
+#include "server/ensemble/health.h"
 #include "server/http/answer.h"
+#include "server/http/metrics_health.h"
 #include "server/native/native.h"
 
 /* What the rows are taken from, asked for once. */
@@ -21,6 +21,7 @@ struct scene {
     struct replica *replica;
     struct raft_status raft;
     struct replica_host host;
+    struct health health;
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
 };
@@ -41,7 +42,7 @@ struct metric {
     }
 
 VALUE(get_up, scene->replica->serving)
-VALUE(get_ready, requests_refusal(scene->replica) == NULL)
+VALUE(get_ready, scene->health.state != HEALTH_NO_CHANGES)
 VALUE(get_is_leader, scene->replica->leader == scene->replica->identity.id)
 VALUE(get_term, scene->raft.term)
 VALUE(get_commit, scene->raft.commit_index)
@@ -132,22 +133,6 @@ static enum err put_requests(struct buffer *out, const struct figures *figures)
                          : err;
 }
 
-/* On the leader: how far each of the others is behind. */
-static enum err put_members(struct buffer *out, const struct scene *scene)
-{
-    const struct raft_status *raft = &scene->raft;
-    enum err err = prometheus_head(out, "member_lag_entries", "gauge",
-                                   "entries of the log that a member lacks, as the leader knows");
-
-    for (size_t i = 0; i < raft->peer_count && err == ERR_OK; i++) {
-        uint64_t match = raft->peer[i].match_index;
-        err = buffer_printf(
-            out, "quorumfs_member_lag_entries{member=\"%" PRIu64 "\"} %" PRIu64 "\n",
-            raft->peer[i].id, raft->last_index > match ? raft->last_index - match : 0);
-    }
-    return err;
-}
-
 static enum err put_latencies(struct buffer *out, const struct figures *figures)
 {
     const struct {
@@ -182,6 +167,7 @@ enum err answer_metrics(const struct question *question, struct answer *answer)
                                  version_text, replica->identity.id);
 
     replica_raft_status(replica, &scene.raft);
+    health_judge(replica, &scene.health);
     env->host(env->context, &scene.host);
     env->disk_space(env->context, &scene.disk_bytes, &scene.disk_free_bytes);
     for (size_t i = 0; i < sizeof(metrics) / sizeof(metrics[0]) && err == ERR_OK; i++) {
@@ -192,5 +178,5 @@ enum err answer_metrics(const struct question *question, struct answer *answer)
     err = err == ERR_OK ? put_latencies(out, &replica->figures) : err;
     err = err == ERR_OK ? put_requests(out, &replica->figures) : err;
     answer->type = "text/plain; version=0.0.4";
-    return err == ERR_OK && replica->role == RAFT_LEADER ? put_members(out, &scene) : err;
+    return err == ERR_OK ? metrics_put_health(out, &scene.health) : err;
 }

@@ -6,15 +6,39 @@
 const REFRESH_MS = 5000;
 const AGAIN_MS = 100;
 const TRIES = 10;
+const ANSWER_MS = 4000;
+const PLOT_MS = 10 * 60 * 1000;
+const TICK_MS = 2 * 60 * 1000;
+const PLOT_HEIGHT = 110;
+const STATES = { works: ['works', 'good'], at_risk: ['at risk', 'risk'], no_changes: ['no changes', 'bad'] };
 const HIDDEN = '(not for everybody)';
 
 const byId = (id) => document.getElementById(id);
 const number = (value) => value.toLocaleString('en');
+/** Hours and minutes in UTC, as in the replica's own sentences and in its log. */
+const clockTime = (ms) => new Date(ms).toISOString().slice(11, 16);
+/** Decimal, as quorumctl shows it. */
+const sessionId = (id) => BigInt(id).toString();
+
+function bytes(count) {
+  const units = ['KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'];
+  let value = count / 1024;
+  let unit = 0;
+  for (; value >= 1024; unit++) value /= 1024;
+  return `${value.toFixed(unit > 0 && value < 10 ? 1 : 0)} ${units[unit]}`;
+}
+
+function clockError(ms) {
+  const size = Math.abs(ms);
+  if (size < 1000) return 'right';
+  const [step, name] = [[86400000, 'days'], [3600000, 'h'], [60000, 'min']].find(([unit]) => size >= 2 * unit) ?? [1000, 's'];
+  return `${Math.round(size / step)} ${name} ${ms > 0 ? 'ahead' : 'behind'}`;
+}
 
 /** Asks the replica. One that has much to do answers 503: its work comes first. */
 async function ask(url) {
   for (let tries = 1; ; tries++) {
-    const answer = await fetch(url);
+    const answer = await fetch(url, { signal: AbortSignal.timeout(ANSWER_MS) });
     if (answer.status !== 503 || tries === TRIES) return answer.json();
     await new Promise((resolve) => { setTimeout(resolve, AGAIN_MS * tries); });
   }
@@ -40,25 +64,44 @@ function table(id, columns, rows, none) {
   for (const [title, , name] of columns) head.append(make('th', title, name));
   for (const row of rows) {
     const line = body.appendChild(make('tr'));
-    for (const [, show, name] of columns) {
+    for (const [title, show, name] of columns) {
       const cell = line.appendChild(make('td', undefined, name));
-      cell.append(show(row) ?? '');
+      cell.dataset.title = title;
+      const content = show(row);
+      if (content) cell.append(content);
     }
   }
   place.replaceChildren(body);
 }
 
-/** A line for each of two series, both in the same scale. */
-function plot(id, past, first, second) {
+function shape(tag, attributes, text) {
+  const element = document.createElementNS('http://www.w3.org/2000/svg', tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  if (text !== undefined) element.textContent = text;
+  return element;
+}
+
+/** A line and a label for every second minute; `x` places a time. Labels that would stick out are left away. */
+function timeAxis(now, x, width) {
+  const shapes = [shape('line', { x1: 0, x2: width, y1: PLOT_HEIGHT, y2: PLOT_HEIGHT })];
+  for (let tick = now - now % TICK_MS; tick > now - PLOT_MS; tick -= TICK_MS) {
+    const at = x(tick);
+    shapes.push(shape('line', { x1: at, x2: at, y1: 0, y2: PLOT_HEIGHT + 4 }));
+    if (at > 12 && at < width - 12) shapes.push(shape('text', { x: at, y: PLOT_HEIGHT + 17, 'text-anchor': 'middle' }, clockTime(tick)));
+  }
+  return shapes;
+}
+
+/** A line for each of two series, both in the same scale. The right edge is now. */
+function plot(id, status, first, second) {
   const image = byId(id);
+  const width = image.clientWidth;
+  const { past, time_ms: now } = status;
   const highest = Math.max(1, ...past.flatMap((step) => [step[first], step[second]]));
-  image.setAttribute('viewBox', `0 0 ${Math.max(1, past.length - 1)} 100`);
-  image.replaceChildren(...[[first, 'a'], [second, 'b']].map(([at, name]) => {
-    const line = document.createElementNS('http://www.w3.org/2000/svg', 'polyline');
-    line.setAttribute('class', name);
-    line.setAttribute('points', past.map((step, i) => `${i},${98 - 96 * step[at] / highest}`).join(' '));
-    return line;
-  }));
+  const x = (time) => width * (1 - (now - time) / PLOT_MS);
+  const point = (value, i) => `${x(now - (past.length - 1 - i) * status.step_s * 1000)},${PLOT_HEIGHT - (PLOT_HEIGHT - 4) * value / highest}`;
+  image.replaceChildren(...timeAxis(now, x, width), ...[[first, 'a'], [second, 'b']].map(([at, name]) =>
+    shape('polyline', { class: name, points: past.map((step, i) => point(step[at], i)).join(' ') })));
   return highest;
 }
 
@@ -70,32 +113,46 @@ function opener(where, text) {
   return button;
 }
 
+function showHealth(text, name, reasons) {
+  byId('health').className = name;
+  byId('state').textContent = text;
+  byId('reasons').replaceChildren(...reasons.map((reason) => make('li', reason)));
+}
+
 function showMembers(status) {
+  const has = (m, kind) => status.health.reasons.some((reason) => reason.member === m.id && reason.kind === kind);
+  const figure = (m, kind, text) => {
+    if (text === null) return m.is_up ? make('span', 'not reported', 'soft') : '';
+    return make('span', text, has(m, kind) ? 'risk' : '');
+  };
   table('members', [
     ['id', (m) => `${m.id}${m.is_self ? ' (this one)' : ''}`],
     ['role', (m) => m.role],
     ['state', (m) => make('span', m.is_up ? 'connected' : 'unreachable', m.is_up ? 'good' : 'bad')],
-    ['entries behind', (m) => m.lag < 0 ? '' : number(m.lag), 'number'],
-    ['address', (m) => m.address, 'text'],
-    ['clients', (m) => m.clients, 'text'],
-  ], status.members, 'This replica belongs to no ensemble yet.');
+    ['disk free', (m) => figure(m, 'disk', m.disk_bytes === null ? null : `${bytes(m.disk_free_bytes)} of ${bytes(m.disk_bytes)}`)],
+    ['clock', (m) => figure(m, 'clock', m.clock_ahead_ms === null ? null : clockError(m.clock_ahead_ms))],
+    ['lag', (m) => m.lag < 0 ? '' : figure(m, 'behind', number(m.lag)), 'number'],
+    ['version', (m) => figure(m, 'version', m.version), 'text'],
+    ['address', (m) => m.address],
+    ['clients', (m) => m.clients],
+  ], status.members, 'This replica belongs to no ensemble.');
 }
 
 function showActivity(status) {
   const last = status.past.at(-1);
-  const rate = plot('rate', status.past, 0, 1);
-  const time = plot('time', status.past, 2, 3);
+  const rate = plot('rate', status, 0, 1);
+  const time = plot('time', status, 2, 3);
   byId('rates').textContent = last ? `now ${number(Math.round(last[0]))} and ${number(Math.round(last[1]))}, top ${number(Math.round(rate))}` : '';
   byId('times').textContent = last ? `now ${last[2]} and ${last[3]}, top ${time}` : '';
 }
 
 function showLists(status) {
   const clients = new Map(status.sessions.map((session) => [session.id, session]));
-  const holder = (lock) => clients.get(lock.session)?.host || `session ${lock.session}`;
+  const holder = (lock) => clients.get(lock.session)?.host || `session ${sessionId(lock.session)}`;
   table('locks', [
     ['node', path, 'text'],
     ['kind', (l) => l.kind],
-    ['', (l) => l.waits ? 'waits' : 'holds'],
+    ['state', (l) => l.waits ? 'waits' : 'holds'],
     ['who', holder, 'text'],
   ], status.locks ?? [], 'No locks are held.');
   table('sessions', [
@@ -103,7 +160,7 @@ function showLists(status) {
     ['program', (s) => s.program, 'text'],
     ['address', (s) => s.address ?? 'at another replica', 'text'],
     ['changes', (s) => number(s.changes), 'number'],
-    ['session', (s) => s.id],
+    ['session', (s) => sessionId(s.id)],
     ['temporary nodes', (s) => number(s.ephemerals), 'number'],
     ['locks', (s) => number(s.locks), 'number'],
   ], status.sessions, 'There are no clients.');
@@ -123,22 +180,25 @@ function showLists(status) {
   ], status.large, 'No directory that changed has more than 1,000 children.');
 }
 
+let shown = null; // the last answer
+
 async function refresh() {
-  const state = byId('state');
-  try {
-    const status = await ask('status');
-    state.textContent = status.refusal ? `takes no changes: ${status.refusal}` : 'works';
-    state.className = status.refusal ? 'bad' : 'good';
-    byId('facts').textContent = `replica ${status.replica}, ${number(status.nodes)} nodes, ` +
-      `${number(Math.round(status.data_bytes / 1024))} KiB, ${number(status.connections)} connections, version ${status.version}`;
-    document.title = `${status.refusal ? '! ' : ''}quorumfs ${status.replica}`;
-    showMembers(status);
-    showActivity(status);
-    showLists(status);
-  } catch (error) {
-    state.textContent = 'this replica does not answer';
-    state.className = 'bad';
+  const status = await ask('status').catch(() => null);
+  document.body.className = status?.health ? '' : 'stale';
+  if (!status?.health) {
+    showHealth('this replica does not answer', 'bad', shown ? [`the figures below are from ${clockTime(shown.time_ms)} UTC`] : []);
+    document.title = '! quorumfs';
+    return;
   }
+  const { state, reasons } = status.health;
+  shown = status;
+  showHealth(...STATES[state], [status.refusal, ...reasons.map((reason) => reason.text)].filter(Boolean));
+  byId('facts').textContent = `replica ${status.replica}, ${number(status.nodes)} nodes, ` +
+    `${bytes(status.data_bytes)}, connections: ${number(status.connections)}, version ${status.version}`;
+  document.title = `${state === 'works' ? '' : '! '}quorumfs ${status.replica}`;
+  showMembers(status);
+  showActivity(status);
+  showLists(status);
 }
 
 /** The buttons of a path: each directory on the way. */
@@ -178,6 +238,7 @@ async function browse() {
 }
 
 window.addEventListener('hashchange', browse);
+window.addEventListener('resize', () => shown && showActivity(shown));
 browse();
 refresh();
 setInterval(refresh, REFRESH_MS);

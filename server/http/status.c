@@ -10,9 +10,9 @@
 
 #include "common/version.h"
 #include "server/base/state.h"
-#include "server/clients/admission.h"
 #include "server/clients/client.h"
 #include "server/clients/session.h"
+#include "server/ensemble/health.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
 #include "server/http/answer.h"
@@ -22,45 +22,58 @@
 #define SESSIONS_SHOWN 200u
 #define LOCKS_SHOWN    200u
 
-/* ---- members ---- */
+/* ---- health and members ---- */
 
-/* Only the leader knows how far the others are: -1 elsewhere. */
-static json_int_t lag_of(const struct raft_status *raft, uint64_t id)
+static json_t *number_if(bool is_known, json_int_t value)
 {
-    for (size_t i = 0; i < raft->peer_count; i++) {
-        uint64_t match = raft->peer[i].match_index;
-        if (raft->role == RAFT_LEADER && raft->peer[i].id == id) {
-            return raft->last_index > match ? (json_int_t)(raft->last_index - match) : 0;
-        }
-    }
-    return -1;
+    return is_known ? json_integer(value) : json_null();
 }
 
-static json_t *members_json(struct replica *replica)
+static json_t *member_json(const struct health_member *member, const char *clients)
 {
-    const struct raft_members *members = members_now(replica);
+    bool is_up = !member->has[RISK_UNREACHABLE];
+    bool has_disk = member->version != NULL;
+
+    return json_pack("{s:I, s:o, s:o, s:s, s:b, s:b, s:I, s:o, s:s?, s:o, s:o, s:o}", "id",
+                     (json_int_t)member->id, "address",
+                     json_of_name(member->address, strlen(member->address)), "clients",
+                     json_of_name(clients, strlen(clients)), "role", member->role, "is_self",
+                     member->is_self, "is_up", is_up, "lag",
+                     member->has_lag ? (json_int_t)member->lag_entries : -1, "unreachable_since_s",
+                     number_if(!is_up, member->unreachable_since_s), "version", member->version,
+                     "disk_bytes", number_if(has_disk, (json_int_t)member->disk_bytes),
+                     "disk_free_bytes", number_if(has_disk, (json_int_t)member->disk_free_bytes),
+                     "clock_ahead_ms", number_if(member->has_clock, member->clock_ahead_ms));
+}
+
+static json_t *members_json(struct replica *replica, const struct health *health)
+{
     struct quorum_servers servers = {.count = 0};
-    struct raft_status raft;
     json_t *list = json_array();
 
-    replica_raft_status(replica, &raft);
-    if (reconfig_servers(replica, members, &servers) != ERR_OK) {
+    if (replica->identity.formed &&
+        reconfig_servers(replica, members_now(replica), &servers) != ERR_OK) {
         return list;
     }
-    for (size_t i = 0; i < members->count; i++) {
-        const struct raft_member *member = &members->member[i];
-        bool is_self = member->id == replica->identity.id;
-        bool is_up = is_self || replica->env.peer_is_connected(replica->env.context, member->id);
-        const char *role = member->id == replica->leader ? "leader"
-                           : member->voter               ? "follower"
-                                                         : "learner";
-        (void)json_array_append_new(
-            list, json_pack("{s:I, s:s, s:s, s:s, s:b, s:b, s:I}", "id", (json_int_t)member->id,
-                            "address", member->address, "clients", servers.server[i].clients,
-                            "role", role, "is_self", is_self, "is_up", is_up, "lag",
-                            is_self ? 0 : lag_of(&raft, member->id)));
+    for (size_t i = 0; i < health->member_count; i++) {
+        const char *clients = i < servers.count ? servers.server[i].clients : "";
+        (void)json_array_append_new(list, member_json(&health->member[i], clients));
     }
     return list;
+}
+
+static json_t *health_json(const struct health *health)
+{
+    json_t *reasons = json_array();
+
+    for (size_t i = 0; i < health->reason_count; i++) {
+        const struct health_reason *reason = &health->reason[i];
+        (void)json_array_append_new(
+            reasons, json_pack("{s:s, s:I, s:s}", "kind", health_risk_name(reason->risk), "member",
+                               (json_int_t)reason->member, "text", reason->text));
+    }
+    return json_pack("{s:s, s:s, s:i, s:o}", "state", health_state_name(health->state), "summary",
+                     health->summary, "spare_voters", health->spare_voters, "reasons", reasons);
 }
 
 /* ---- the last minutes ---- */
@@ -81,6 +94,12 @@ static json_t *past_json(const struct past *past)
 }
 
 /* ---- sessions and their locks ---- */
+
+/* Without the prefix, quorumctl would take the digits for the decimal id of another session. */
+static json_t *session_id_json(uint64_t id)
+{
+    return json_sprintf("0x%" PRIx64, id);
+}
 
 struct session_list {
     struct tree_session session[SESSIONS_SHOWN];
@@ -131,14 +150,13 @@ static json_t *session_json(struct replica *replica, const struct tree_session *
     const struct session *session = sessions_find(replica->sessions, from->id);
     const struct client *client = session != NULL ? session->client : NULL;
     const struct client_name *name = client != NULL ? &client->name : &from->client;
-    json_t *json =
-        json_pack("{s:o, s:i, s:I, s:I, s:o, s:o, s:I}", "id", json_sprintf("%" PRIx64, from->id),
-                  "timeout_ms", (int)from->timeout_ms, "ephemerals",
-                  (json_int_t)tree_session_ephemerals(replica->tree, from->id), "locks",
-                  (json_int_t)tree_session_locks(replica->tree, from->id), "host",
-                  json_of_name(name->host, strlen(name->host)), "program",
-                  json_of_name(name->program, strlen(name->program)), "changes",
-                  (json_int_t)(session != NULL ? session->changes : 0));
+    json_t *json = json_pack("{s:o, s:i, s:I, s:I, s:o, s:o, s:I}", "id", session_id_json(from->id),
+                             "timeout_ms", (int)from->timeout_ms, "ephemerals",
+                             (json_int_t)tree_session_ephemerals(replica->tree, from->id), "locks",
+                             (json_int_t)tree_session_locks(replica->tree, from->id), "host",
+                             json_of_name(name->host, strlen(name->host)), "program",
+                             json_of_name(name->program, strlen(name->program)), "changes",
+                             (json_int_t)(session != NULL ? session->changes : 0));
 
     if (client != NULL) {
         (void)json_object_set_new(json, "address", json_string(client->origin.address));
@@ -155,11 +173,11 @@ static json_t *locks_json(struct replica *replica, const struct lock_list *locks
         const char *kind = locks->lock[i].space == LOCK_FLOCK   ? "flock"
                            : locks->lock[i].space == LOCK_RANGE ? "fcntl"
                                                                 : "lock";
-        (void)json_array_append_new(
-            list,
-            json_pack("{s:o, s:s, s:o, s:b}", "path", json_of_path(replica, locks->lock[i].ino),
-                      "kind", kind, "session", json_sprintf("%" PRIx64, locks->lock[i].session),
-                      "waits", locks->lock[i].waits));
+        (void)json_array_append_new(list, json_pack("{s:o, s:s, s:o, s:b}", "path",
+                                                    json_of_path(replica, locks->lock[i].ino),
+                                                    "kind", kind, "session",
+                                                    session_id_json(locks->lock[i].session),
+                                                    "waits", locks->lock[i].waits));
     }
     return list;
 }
@@ -235,7 +253,10 @@ static json_t *large_json(struct replica *replica)
 enum err answer_status(const struct question *question, struct answer *answer)
 {
     struct replica *replica = question->replica;
-    const char *refusal = requests_refusal(replica);
+    struct health health;
+
+    health_judge(replica, &health);
+    const char *refusal = health.state == HEALTH_NO_CHANGES ? health.refusal : NULL;
     json_t *json = json_pack(
         "{s:s, s:I, s:I, s:I, s:s?, s:I, s:I, s:I, s:I, s:I, s:I}", "version", version_text,
         "replica", (json_int_t)replica->identity.id, "leader", (json_int_t)replica->leader, "term",
@@ -245,7 +266,9 @@ enum err answer_status(const struct question *question, struct answer *answer)
         (json_int_t)((replica->now_ms - replica->started_ms) / 1000), "step_s",
         (json_int_t)(PAST_STEP_MS / 1000), "connections", (json_int_t)replica->clients->count);
 
-    (void)json_object_set_new(json, "members", members_json(replica));
+    (void)json_object_set_new(json, "time_ms", json_integer(replica->time_ns / 1000000));
+    (void)json_object_set_new(json, "health", health_json(&health));
+    (void)json_object_set_new(json, "members", members_json(replica, &health));
     (void)json_object_set_new(json, "past", past_json(question->past));
     (void)json_object_set_new(json, "slow", slow_json(replica));
     (void)json_object_set_new(json, "large", large_json(replica));

@@ -23,6 +23,7 @@
 #include "server/native/feed.h"
 #include "server/native/restored.h"
 #include "server/native/short_names.h"
+#include "server/native/status_health.h"
 
 #define PROTOCOL_VERSION 1u
 #define PINGS_IN_MS      2u /* that a replica asks for, from all of its clients together */
@@ -78,6 +79,17 @@ void native_serving(struct replica *replica)
     }
 }
 
+/* The client learns why it has to wait for its Welcome. */
+static void send_health(struct replica *replica, struct client *client)
+{
+    struct status_health health;
+    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
+    status_health_fill(replica, client, &health);
+    message.body_case = WIRE__TO_CLIENT__BODY_HEALTH;
+    message.health = &health.message;
+    native_send(replica, client, &message);
+}
+
 static void take_name(const ProtobufCBinaryData *bytes, char *out, size_t size)
 {
     (void)snprintf(out, size, "%.*s", (int)(bytes->len < size ? bytes->len : size),
@@ -102,6 +114,8 @@ static enum err take_hello(struct replica *replica, struct client *client,
     native->hello_waits = true;
     if (replica->serving) {
         send_welcome(replica, client);
+    } else if (hello->health) {
+        send_health(replica, client);
     }
     return ERR_OK;
 }

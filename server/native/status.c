@@ -9,13 +9,13 @@
 
 #include "common/logging.h"
 #include "server/base/state.h"
-#include "server/clients/admission.h"
 #include "server/clients/command.h"
 #include "server/clients/member_asks.h"
 #include "server/clients/session.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
 #include "server/native/native.h"
+#include "server/native/status_health.h"
 
 static const char *role_name(enum raft_role role)
 {
@@ -54,8 +54,10 @@ void status_answer(struct replica *replica, struct client *client, uint64_t call
     status.zookeeper_zxid = tree_zookeeper_zxid(replica->tree, replica->applied_index);
     status.feature_level_known = replica->options.feature_level;
     status.ensemble = wire_bytes(replica->identity.ensemble, ENSEMBLE_ID_BYTES);
-    const char *refusal = requests_refusal(replica);
-    status.refusal = refusal != NULL ? wire_bytes(refusal, strlen(refusal)) : status.refusal;
+    struct status_health health;
+    status_health_fill(replica, client, &health);
+    status.health = &health.message;
+    status.refusal = wire_bytes(health.health.refusal, strlen(health.health.refusal));
     Wire__Answer answer = WIRE__ANSWER__INIT;
     answer.call = call;
     answer.zxid = replica->applied_index;

@@ -26,6 +26,7 @@
 #include "common/logging.h"
 #include "common/parse.h"
 #include "common/refusal.h"
+#include "common/text.h"
 #include "server/net/peer_wire.h"
 
 #define DIAL_MS_MIN         50u /* between two attempts; doubles up to the other */
@@ -35,6 +36,8 @@
 #define INTRODUCE_MS        3000u /* for connecting and introducing itself */
 #define PEER_SILENT_MS      3000u /* sent bytes that nobody confirms */
 #define NOT_ENCRYPTED       "it does not encrypt what it sends"
+#define THEY_REFUSE         "it refuses this replica: see refused_by_peer in the log"
+#define NO_ANSWER           "no answer"
 
 struct peer_conn {
     LIST_ENTRY(peer_conn) link;
@@ -60,8 +63,9 @@ struct dialed {
     bool is_up;             /* it has introduced itself: messages can be sent */
     uint64_t next_ms;
     uint64_t pause_ms;
-    bool is_refused; /* by the other side, and the log says so; until that one comes itself */
-    size_t attempt;  /* its name may have several addresses */
+    bool is_refused;   /* by the other side, and the log says so; until that one comes itself */
+    size_t attempt;    /* its name may have several addresses */
+    char trouble[160]; /* why the last attempt failed */
 };
 
 struct peer_conns {
@@ -92,6 +96,18 @@ static enum log_level level_of(const struct dialed *dialed)
 }
 
 /* ---- ends ---- */
+
+/* The side that finds a wrong key first closes the connection, perhaps before its own proof is sent. So an end in
+ * the middle of the introduction does not replace that reason. */
+static void note_trouble(const struct peer_conn *conn, const char *reason)
+{
+    struct dialed *dialed = conn->dialed;
+
+    if (dialed != NULL && (conn->limit_ms == 0 || conn->handshake.other.len == 0 ||
+                           strcmp(dialed->trouble, PEER_HAS_OTHER_KEY) != 0)) {
+        text_plain(dialed->trouble, sizeof(dialed->trouble), reason, strlen(reason));
+    }
+}
 
 static void dial_later(struct dialed *dialed)
 {
@@ -126,6 +142,7 @@ static void give_up(struct peer_conn *conn)
 
 static void refuse(struct peer_conn *conn, const char *reason)
 {
+    note_trouble(conn, reason);
     refusal_log("net", "peer_refused", "address", conn->address, reason,
                 "peer=%" PRIu64 " action=closed", conn->id);
     give_up(conn);
@@ -141,6 +158,7 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
         refuse(conn, reason);
         return;
     }
+    note_trouble(conn, reason);
     if (was_up && conn->dialed != NULL) {
         logging_write(level_of(conn->dialed), "net", "peer_lost",
                       "peer=%" PRIu64 " address=%s reason=\"%s\"", conn->dialed->id, conn->address,
@@ -214,6 +232,7 @@ static void turn_away(struct peer_conn *conn, const char *why)
     struct buffer *out = is_dialer(conn) ? NULL : stream_send_begin(conn->stream);
 
     if (out == NULL) {
+        note_trouble(conn, why);
         give_up(conn);
         return;
     }
@@ -325,6 +344,7 @@ static void take_introduction(struct peer_conn *conn, const struct frame *frame)
         stream_send_end(conn->stream, ERR_OK);
     }
     if (err == ERR_STRANGER) {
+        note_trouble(conn, PEER_HAS_OTHER_KEY);
         refuse(conn, "it does not know the key");
     } else if (err != ERR_OK) {
         refuse(conn, err_text(err));
@@ -417,6 +437,7 @@ static enum err take_refusal(struct peer_conn *conn, const struct frame *frame)
                      (int)message->refused->reason.len,
                      (const char *)message->refused->reason.data);
         }
+        note_trouble(conn, THEY_REFUSE);
         dialed->is_refused = true;
         give_up(conn);
     }
@@ -476,6 +497,13 @@ bool peer_conns_is_connected(const struct peer_conns *conns, uint64_t replica)
         }
     }
     return false;
+}
+
+const char *peer_conns_trouble(struct peer_conns *conns, uint64_t replica)
+{
+    const struct dialed *dialed = find_dialed(conns, replica);
+
+    return dialed != NULL && !dialed->is_up ? dialed->trouble : "";
 }
 
 size_t peer_conns_unsent_bytes(struct peer_conns *conns, uint64_t replica)
@@ -631,7 +659,9 @@ uint64_t peer_conns_turn(struct peer_conns *conns, uint64_t now_ms)
             continue;
         }
         if (conn->dialed != NULL) {
-            log_debug("net", "peer_unreachable", "address=%s reason=\"no answer\"", conn->address);
+            log_debug("net", "peer_unreachable", "address=%s reason=\"" NO_ANSWER "\"",
+                      conn->address);
+            note_trouble(conn, NO_ANSWER);
             give_up(conn);
         } else {
             refuse(conn, conn->is_plain ? NOT_ENCRYPTED : "it did not introduce itself in time");

@@ -16,7 +16,7 @@ tests:
       - eval_time: 1m
         alertname: QuorumfsTakesNoChanges
         exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: &none
-          {summary: No replica takes changes, description: 'Fewer than half of the members reach each other, or a disk is full. See docs/operations.md, "A majority is lost".'}}]
+          {summary: No replica takes changes, description: 'No majority of the members reach each other, or their disks are full. `quorumctl status` says which; see docs/operations.md, "Health".'}}]
   - name: they run, and no majority reaches each other
     interval: 10s
     input_series:
@@ -38,3 +38,34 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: quorumfs, instance: 'host1:8080'}
             exp_annotations: {summary: 'The replica host1:8080 does not serve', description: One more lost replica may stop all changes. Look at its log.}
+  - name: each trouble of a member sounds once, however many replicas report it
+    interval: 1m
+    input_series:
+      - {series: 'quorumfs_ready{instance="a"}', values: '1x70'}
+      - {series: 'quorumfs_ready{instance="b"}', values: '1x70'}
+      - {series: 'quorumfs_member_risk{instance="a",member="3",reason="unreachable"}', values: '0 1x70'}
+      - {series: 'quorumfs_member_risk{instance="b",member="3",reason="unreachable"}', values: '0 1x70'}
+      - {series: 'quorumfs_member_risk{instance="a",member="2",reason="unreachable"}', values: '0x70'}
+      # This replica is cut off and misses all others.
+      - {series: 'quorumfs_ready{instance="c"}', values: '0x70'}
+      - {series: 'quorumfs_member_risk{instance="c",member="1",reason="unreachable"}', values: '0 1x70'}
+      - {series: 'quorumfs_member_risk{instance="a",member="2",reason="disk"}', values: '0 1x70'}
+      - {series: 'quorumfs_member_risk{instance="b",member="2",reason="disk"}', values: '0 1x70'}
+      - {series: 'quorumfs_member_risk{instance="a",member="1",reason="clock"}', values: '0 1x70'}
+      - {series: 'quorumfs_member_risk{instance="a",member="2",reason="behind"}', values: '0 1x70'}
+      - {series: 'quorumfs_member_lag_entries{instance="a",member="1"}', values: '0x70'}
+      - {series: 'quorumfs_member_lag_entries{instance="a",member="4"}', values: '0 20000x70'}
+      - {series: 'quorumfs_member_info{instance="a",member="1",version="0.1.0"}', values: '1x70'}
+      - {series: 'quorumfs_member_info{instance="b",member="1",version="0.1.0"}', values: '1x70'}
+      - {series: 'quorumfs_member_info{instance="a",member="2",version="unknown"}', values: '1x70'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 30s, exp_samples: []}
+      - expr: count by (alertname, member) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="QuorumfsMemberUnreachable",member="3"}', value: 1}
+          - {labels: '{alertname="QuorumfsMemberOutOfSpace",member="2"}', value: 1}
+          - {labels: '{alertname="QuorumfsClockWrong",member="1"}', value: 1}
+          - {labels: '{alertname="QuorumfsReplicaBehind",member="2"}', value: 1}
+          - {labels: '{alertname="QuorumfsReplicaBehind",member="4"}', value: 1}
+          - {labels: '{alertname="QuorumfsVersionsDiffer"}', value: 1}

@@ -33,6 +33,9 @@ static void send_peer(void *context, uint64_t replica, const Wire__PeerMessage *
 {
     struct conductor_fixture *fixture = context;
     (void)replica;
+    if (message->body_case == WIRE__PEER_MESSAGE__BODY_REPORT) {
+        return;
+    }
     if (message->body_case != WIRE__PEER_MESSAGE__BODY_FORWARD_REFUSED) {
         fail_msg("a message to nobody");
     }

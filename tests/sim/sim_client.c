@@ -299,6 +299,7 @@ static void receive(struct sim_client *client, const Wire__ToClient *message)
         client->reclaiming = false;
         shown(client, message->reclaimed->zxid, true);
         break;
+    case WIRE__TO_CLIENT__BODY_HEALTH:
     case WIRE__TO_CLIENT__BODY_WATCH_CHANGES:
         sim_failed(client->sim, "changes that nobody watches", client->id, 0);
         break;

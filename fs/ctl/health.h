@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Prints the health that a replica has sent. `health` is NULL if the replica is of a release that sends none.
+ */
+#ifndef QUORUMFS_CTL_HEALTH_H
+#define QUORUMFS_CTL_HEALTH_H
+
+#include "fs/ctl/ctl.h"
+
+/* The line "health ...". */
+void health_print_summary(const Wire__Health *health);
+/* An empty line and a table, if there are members. */
+void health_print_members(const Wire__Health *health);
+/* Sets "health" and "members"; unknown figures are null. */
+void health_put_json(json_t *object, const Wire__Health *health);
+
+#endif

@@ -1,0 +1,349 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Judges the health: first the figures and risks of each member, then the sentences. Changes nothing.
+ */
+#include "server/ensemble/health.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/text.h"
+#include "common/version.h"
+#include "server/ensemble/agreed_time.h"
+#include "server/ensemble/members.h"
+#include "server/ensemble/reports.h"
+#include "server/ensemble/upkeep.h"
+
+/* A disk is a risk with less than a tenth free, within these bounds. */
+#define DISK_PART      10u
+#define DISK_BYTES_MIN (UINT64_C(32) * MIB)
+#define DISK_BYTES_MAX (UINT64_C(1024) * MIB)
+
+#define DAY_S      86400
+#define USUAL_PORT ":2888"
+
+/* Appends to a string, as far as there is room. */
+__attribute__((format(printf, 3, 4))) static void append(char *text, size_t bytes,
+                                                         const char *format, ...)
+{
+    size_t len = strlen(text);
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text + len, bytes - len, format, arguments);
+    va_end(arguments);
+}
+
+#define SAY(text, ...) append(text, HEALTH_TEXT_BYTES, __VA_ARGS__)
+
+/* ---- members ---- */
+
+static const char *trouble_of(const struct replica *replica, uint64_t id)
+{
+    const struct replica_env *env = &replica->env;
+
+    return env->peer_trouble != NULL ? env->peer_trouble(env->context, id) : "";
+}
+
+/* A member that either this replica or the leader cannot reach is of no help when a third one fails. */
+static void look_at_link(const struct replica *replica, const struct peer *peer,
+                         const struct progress *progress, struct health_member *out)
+{
+    struct absence absence = peer != NULL ? reports_absence(replica, peer) : progress->absence;
+
+    if (progress->absence.is_absent &&
+        (!absence.is_absent || progress->absence.since_ms < absence.since_ms)) {
+        absence = progress->absence;
+    }
+    if (absence.is_absent) {
+        uint64_t ago_ms = replica->now_ms - (uint64_t)absence.since_ms;
+        out->has[RISK_UNREACHABLE] = true;
+        out->unreachable_since_s = (int64_t)((uint64_t)replica->time_ns / 1000000 - ago_ms) / 1000;
+    }
+}
+
+static void look_at_disk(const struct replica *replica, const struct peer *peer,
+                         struct health_member *out)
+{
+    if (out->is_self) {
+        out->version = version_text;
+        replica->env.disk_space(replica->env.context, &out->disk_bytes, &out->disk_free_bytes);
+    } else if (peer != NULL && peer->version[0] != '\0') {
+        out->version = peer->version;
+        out->disk_bytes = peer->disk_bytes;
+        out->disk_free_bytes = peer->disk_free_bytes;
+    }
+    uint64_t enough = out->disk_bytes / DISK_PART;
+    enough = enough < DISK_BYTES_MIN ? DISK_BYTES_MIN : enough;
+    enough = enough > DISK_BYTES_MAX ? DISK_BYTES_MAX : enough;
+    out->has[RISK_DISK] =
+        upkeep_is_low(replica, out->id) || (out->disk_bytes != 0 && out->disk_free_bytes < enough);
+}
+
+static void look_at(const struct replica *replica, const struct raft_member *member,
+                    struct health_member *out)
+{
+    const struct peer *peer = peers_find(replica->peers, member->id);
+    const char *role = member->voter ? "follower" : "learner";
+    struct progress progress = {.id = member->id};
+
+    (void)reports_progress(replica, member->id, &progress);
+    *out = (struct health_member){.id = member->id,
+                                  .address = member->address,
+                                  .role = member->id == replica->leader ? "leader" : role,
+                                  .is_voter = member->voter,
+                                  .is_self = member->id == replica->identity.id,
+                                  .has_lag = progress.has_lag,
+                                  .lag_entries = progress.lag_entries};
+    look_at_link(replica, peer, &progress, out);
+    if (out->has[RISK_UNREACHABLE]) {
+        return;
+    }
+    look_at_disk(replica, peer, out);
+    out->has_clock =
+        agreed_time_ahead(replica->agreed_time, member->id, replica->now_ms, &out->clock_ahead_ms);
+    out->has[RISK_CLOCK] = out->has_clock && imaxabs(out->clock_ahead_ms) > CLOCK_NEAR_MS;
+    out->has[RISK_BEHIND] = progress.is_behind || member->joining;
+}
+
+static bool is_missing(const struct health_member *member)
+{
+    return member->has[RISK_UNREACHABLE] || member->has[RISK_BEHIND];
+}
+
+static void look_at_members(const struct replica *replica, struct health *health)
+{
+    const struct raft_members *members =
+        replica->identity.formed ? members_now(replica) : &replica->options.configured;
+
+    health->spare_voters = -(int)(raft_members_voters(members) / 2 + 1);
+    if (members_has_left(replica)) {
+        return; /* It hears nothing of the members any more. */
+    }
+    health->member_count = members->count;
+    for (size_t i = 0; i < members->count; i++) {
+        look_at(replica, &members->member[i], &health->member[i]);
+        health->spare_voters += health->member[i].is_voter && !is_missing(&health->member[i]);
+    }
+}
+
+/* ---- reasons ---- */
+
+static void say_unreachable(const struct replica *replica, const struct health_member *member,
+                            char *text)
+{
+    const char *trouble = trouble_of(replica, member->id);
+    time_t since = (time_t)member->unreachable_since_s;
+    struct tm date = {.tm_year = 0};
+
+    (void)gmtime_r(&since, &date);
+    SAY(text, "member %" PRIu64 " is unreachable since ", member->id);
+    if (replica->time_ns / 1000000000 - since >= DAY_S) {
+        SAY(text, "%04d-%02d-%02d ", date.tm_year + 1900, date.tm_mon + 1, date.tm_mday);
+    }
+    SAY(text, "%02d:%02d UTC", date.tm_hour, date.tm_min);
+    if (trouble[0] != '\0') {
+        SAY(text, " (%s)", trouble);
+    }
+}
+
+static void say_behind(const struct replica *replica, const struct health_member *member,
+                       char *text)
+{
+    if (raft_members_find(members_now(replica), member->id)->joining) {
+        SAY(text, "member %" PRIu64 " does not vote until it has caught up", member->id);
+    } else {
+        SAY(text, "member %" PRIu64 " is behind by %" PRIu64 " %s", member->id, member->lag_entries,
+            member->lag_entries == 1 ? "entry" : "entries");
+    }
+}
+
+static void say_disk(const struct replica *replica, const struct health_member *member, char *text)
+{
+    (void)replica;
+    SAY(text, "the disk of member %" PRIu64 " is nearly full", member->id);
+    if (member->version != NULL) {
+        SAY(text, " (%s left)", text_of_bytes(member->disk_free_bytes).text);
+    }
+}
+
+static void say_clock(const struct replica *replica, const struct health_member *member, char *text)
+{
+    (void)replica;
+    SAY(text, "the clock of member %" PRIu64 " is %s %s", member->id,
+        text_of_ms((uint64_t)imaxabs(member->clock_ahead_ms)).text,
+        member->clock_ahead_ms > 0 ? "ahead" : "behind");
+}
+
+static const struct {
+    const char *name;
+    void (*say)(const struct replica *replica, const struct health_member *member, char *text);
+} risks[HEALTH_RISKS] = {
+    [RISK_UNREACHABLE] = {"unreachable", say_unreachable},
+    [RISK_BEHIND] = {"behind", say_behind},
+    [RISK_DISK] = {"disk", say_disk},
+    [RISK_CLOCK] = {"clock", say_clock},
+};
+
+/* Returns the last reason that it added; NULL: no member has this risk. */
+static struct health_reason *add_reasons(const struct replica *replica, enum health_risk risk,
+                                         struct health *health)
+{
+    struct health_reason *reason = NULL;
+
+    for (size_t i = 0; i < health->member_count; i++) {
+        if (health->member[i].has[risk]) {
+            reason = &health->reason[health->reason_count++];
+            reason->risk = risk;
+            reason->member = health->member[i].id;
+            risks[risk].say(replica, &health->member[i], reason->text);
+        }
+    }
+    return reason;
+}
+
+static void list_reasons(const struct replica *replica, struct health *health)
+{
+    struct health_reason *unreachable = add_reasons(replica, RISK_UNREACHABLE, health);
+    struct health_reason *behind = add_reasons(replica, RISK_BEHIND, health);
+    struct health_reason *last = behind != NULL ? behind : unreachable;
+
+    if (last != NULL && health->refusal[0] == '\0') {
+        if (health->spare_voters > 0) {
+            SAY(last->text, ": %d more %s fail", health->spare_voters,
+                health->spare_voters == 1 ? "voter may" : "voters may");
+        } else {
+            SAY(last->text, ": one more failure stops all changes");
+        }
+    }
+    (void)add_reasons(replica, RISK_DISK, health);
+    (void)add_reasons(replica, RISK_CLOCK, health);
+}
+
+/* ---- why no changes are taken ---- */
+
+static void say_host(const char *before, const char *address, char *text)
+{
+    const char *port = strrchr(address, ':');
+    bool is_usual = port != NULL && strcmp(port, USUAL_PORT) == 0;
+    char host[ADDRESS_BYTES_MAX + 1];
+
+    text_plain(host, sizeof host, address, is_usual ? (size_t)(port - address) : strlen(address));
+    SAY(text, "%s%s", before, host);
+}
+
+static void say_forming(const struct replica *replica, struct health *health)
+{
+    bool has_ensemble = false;
+    size_t missing = 0;
+
+    for (size_t i = 0; i < replica->peers->count; i++) {
+        has_ensemble |= replica->peers->peer[i].known && !replica->peers->peer[i].empty;
+    }
+    if (replica->options.join || has_ensemble) {
+        SAY(health->refusal, "this replica is empty and waits until the leader takes it in; a new "
+                             "member needs 'quorumctl members add'");
+        return;
+    }
+    SAY(health->refusal, "the first start needs all members: this replica waits for ");
+    for (size_t i = 0; i < health->member_count; i++) {
+        if (health->member[i].has[RISK_UNREACHABLE]) {
+            say_host(missing++ != 0 ? ", " : "", health->member[i].address, health->refusal);
+        }
+    }
+    if (missing == 0) {
+        say_host("", health->member[0].address, health->refusal);
+        SAY(health->refusal, " to reach all others");
+    }
+}
+
+/* Whether the members that would complete a majority answer, but with another key. */
+static bool is_locked_out(const struct replica *replica, const struct health *health)
+{
+    int strangers = 0;
+
+    for (size_t i = 0; i < health->member_count; i++) {
+        const struct health_member *member = &health->member[i];
+        strangers += member->is_voter && member->has[RISK_UNREACHABLE] &&
+                     strcmp(trouble_of(replica, member->id), PEER_HAS_OTHER_KEY) == 0;
+    }
+    return strangers != 0 && health->spare_voters < 0 && health->spare_voters + strangers >= 0;
+}
+
+static void say_refusal(const struct replica *replica, struct health *health)
+{
+    char *text = health->refusal;
+
+    if (members_has_left(replica)) {
+        SAY(text, "this replica was removed from the ensemble: stop it; it can join again with an "
+                  "empty data folder and a new id");
+    } else if (replica->leader == 0 && is_locked_out(replica, health)) {
+        SAY(text, "this replica and other members have different keys: key_file needs the same "
+                  "content on all hosts");
+    } else if (!replica->identity.formed) {
+        say_forming(replica, health);
+    } else if (replica->leader == 0) {
+        SAY(text, "there is no leader: %s",
+            health->spare_voters < 0 ? "no majority of the members can be reached"
+                                     : "the members have not elected one yet");
+    } else if (!replica->serving) {
+        SAY(text, "this replica has not caught up with the others yet");
+    } else if (upkeep_refuses_growth(replica)) {
+        SAY(text, "the disk of a member is nearly full");
+    } else if (reports_commits_hang(replica)) {
+        SAY(text, "no majority of the members saves changes: their disks are full or hang");
+    }
+}
+
+/* ---- the verdict ---- */
+
+static const struct {
+    const char *name;
+    const char *text;
+} states[HEALTH_STATES] = {
+    [HEALTH_WORKS] = {"works", "works"},
+    [HEALTH_AT_RISK] = {"at_risk", "at risk"},
+    [HEALTH_NO_CHANGES] = {"no_changes", "no changes"},
+};
+
+static void summarize(struct health *health)
+{
+    const char *before = ": ";
+
+    append(health->summary, sizeof health->summary, "%s", states[health->state].text);
+    if (health->refusal[0] != '\0') {
+        append(health->summary, sizeof health->summary, ": %s", health->refusal);
+        before = "; ";
+    }
+    for (size_t i = 0; i < health->reason_count; i++) {
+        append(health->summary, sizeof health->summary, "%s%s", before, health->reason[i].text);
+        before = "; ";
+    }
+}
+
+void health_judge(const struct replica *replica, struct health *out)
+{
+    memset(out, 0, sizeof *out);
+    look_at_members(replica, out);
+    say_refusal(replica, out);
+    list_reasons(replica, out);
+    if (out->refusal[0] != '\0') {
+        out->state = HEALTH_NO_CHANGES;
+    } else if (out->reason_count != 0) {
+        out->state = HEALTH_AT_RISK;
+    }
+    summarize(out);
+}
+
+const char *health_state_name(enum health_state state)
+{
+    return states[state].name;
+}
+
+const char *health_risk_name(enum health_risk risk)
+{
+    return risks[risk].name;
+}

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The health of the ensemble as this replica sees it (docs/operations.md, "Health"). The page, quorumctl, the metrics,
+ * /ready and the log all show this one verdict. Thread of the loop.
+ */
+#ifndef QUORUMFS_SERVER_ENSEMBLE_HEALTH_H
+#define QUORUMFS_SERVER_ENSEMBLE_HEALTH_H
+
+#include "server/base/state.h"
+
+#define HEALTH_TEXT_BYTES    400u  /* of one sentence; longer ones are cut */
+#define HEALTH_SUMMARY_BYTES 1500u /* of all sentences */
+
+enum health_state {
+    HEALTH_WORKS,
+    HEALTH_AT_RISK,    /* it takes changes, and a member has a risk */
+    HEALTH_NO_CHANGES, /* this replica takes none: `refusal` says why */
+};
+#define HEALTH_STATES 3u
+
+/* The troubles of a member. */
+enum health_risk {
+    RISK_UNREACHABLE,
+    RISK_BEHIND, /* it does not save the leader's entries in time, or does not vote yet */
+    RISK_DISK,
+    RISK_CLOCK,
+};
+#define HEALTH_RISKS 4u
+
+struct health_member {
+    uint64_t id;
+    const char *address;
+    const char *role; /* leader, follower, learner */
+    bool is_voter;
+    bool is_self;
+    bool has[HEALTH_RISKS];
+    int64_t unreachable_since_s; /* since 1970; 0: it is reachable */
+    /* NULL: it reports neither version nor disk, because it is unreachable or of an older release. */
+    const char *version;
+    uint64_t disk_bytes;
+    uint64_t disk_free_bytes;
+    bool has_clock;
+    int64_t clock_ahead_ms; /* of the time that the ensemble agrees on */
+    bool has_lag;
+    uint64_t lag_entries;
+};
+
+struct health_reason {
+    enum health_risk risk;
+    uint64_t member;
+    char text[HEALTH_TEXT_BYTES];
+};
+
+/* Its pointers are valid until the replica gets its next event or turn. All texts are ASCII without quotation marks. */
+struct health {
+    enum health_state state;
+    char summary[HEALTH_SUMMARY_BYTES]; /* "at risk: member 1 is unreachable since ..." */
+    char refusal[HEALTH_TEXT_BYTES];    /* "": this replica takes changes */
+    int spare_voters;                   /* that may still fail; negative: no majority works */
+    size_t member_count;
+    struct health_member member[MEMBERS_MAX];
+    size_t reason_count;
+    struct health_reason reason[MEMBERS_MAX * HEALTH_RISKS];
+};
+
+void health_judge(const struct replica *replica, struct health *out);
+
+/* Words for programs: "at_risk", "unreachable". */
+const char *health_state_name(enum health_state state);
+const char *health_risk_name(enum health_risk risk);
+
+#endif

@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Sends and takes the reports of replicas. Older releases read only the two flags about space in a report, and send
+ * one only when their disk is low.
+ *
+ * Invariant: delays are counted in rounds, not in time, so a leader that was paused blames no follower.
+ */
+#include "server/ensemble/reports.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/text.h"
+#include "common/version.h"
+#include "server/ensemble/agreed_time.h"
+#include "server/ensemble/members.h"
+#include "server/ensemble/upkeep.h"
+
+#define ROUND_MS    1000u
+#define SILENT_MS   3000u /* a peer that should speak is unreachable after this silence */
+#define LATE_ROUNDS 5u    /* an entry that is missing for so many rounds is late */
+
+struct reports {
+    uint64_t round_due_ms;
+    bool is_due;
+    uint64_t term;      /* of the goals, and of the leader's report below */
+    struct goal commit; /* on the leader */
+    /* On a follower: the leader's last report. */
+    bool commits_hang;
+    size_t progress_count;
+    struct progress progress[MEMBERS_MAX];
+};
+
+struct reports *reports_new(void)
+{
+    return calloc(1, sizeof(struct reports));
+}
+
+void reports_free(struct reports *reports)
+{
+    free(reports);
+}
+
+/* ---- rounds ---- */
+
+static void pursue(struct goal *goal, uint64_t reached_index, uint64_t last_index)
+{
+    if (reached_index >= goal->index) {
+        *goal = (struct goal){.index = last_index};
+    } else {
+        goal->rounds++;
+    }
+}
+
+static bool is_late(const struct goal *goal, uint64_t reached_index)
+{
+    return goal->rounds >= LATE_ROUNDS && reached_index < goal->index;
+}
+
+/* Goals and the leader's report count for one term. */
+static void follow_term(const struct replica *replica)
+{
+    struct reports *reports = replica->reports;
+
+    if (reports->term == replica->term) {
+        return;
+    }
+    *reports = (struct reports){.term = replica->term};
+    for (size_t i = 0; i < replica->peers->count; i++) {
+        replica->peers->peer[i].goal = (struct goal){.index = 0};
+    }
+}
+
+static void take_round(const struct replica *replica)
+{
+    struct raft_status raft;
+
+    if (replica->role != RAFT_LEADER) {
+        return;
+    }
+    replica_raft_status(replica, &raft);
+    pursue(&replica->reports->commit, raft.commit_index, raft.last_index);
+    for (size_t i = 0; i < raft.peer_count; i++) {
+        struct peer *peer = peers_find(replica->peers, raft.peer[i].id);
+        if (peer != NULL) {
+            pursue(&peer->goal, raft.peer[i].match_index, raft.last_index);
+        }
+    }
+}
+
+/* Followers of older releases say nothing to each other, nor do replicas before the ensemble has formed. Then the
+ * connection is the only sign of life. */
+static void excuse_silence(const struct replica *replica, struct peer *peer)
+{
+    bool should_speak = peer->version[0] != '\0' || peer->id == replica->leader ||
+                        (replica->role == RAFT_LEADER && !peer->empty);
+
+    if (peer->heard_ms == 0) {
+        peer->heard_ms = replica->now_ms;
+    } else if (!should_speak) {
+        reports_heard(replica, peer);
+    }
+}
+
+/* ---- the leader's view ---- */
+
+static struct progress progress_of(const struct replica *replica, const struct raft_status *raft,
+                                   const struct raft_peer_status *status)
+{
+    const struct peer *peer = peers_find(replica->peers, status->id);
+    uint64_t match = status->match_index;
+
+    return (struct progress){
+        .id = status->id,
+        .has_lag = match != 0 || status->active,
+        .lag_entries = raft->last_index > match ? raft->last_index - match : 0,
+        .is_behind = peer != NULL && is_late(&peer->goal, match),
+        .absence = peer != NULL ? reports_absence(replica, peer) : (struct absence){0},
+    };
+}
+
+/* Returns how many members `out` has. */
+static size_t list_progress(const struct replica *replica, struct progress out[MEMBERS_MAX])
+{
+    const struct reports *reports = replica->reports;
+    struct raft_status raft;
+    size_t count = 0;
+
+    if (replica->leader == 0 || reports->term != replica->term) {
+        return 0;
+    }
+    if (replica->role != RAFT_LEADER) {
+        memcpy(out, reports->progress, sizeof reports->progress);
+        return reports->progress_count;
+    }
+    replica_raft_status(replica, &raft);
+    out[count++] = (struct progress){.id = replica->identity.id, .has_lag = true};
+    for (size_t i = 0; i < raft.peer_count && count < MEMBERS_MAX; i++) {
+        out[count++] = progress_of(replica, &raft, &raft.peer[i]);
+    }
+    return count;
+}
+
+/* ---- sending ---- */
+
+static void send_report(const struct replica *replica, int64_t clock_ns)
+{
+    struct progress progress[MEMBERS_MAX];
+    Wire__Progress rows[MEMBERS_MAX];
+    Wire__Progress *pointers[MEMBERS_MAX];
+    Wire__Report report = WIRE__REPORT__INIT;
+    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
+
+    report.low = upkeep_is_low(replica, replica->identity.id);
+    report.version = wire_bytes(version_text, strlen(version_text));
+    report.clock_ns = clock_ns;
+    replica->env.disk_space(replica->env.context, &report.disk_bytes, &report.disk_free_bytes);
+    if (replica->role == RAFT_LEADER) {
+        report.refuses = upkeep_refuses_growth(replica);
+        report.commits_hang = reports_commits_hang(replica);
+        report.n_progress = list_progress(replica, progress);
+        report.progress = pointers;
+    }
+    for (size_t i = 0; i < report.n_progress; i++) {
+        wire__progress__init(&rows[i]);
+        rows[i].id = progress[i].id;
+        rows[i].lag_known = progress[i].has_lag;
+        rows[i].lag_entries = progress[i].lag_entries;
+        rows[i].behind = progress[i].is_behind;
+        rows[i].unreachable = progress[i].absence.is_absent;
+        rows[i].silent_ms = replica->now_ms - (uint64_t)progress[i].absence.since_ms;
+        pointers[i] = &rows[i];
+    }
+    message.body_case = WIRE__PEER_MESSAGE__BODY_REPORT;
+    message.report = &report;
+    for (size_t i = 0; i < replica->peers->count; i++) {
+        replica->env.peer_send(replica->env.context, replica->peers->peer[i].id, &message);
+    }
+}
+
+void reports_turn(const struct replica *replica, int64_t clock_ns)
+{
+    struct reports *reports = replica->reports;
+
+    follow_term(replica);
+    for (size_t i = 0; i < replica->peers->count; i++) {
+        excuse_silence(replica, &replica->peers->peer[i]);
+    }
+    if (replica->now_ms >= reports->round_due_ms) {
+        reports->round_due_ms = replica->now_ms + ROUND_MS;
+        reports->is_due = true;
+        take_round(replica);
+    }
+    if (reports->is_due && replica->peers->count != 0) {
+        reports->is_due = false;
+        send_report(replica, clock_ns);
+    }
+}
+
+void reports_hurry(const struct replica *replica)
+{
+    replica->reports->is_due = true;
+}
+
+/* ---- taking ---- */
+
+void reports_heard(const struct replica *replica, struct peer *peer)
+{
+    if (replica->env.peer_is_connected(replica->env.context, peer->id)) {
+        peer->heard_ms = replica->now_ms;
+    }
+}
+
+static void take_progress(const struct replica *replica, const Wire__Report *report)
+{
+    struct reports *reports = replica->reports;
+
+    follow_term(replica);
+    reports->commits_hang = report->commits_hang;
+    reports->progress_count = report->n_progress;
+    for (size_t i = 0; i < report->n_progress; i++) {
+        const Wire__Progress *row = report->progress[i];
+        uint64_t since_ms = replica->now_ms - row->silent_ms;
+        reports->progress[i] = (struct progress){.id = row->id,
+                                                 .has_lag = row->lag_known,
+                                                 .lag_entries = row->lag_entries,
+                                                 .is_behind = row->behind,
+                                                 .absence = {row->unreachable, (int64_t)since_ms}};
+    }
+}
+
+enum err reports_take(const struct replica *replica, struct peer *from, const Wire__Report *report)
+{
+    if (report->n_progress > MEMBERS_MAX) {
+        return ERR_MALFORMED;
+    }
+    upkeep_take_space(replica, from, report);
+    text_plain(from->version, sizeof from->version, report->version.data, report->version.len);
+    from->disk_bytes = report->disk_bytes;
+    from->disk_free_bytes = report->disk_free_bytes;
+    if (report->clock_ns > 0 && members_is_member(replica, from)) {
+        agreed_time_heard(replica->agreed_time, from->id, report->clock_ns, replica->now_ms);
+    }
+    if (from->id == replica->leader) {
+        take_progress(replica, report);
+    }
+    return ERR_OK;
+}
+
+/* ---- looking ---- */
+
+struct absence reports_absence(const struct replica *replica, const struct peer *peer)
+{
+    uint64_t heard_ms = peer->heard_ms != 0 ? peer->heard_ms : replica->now_ms;
+    bool is_reached = replica->env.peer_is_connected(replica->env.context, peer->id) &&
+                      replica->now_ms - heard_ms < SILENT_MS;
+
+    return (struct absence){.is_absent = !is_reached, .since_ms = (int64_t)heard_ms};
+}
+
+bool reports_progress(const struct replica *replica, uint64_t id, struct progress *out)
+{
+    struct progress progress[MEMBERS_MAX];
+    size_t count = list_progress(replica, progress);
+
+    for (size_t i = 0; i < count; i++) {
+        if (progress[i].id == id) {
+            *out = progress[i];
+            return true;
+        }
+    }
+    return false;
+}
+
+bool reports_commits_hang(const struct replica *replica)
+{
+    const struct reports *reports = replica->reports;
+    struct raft_status raft;
+
+    if (reports->term != replica->term) {
+        return false;
+    }
+    if (replica->role != RAFT_LEADER) {
+        return reports->commits_hang;
+    }
+    replica_raft_status(replica, &raft);
+    return is_late(&reports->commit, raft.commit_index);
+}

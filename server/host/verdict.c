@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes the health into the log and into the line "Status" of `systemctl status`.
+ */
+#include "server/host/verdict.h"
+
+#include <string.h>
+#include <systemd/sd-daemon.h>
+#include <xxhash.h>
+
+#include "common/logging.h"
+#include "server/ensemble/health.h"
+
+/* Leaves out the figures of disks, clocks and lag, which change all the time. 0: the ensemble works. */
+static uint64_t fingerprint(const struct health *health)
+{
+    uint64_t hash = XXH3_64bits(health->refusal, strlen(health->refusal));
+
+    for (size_t i = 0; i < health->reason_count; i++) {
+        const uint64_t reason[] = {health->reason[i].risk, health->reason[i].member};
+        hash = XXH3_64bits_withSeed(reason, sizeof reason, hash);
+    }
+    return health->state == HEALTH_WORKS ? 0 : hash;
+}
+
+void verdict_tell(struct verdict *verdict, const struct replica *replica)
+{
+    struct health health;
+    uint64_t before = verdict->seen;
+
+    health_judge(replica, &health);
+    verdict->seen = fingerprint(&health);
+    if (verdict->seen != before) {
+        return;
+    }
+    (void)sd_notifyf(0, "STATUS=%s", health.summary);
+    if (verdict->seen != verdict->told) {
+        verdict->told = verdict->seen;
+        logging_write(health.state == HEALTH_WORKS ? LOG_LEVEL_INFO : LOG_LEVEL_WARN, "daemon",
+                      "health", "state=%s reason=\"%s\"", health_state_name(health.state),
+                      health.summary);
+    }
+}

@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A row for each figure of a member. Every replica shows all members, so one target is enough for the alerts.
+ */
+#include "server/http/metrics_health.h"
+
+#include <inttypes.h>
+
+#include "common/prometheus.h"
+
+/* False: the figure is unknown. */
+typedef bool figure_fn(const struct health_member *member, double *out);
+
+#define FIGURE(name, is_known, value)                                 \
+    static bool name(const struct health_member *member, double *out) \
+    {                                                                 \
+        *out = (double)(value);                                       \
+        return (is_known);                                            \
+    }
+
+FIGURE(get_up, true, member->has[RISK_UNREACHABLE] ? 0 : 1)
+FIGURE(get_disk, member->version != NULL, member->disk_bytes)
+FIGURE(get_disk_free, member->version != NULL, member->disk_free_bytes)
+FIGURE(get_clock, member->has_clock, (double)member->clock_ahead_ms / 1000)
+FIGURE(get_lag, member->has_lag, member->lag_entries)
+
+static const struct figure {
+    const char *name;
+    const char *help;
+    figure_fn *get;
+} figures[] = {
+    {"member_up", "1: this replica and the leader reach the member", get_up},
+    {"member_disk_bytes", "size of the file system of its data folder", get_disk},
+    {"member_disk_free_bytes", "free there", get_disk_free},
+    {"member_clock_ahead_seconds", "of the time that the ensemble agrees on", get_clock},
+    {"member_lag_entries", "entries of the log that a member lacks, as the leader knows", get_lag},
+};
+
+static enum err put_figure(struct buffer *out, const struct health *health,
+                           const struct figure *figure)
+{
+    enum err err = prometheus_head(out, figure->name, "gauge", figure->help);
+
+    for (size_t i = 0; i < health->member_count && err == ERR_OK; i++) {
+        double value = 0;
+        if (figure->get(&health->member[i], &value)) {
+            err = buffer_printf(out, "quorumfs_%s{member=\"%" PRIu64 "\"} %.16g\n", figure->name,
+                                health->member[i].id, value);
+        }
+    }
+    return err;
+}
+
+static enum err put_versions(struct buffer *out, const struct health *health)
+{
+    enum err err = prometheus_head(out, "member_info", "gauge",
+                                   "version of a member that is up; unknown: it reports none");
+
+    for (size_t i = 0; i < health->member_count && err == ERR_OK; i++) {
+        const struct health_member *member = &health->member[i];
+        if (!member->has[RISK_UNREACHABLE]) {
+            err = buffer_printf(out,
+                                "quorumfs_member_info{member=\"%" PRIu64 "\",version=\"%s\"} 1\n",
+                                member->id, member->version != NULL ? member->version : "unknown");
+        }
+    }
+    return err;
+}
+
+static enum err put_risks(struct buffer *out, const struct health *health)
+{
+    enum err err = prometheus_head(out, "member_risk", "gauge", "1: the member has this trouble");
+
+    for (size_t i = 0; i < health->member_count * HEALTH_RISKS && err == ERR_OK; i++) {
+        const struct health_member *member = &health->member[i / HEALTH_RISKS];
+        enum health_risk risk = (enum health_risk)(i % HEALTH_RISKS);
+        err = buffer_printf(out, "quorumfs_member_risk{member=\"%" PRIu64 "\",reason=\"%s\"} %d\n",
+                            member->id, health_risk_name(risk), member->has[risk] ? 1 : 0);
+    }
+    return err;
+}
+
+static enum err put_state(struct buffer *out, const struct health *health)
+{
+    enum err err = prometheus_head(out, "health", "gauge", "1: this replica sees this state");
+
+    for (unsigned i = 0; i < HEALTH_STATES && err == ERR_OK; i++) {
+        err = buffer_printf(out, "quorumfs_health{state=\"%s\"} %d\n",
+                            health_state_name((enum health_state)i), health->state == i ? 1 : 0);
+    }
+    if (err == ERR_OK) {
+        err = prometheus_head(out, "spare_voters", "gauge",
+                              "voters that may still fail; negative: no majority works");
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    return buffer_printf(out, "quorumfs_spare_voters %d\n", health->spare_voters);
+}
+
+enum err metrics_put_health(struct buffer *out, const struct health *health)
+{
+    enum err err = put_state(out, health);
+
+    for (size_t i = 0; i < sizeof(figures) / sizeof(figures[0]) && err == ERR_OK; i++) {
+        err = put_figure(out, health, &figures[i]);
+    }
+    if (err == ERR_OK) {
+        err = put_versions(out, health);
+    }
+    return err == ERR_OK ? put_risks(out, health) : err;
+}
