@@ -4,6 +4,7 @@
  * configuration reads them.
  */
 #include <ctype.h>
+#include <errno.h>
 #include <openssl/err.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,8 +15,14 @@
 
 static enum err complain(const char *file, const char *what, struct buffer *error)
 {
+    unsigned long first = ERR_peek_error();
     const char *reason = ERR_reason_error_string(ERR_peek_last_error());
 
+    if (ERR_SYSTEM_ERROR(first)) { /* OpenSSL's own text is "system lib". */
+        reason = ERR_GET_REASON(first) == EACCES
+                     ? "Permission denied; the user of the replica must be able to read it"
+                     : strerror(ERR_GET_REASON(first));
+    }
     (void)buffer_printf(error, "%s: %s%s%s", file, what, reason != NULL ? ": " : "",
                         reason != NULL ? reason : "");
     return ERR_CONFIG;

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <openssl/ec.h>
@@ -17,6 +18,7 @@
 #include <openssl/x509v3.h>
 
 #include "common/limits.h"
+#include "common/service.h"
 #include "fs/ctl/ctl.h"
 
 #define AUTHORITY     "ca" /* its files are ca.pem and ca.key */
@@ -80,7 +82,7 @@ static bool close_written(FILE *file, const char *name, bool is_written)
     return is_written;
 }
 
-/* Two new files for their owner alone. False: said on stderr, and there is none. */
+/* Two new files: the key for its owner alone, the certificate for all. False: said on stderr, and there is none. */
 static bool write_identity(const char *name, const struct identity *identity)
 {
     const struct file_name files[] = {file_name(name, ".key"), file_name(name, ".pem")};
@@ -94,7 +96,8 @@ static bool write_identity(const char *name, const struct identity *identity)
     FILE *certificate = open_file(files[1].text, O_WRONLY | O_CREAT | O_EXCL);
     bool is_written = certificate != NULL &&
                       close_written(certificate, files[1].text,
-                                    PEM_write_X509(certificate, identity->certificate) == 1);
+                                    fchmod(fileno(certificate), 0644) == 0 &&
+                                        PEM_write_X509(certificate, identity->certificate) == 1);
     if (!is_written) {
         (void)unlink(files[0].text);
     }
@@ -242,6 +245,16 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
     return CTL_OK;
 }
 
+/* The service must read the key of its certificate, in whichever folder. The authority's key stays root's. */
+static bool give_to_service(const char *name)
+{
+    const struct file_name key = file_name(name, ".key");
+    const struct passwd *user = geteuid() == 0 ? service_user() : NULL;
+
+    return user == NULL || lchown(key.text, user->pw_uid, user->pw_gid) == 0 ||
+           complain(key.text, strerror(errno));
+}
+
 /* False: said on stderr. */
 static bool make(const char *name, const char *names)
 {
@@ -277,7 +290,8 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     if (err != ERR_OK) {
         return ctl_fail(ctl, NULL, err);
     }
-    bool is_made = make(argv[1], is_server ? (const char *)names.data : NULL);
+    bool is_made = make(argv[1], is_server ? (const char *)names.data : NULL) &&
+                   (!is_server || give_to_service(argv[1]));
     if (is_made) {
         print_files(ctl, folder, argv[1], is_server);
     }
@@ -293,7 +307,8 @@ const struct command command_ca = {
             "configuration. Clients may connect to it as NAME, localhost and each ADDRESS.\n"
             "client: make them for a ZooKeeper client.\n"
             "The first call also makes the authority: ca.pem and ca.key. All certificates are\n"
-            "valid for a year. Only the owner may read the files, and none is replaced.\n"
+            "valid for a year. No file is replaced. Only its owner may read a key; root gives\n"
+            "that of a replica to the user of the packaged service.\n"
             "\n"
             "  -d, --directory DIR    the folder of the files (default: the current one)\n",
     .options = {{'d', "directory", true}},

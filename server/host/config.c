@@ -395,6 +395,22 @@ void config_clients_at(const struct config *config, char *out, size_t out_bytes)
     }
 }
 
+size_t config_list_ports(const struct config *config, struct config_port out[CONFIG_PORTS_MAX])
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < config->listen_count; i++) {
+        out[count++] = (struct config_port){"listen", &config->listen[i]};
+    }
+    if (config->peer_listen.host[0] != '\0') {
+        out[count++] = (struct config_port){"peer_listen", &config->peer_listen};
+    }
+    if (config->http.host[0] != '\0' && !config->http_is_default) {
+        out[count++] = (struct config_port){"http", &config->http};
+    }
+    return count;
+}
+
 size_t config_segment_bytes(const struct config *config)
 {
     uint64_t bytes = config->log_keep_bytes / KEPT_SEGMENTS;

@@ -125,6 +125,16 @@ enum err config_read(const char *path, struct config *config, struct buffer *err
  * not taken by TCP, or it does not fit. */
 void config_clients_at(const struct config *config, char *out, size_t out_bytes);
 
+#define CONFIG_PORTS_MAX (LISTEN_MAX + 2u)
+
+struct config_port {
+    const char *key;
+    const struct config_address *address;
+};
+
+/* The TCP addresses without which the replica does not start, in the order in which it opens them. Returns how many. */
+size_t config_list_ports(const struct config *config, struct config_port out[CONFIG_PORTS_MAX]);
+
 /* Of the log, which whole segments are removed from. */
 size_t config_segment_bytes(const struct config *config);
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "common/version.h"
+#include "server/host/as_service.h"
 #include "server/host/config.h"
 #include "server/host/daemon.h"
 #include "server/host/login.h"
@@ -192,12 +193,13 @@ static int give(const struct config *config, const char *path, const char *user)
     return EXIT_SUCCESS;
 }
 
-static int check(const struct config *config)
+static int check(const struct config *config, const char *path)
 {
     struct buffer error = {0};
     bool is_running = false;
     enum err err = preflight(config, &is_running, &error);
 
+    err = err == ERR_OK ? as_service_check(config, path, &error) : err;
     if (err != ERR_OK) {
         int status = complain(&error);
         return err == ERR_CONFIG ? status : EXIT_FAILURE;
@@ -228,7 +230,7 @@ int main(int argc, char **argv)
         return complain(&error);
     }
     if (arguments.check) {
-        return check(&config);
+        return check(&config, arguments.config);
     }
     if (arguments.restore != NULL) {
         return put_back(&config, arguments.restore);

@@ -7,6 +7,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <ftw.h>
+#include <inttypes.h>
 #include <libgen.h>
 #include <limits.h>
 #include <pwd.h>
@@ -14,7 +15,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
+
+#include "server/host/identity.h"
 
 #define FOLDERS_OPEN_MAX 16
 
@@ -27,9 +31,9 @@ static struct {
 static int give(const char *path, const struct stat *found, int kind, struct FTW *place)
 {
     (void)kind;
-    (void)place;
+    /* By its name in the current folder: the running replica could replace a folder of the path with a link. */
     if (found->st_uid == walk.user->pw_uid ||
-        lchown(path, walk.user->pw_uid, walk.user->pw_gid) == 0 || errno == ENOENT) {
+        lchown(path + place->base, walk.user->pw_uid, walk.user->pw_gid) == 0 || errno == ENOENT) {
         return 0;
     }
     (void)buffer_printf(walk.error, "cannot give %s to the user %s: %s", path, walk.user->pw_name,
@@ -37,20 +41,33 @@ static int give(const char *path, const struct stat *found, int kind, struct FTW
     return -1;
 }
 
-/* False also for a folder that cannot be read: `data = /` by mistake must change nothing. */
-static bool is_empty(const char *folder)
+/* A new disk has lost+found, and a start that failed leaves the lock and the folder of the log. */
+static bool is_foreign(const struct dirent *entry)
 {
-    int count = 0;
+    static const char *const names[] = {".", "..", "lost+found", "lock", "log"};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        if (strcmp(entry->d_name, names[i]) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_unused(const char *folder)
+{
     DIR *dir = opendir(folder);
+    const struct dirent *entry = NULL;
 
     if (dir == NULL) {
         return false;
     }
-    while (count <= 2 && readdir(dir) != NULL) {
-        count++;
-    }
+    do {
+        entry = readdir(dir);
+    } while (entry != NULL && !is_foreign(entry));
+    bool has_nothing = entry == NULL;
     (void)closedir(dir);
-    return count <= 2; /* "." and ".." */
+    return has_nothing;
 }
 
 static bool holds_replica(const char *folder)
@@ -61,19 +78,17 @@ static bool holds_replica(const char *folder)
     return access(path, F_OK) == 0;
 }
 
-static bool is_in_folder_of(const char *path, const char *config_path)
+static bool real_folder_of(const char *path, char out[PATH_MAX])
 {
-    char ours[PATH_MAX];
-    char other[PATH_MAX];
+    char copy[PATH_MAX];
 
-    (void)snprintf(ours, sizeof(ours), "%s", config_path);
-    (void)snprintf(other, sizeof(other), "%s", path);
-    return strcmp(dirname(ours), dirname(other)) == 0;
+    (void)snprintf(copy, sizeof(copy), "%s", path);
+    return realpath(dirname(copy), out) != NULL;
 }
 
 static enum err give_all(const char *path)
 {
-    if (nftw(path, give, FOLDERS_OPEN_MAX, FTW_PHYS) == 0 || errno == ENOENT) {
+    if (nftw(path, give, FOLDERS_OPEN_MAX, FTW_PHYS | FTW_CHDIR) == 0 || errno == ENOENT) {
         return ERR_OK;
     }
     if (walk.error->len == 0) {
@@ -82,13 +97,82 @@ static enum err give_all(const char *path)
     return ERR_IO;
 }
 
+/* A replica of `make install` runs as root without capabilities: it would lose its files and end. */
+static enum err refuse_running(const struct config *config)
+{
+    struct identity_found found;
+    struct buffer ignored = {0};
+    struct stat process;
+    char path[32];
+
+    (void)identity_look(config->data, config->id, &found, &ignored); /* The start reports damage. */
+    buffer_done(&ignored);
+    (void)snprintf(path, sizeof(path), "/proc/%" PRIu64, found.pid);
+    if (!found.is_used || stat(path, &process) != 0 || process.st_uid == walk.user->pw_uid) {
+        return ERR_OK;
+    }
+    (void)buffer_printf(walk.error,
+                        "the replica on %s (pid %" PRIu64 ") does not run as the user %s yet: "
+                        "end or restart it first",
+                        config->data, found.pid, walk.user->pw_name);
+    return ERR_BUSY;
+}
+
+static enum err give_data(const char *data)
+{
+    char real[PATH_MAX];
+
+    if (mkdir(data, 0700) != 0 && errno != EEXIST) {
+        (void)buffer_printf(walk.error, "cannot make %s: %s", data, strerror(errno));
+        return ERR_IO;
+    }
+    /* The folder may be a link to another disk. */
+    return owner_gives_folder(data) && realpath(data, real) != NULL ? give_all(real) : ERR_OK;
+}
+
+size_t owner_list_files(const struct config *config, struct owner_file out[OWNER_FILES])
+{
+    const struct owner_file all[OWNER_FILES] = {{"key_file", config->key_file},
+                                                {"old_key_file", config->old_key_file},
+                                                {"tls_cert", config->tls_cert},
+                                                {"tls_key", config->tls_key},
+                                                {"tls_ca", config->tls_ca},
+                                                {"zk_sasl_users", config->sasl_users},
+                                                {"zk_sasl_keytab", config->sasl_keytab}};
+    size_t count = 0;
+
+    for (size_t i = 0; i < OWNER_FILES; i++) {
+        if (all[i].path[0] != '\0') {
+            out[count++] = all[i];
+        }
+    }
+    return count;
+}
+
+bool owner_gives_file(const char *path, const char *config_path)
+{
+    char ours[PATH_MAX];
+    char other[PATH_MAX];
+    struct stat found;
+
+    if (lstat(path, &found) != 0 || !S_ISREG(found.st_mode) || !real_folder_of(config_path, ours) ||
+        !real_folder_of(path, other) || strncmp(other, ours, strlen(ours)) != 0) {
+        return false;
+    }
+    char next = other[strlen(ours)];
+    return next == '\0' || (next == '/' && strcmp(basename(ours), "quorumfs") == 0);
+}
+
+bool owner_gives_folder(const char *data)
+{
+    return holds_replica(data) || is_unused(data);
+}
+
 enum err owner_give(const struct config *config, const char *config_path, const char *user,
                     struct buffer *error)
 {
-    const char *const files[] = {config->key_file,   config->old_key_file, config->tls_cert,
-                                 config->tls_key,    config->tls_ca,       config->sasl_users,
-                                 config->sasl_keytab};
-    char data[PATH_MAX];
+    struct owner_file files[OWNER_FILES];
+    size_t count = owner_list_files(config, files);
 
     walk.error = error;
     walk.user = getpwnam(user);
@@ -96,16 +180,9 @@ enum err owner_give(const struct config *config, const char *config_path, const 
         (void)buffer_printf(error, "--give-to: there is no user '%s'", user);
         return ERR_CONFIG;
     }
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
-        if (files[i][0] != '\0' && is_in_folder_of(files[i], config_path)) {
-            enum err err = give_all(files[i]);
-            if (err != ERR_OK) {
-                return err;
-            }
-        }
+    enum err err = refuse_running(config);
+    for (size_t i = 0; i < count && err == ERR_OK; i++) {
+        err = owner_gives_file(files[i].path, config_path) ? give_all(files[i].path) : ERR_OK;
     }
-    /* The folder may be a link to another disk. */
-    return (holds_replica(config->data) || is_empty(config->data)) && realpath(config->data, data)
-               ? give_all(data)
-               : ERR_OK;
+    return err == ERR_OK ? give_data(config->data) : err;
 }

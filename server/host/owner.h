@@ -10,9 +10,24 @@
 #include "common/err.h"
 #include "server/host/config.h"
 
-/* The data folder with all in it, and the keys and certificates that the configuration names in its own folder. Files
- * in other folders may belong to other services, so they stay as they are. So does a folder that holds files but no
- * replica, and what is missing. ERR_CONFIG: no such user; ERR_IO: one file cannot be given, `error` names it. */
+#define OWNER_FILES 7u
+
+struct owner_file {
+    const char *key; /* of the configuration */
+    const char *path;
+};
+
+/* The keys and certificates that the configuration names. Returns how many. */
+size_t owner_list_files(const struct config *config, struct owner_file out[OWNER_FILES]);
+/* True for a regular file beside the configuration, or further below if that folder is named quorumfs. Other files may
+ * belong to other services. */
+bool owner_gives_file(const char *path, const char *config_path);
+/* False for a folder that holds files but no replica: `data = /` by mistake must change nothing. */
+bool owner_gives_folder(const char *data);
+
+/* Gives these files, and the data folder with all in it; a missing data folder is made. ERR_CONFIG: no such user.
+ * ERR_BUSY: a replica of another user runs on the folder, and nothing was changed. ERR_IO: one file cannot be given.
+ * `error` gets a sentence. */
 enum err owner_give(const struct config *config, const char *config_path, const char *user,
                     struct buffer *error);
 

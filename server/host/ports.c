@@ -5,6 +5,7 @@
 #include "server/host/ports.h"
 
 #include "common/logging.h"
+#include "server/host/addresses.h"
 #include "server/host/identity.h"
 #include "server/net/listener.h"
 
@@ -64,7 +65,7 @@ static void note_ports(const struct ports *opened, const struct config *config, 
 enum err ports_open(struct ports *ports, uv_loop_t *loop, const struct config *config, int lock_fd,
                     struct buffer *error)
 {
-    enum err err = ERR_OK;
+    enum err err = addresses_check_overlap(config, error);
 
     for (size_t i = 0; i < config->listen_count && err == ERR_OK; i++) {
         err = open_tcp(ports, loop, PORT_CLIENTS, &config->listen[i], error);

@@ -9,7 +9,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/logging.h"
 #include "net/tls.h"
+#include "server/host/addresses.h"
 #include "server/host/data_look.h"
 #include "server/host/identity.h"
 #include "server/net/listener.h"
@@ -52,19 +54,33 @@ static enum err try_unix(const char *path, const struct identity_found *found, s
 static enum err try_addresses(const struct config *config, const struct identity_found *found,
                               struct buffer *error)
 {
-    enum err err = ERR_OK;
+    struct config_port ports[CONFIG_PORTS_MAX];
+    size_t count = config_list_ports(config, ports);
+    enum err err = addresses_check_overlap(config, error);
 
     for (size_t i = 0; i < config->listen_count && err == ERR_OK; i++) {
-        err = try_tcp(&config->listen[i], found, error);
+        err = try_tcp(ports[i].address, found, error);
     }
     if (err == ERR_OK && config->socket[0] != '\0') {
         err = try_unix(config->socket, found, error);
     }
-    if (err == ERR_OK && config->peer_listen.host[0] != '\0') {
-        err = try_tcp(&config->peer_listen, found, error);
+    for (size_t i = config->listen_count; i < count && err == ERR_OK; i++) {
+        err = try_tcp(ports[i].address, found, error);
     }
-    if (err == ERR_OK && config->http.host[0] != '\0' && !config->http_is_default) {
-        err = try_tcp(&config->http, found, error);
+    return err;
+}
+
+/* A first start would wait for ever. Later the log says who the members are, and a host that is gone from the DNS must
+ * not make a reload fail. */
+static enum err try_members(const struct config *config, const struct identity_found *found,
+                            struct buffer *error)
+{
+    enum err err = addresses_check_members(config, error);
+
+    if (err != ERR_OK && found->has_identity && found->identity.formed && error->data != NULL) {
+        log_warn("config", "member_unknown", "reason=\"%s\"", (const char *)error->data);
+        buffer_clear(error);
+        return ERR_OK;
     }
     return err;
 }
@@ -89,6 +105,7 @@ enum err preflight(const struct config *config, bool *out_is_running, struct buf
     *out_is_running = found.is_used;
     err = err == ERR_OK ? try_addresses(config, &found, error) : err;
     err = err == ERR_OK ? try_certificates(config, error) : err;
+    err = err == ERR_OK ? try_members(config, &found, error) : err;
     return err == ERR_OK && found.has_identity && !found.is_used
                ? data_look(config, &found.identity, error)
                : err;

@@ -13,7 +13,8 @@
 
 /* Looks at the data folder (may we write there, whose is it, are log and tree whole and of one piece) and
  * at the addresses. Changes nothing. *out_is_running: a replica runs on the folder; what it uses is no
- * error then, as a restart begins with its end. The errors and sentences are those of a start. */
+ * error then, as a restart begins with its end. The errors and sentences are those of a start. Before the
+ * ensemble has formed, a member whose name does not resolve is an error too. */
 enum err preflight(const struct config *config, bool *out_is_running, struct buffer *error);
 
 #endif

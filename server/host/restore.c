@@ -179,6 +179,8 @@ enum err restore(const struct config *config, const char *path, struct buffer *t
     return buffer_printf(
         text,
         "Restored as of entry %" PRIu64 ". Start this replica: it is an ensemble of its own.\n"
-        "Add the others with empty folders: quorumd --join, then quorumctl members add.\n",
+        "Add the others with empty folders: quorumd --join, then quorumctl members add.\n"
+        "Hosts with keys can connect only if the snapshot was saved --with-keys. Otherwise add\n"
+        "each key again, with its options: quorumctl key add NAME --file FILE.\n",
         at.index);
 }

@@ -113,10 +113,10 @@ PYTHON
     [[ $output == *"web1.key: no key of the certificate"* ]]
 }
 
-@test "no file of certificates is replaced, and only their owner reads them" {
+@test "no file of certificates is replaced, and only their owner reads the keys" {
     mkdir before
     cp ca.* web1.* before
-    [ "$(stat -c %a -- *.pem *.key | sort -u)" = 600 ]
+    [ "$(stat -c %a -- *.key | sort -u) $(stat -c %a -- *.pem | sort -u)" = "600 644" ]
     run -1 ca server web1
     [ "$output" = "quorumctl: ca: web1.key: it is there and is not replaced" ]
     rm web1.key

@@ -83,11 +83,8 @@ left_replica()
     rm "$data/identity"
     refuses "has no identity"
     again
-    truncate -s 0 "$data/log/vote"
-    refuses "no slot of the vote record is whole"
-    again
     rm "$data/log/vote"
-    refuses "does not know whom it voted for"
+    quorumd --config "$T/1/conf" --check # A single replica needs no vote.
     again
     rm "$data"/log/*
     refuses "is empty, but the identity beside it says that it was not"
@@ -158,6 +155,37 @@ while True: u.accept()' "$T/taken" "${CLIENT_PORTS[1]}" "${PEER_PORTS[1]}"
     refuses "sock: No such file or directory" "$T/bad"
 }
 
+@test "two addresses of the replica that overlap, also while it runs" {
+    start_ensemble 1
+    local port=${CLIENT_PORTS[1]} line
+    sed "1i listen = 127.0.0.2:$port" "$T/1/conf" >"$T/bad"
+    quorumd --config "$T/bad" --check
+    sed "1i listen = 0.0.0.0:$port" "$T/1/conf" >"$T/bad"
+    run quorumd --config "$T/bad" --check
+    [[ $status -eq 1 && $output == *"listen has this port on 0.0.0.0"* ]]
+    stop_replica 1
+    refuses "listen has this port on 0.0.0.0" "$T/bad"
+    for line in "peer_listen = 0.0.0.0:$port" "http = 0.0.0.0:$port" "http = 127.0.0.1:$port"; do
+        sed "/^http/d; 1a $line" "$T/1/conf" >"$T/bad"
+        refuses "(${line%% *}): listen has this port on 127.0.0.1" "$T/bad"
+    done
+}
+
+# Without a network no name server is asked.
+check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - "$QUORUMFS_BIN/quorumd" --check --config "$1"; }
+
+@test "a member's name that does not resolve is an error before the first start, and a warning later" {
+    unshare -n true || skip "needs a network namespace"
+    write_configs 1
+    { cat "$T/1/conf" && echo "2 = no-such-host.invalid:2888"; } >"$T/bad"
+    run check_offline "$T/bad"
+    [[ $status -eq 1 && $output == *"member 2: cannot resolve no-such-host.invalid"* ]]
+    start_replicas
+    stop_replica 1
+    run check_offline "$T/bad"
+    [[ $status -eq 0 && $output == *"level=warn"*"cannot resolve no-such-host.invalid"* ]]
+}
+
 @test "what nobody may write, as the user who starts it" {
     write_configs 1
     AS=(setpriv --reuid=65534 --regid=65534 --clear-groups)
@@ -171,6 +199,11 @@ while True: u.accept()' "$T/taken" "${CLIENT_PORTS[1]}" "${PEER_PORTS[1]}"
     refuses "cannot listen on $T/1/sock: Permission denied"
     with socket none
     quorumd --config "$T/bad" --check
+    "$QUORUMFS_BIN/quorumctl" ca server db1 -d "$T" | cat - "$T/bad" >"$T/tls"
+    refuses "db1.key: no key of the certificate can be read: Permission denied" "$T/tls"
+    rm "$T/ca.pem"
+    chown 65534 "$T/db1.key"
+    refuses "ca.pem: no certificates can be read: No such file" "$T/tls"
 }
 
 @test "beside the replica that runs: its own addresses are no error, those of others are" {
@@ -189,4 +222,7 @@ while True: u.accept()' "$T/taken" "${CLIENT_PORTS[1]}" "${PEER_PORTS[1]}"
     run quorumd --config "$T/bad" --check
     [ "$status" -eq 1 ]
     ctl 1 create /still x
+    stop_replica 1
+    truncate -s 0 "$T/1/data/log/vote"
+    refuses "does not know whom it voted for"
 }

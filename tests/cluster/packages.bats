@@ -287,6 +287,11 @@ cp -p quorumd.conf before
 sed -i '/^key_file/d; 1i key_file = /etc/quorumfs/new.key' quorumd.conf
 systemctl reload quorumd
 [ "$(stat -c %U new.key)" = quorumfs ]
+systemctl restart quorumd
+install -m 600 new.key /mnt/foreign.key
+sed -i '1i old_key_file = /mnt/foreign.key' quorumd.conf
+if systemctl reload quorumd; then exit 1; fi
+sed -i 1d quorumd.conf
 sed -i '1i no_such_key = 1' quorumd.conf
 if systemctl reload quorumd; then exit 1; fi
 quorumctl status
@@ -308,6 +313,89 @@ dpkg -r quorumfs-server quorumfs
 dpkg -P quorumfs-server quorumfs
 [ -e /var/lib/quorumfs/identity ]
 [ -z "$(systemctl list-units --failed --no-legend 'quorum*')" ]
+SCRIPT
+}
+
+@test "an operator's way: packages over make install, a new disk, certificates, --check as root, a nightly snapshot" {
+    [ -x /lib/systemd/systemd ] || skip "systemd is missing"
+    on_a_booted_machine <<'SCRIPT'
+dpkg() { command dpkg --force-unsafe-io --no-triggers "$@"; }
+conf=/etc/quorumfs/quorumd.conf
+
+: "a replica as make install leaves it: the unit without its user"
+dpkg-deb -x /mnt/debs/quorumfs-server_*.deb /mnt/files
+dpkg-deb -x /mnt/debs/quorumfs_*.deb /mnt/files
+install -D -t /usr/local/sbin /mnt/files/usr/sbin/quorumd
+install -D -m 644 -t /usr/local/lib/systemd/system "$(find /mnt/files -name quorumd.service)"
+systemctl daemon-reload
+PATH=$PATH:/usr/local/sbin /mnt/files/usr/bin/quorumctl setup 127.0.0.1
+/mnt/files/usr/bin/quorumctl create /conf v1
+replica=$(systemctl show -P MainPID quorumd)
+
+: "neither the packages nor a reload take its files away; a restart changes the user"
+rm /usr/local/sbin/quorumd /usr/local/lib/systemd/system/quorumd.service
+dpkg -i /mnt/debs/quorumfs*_*.deb
+if systemctl reload quorumd; then exit 1; fi
+[ -z "$(find /var/lib/quorumfs /etc/quorumfs -not -user root)" ]
+quorumctl set /conf v2
+[ "$(systemctl show -P MainPID quorumd)" = "$replica" ]
+systemctl restart quorumd
+[ "$(ps -o user= -C quorumd) $(quorumctl get /conf)" = "quorumfs v2" ]
+until [ "$(systemctl show -P StatusText quorumd)" = works ]; do sleep 0.1; done
+
+: "root's check finds the obstacles of the service"
+systemctl stop quorumd
+refused() { # LINE WORDS
+    { echo "$1"; grep -v "^${1%% *} " $conf; } >$conf.new
+    if quorumd --check --config $conf.new 2>/run/said; then exit 1; fi
+    grep "$2" /run/said
+}
+mkdir -m 700 /mnt/closed
+mkdir /mnt/open /mnt/full
+touch /mnt/full/letter
+(umask 077; head -c 32 /dev/urandom | base64 >/mnt/open/peer.key)
+refused 'data = /mnt/closed/data' 'user quorumfs cannot write in /mnt/closed'
+refused 'data = /mnt/full' 'user quorumfs cannot write in /mnt/full'
+refused 'data = /home/data' 'cannot see /home'
+refused 'data = /usr/local/data' 'cannot write below /usr'
+refused 'key_file = /mnt/open/peer.key' 'user quorumfs cannot read /mnt/open/peer.key'
+refused 'socket = /mnt/open/sock' 'user quorumfs cannot write in /mnt/open'
+refused 'http = 127.0.0.1:80' 'may not listen on port 80'
+chmod 600 $conf
+if quorumd --check --config $conf; then exit 1; fi
+chmod 644 $conf
+
+: "certificates of quorumctl ca work from any folder; the authority's key stays root's"
+cp $conf /run/plain
+mkdir /etc/quorumfs/tls
+for folder in /etc/quorumfs/tls /mnt/open; do
+    (umask 077; quorumctl ca server db1 -d $folder) | cat - /run/plain >$conf
+    [ $folder = /mnt/open ] || chown root $folder/* # as when copied from another host
+    quorumd --check --config $conf
+    systemctl restart quorumd
+    [ "$(stat -c '%U %a' $folder/ca.key $folder/db1.key | xargs)" = 'root 600 quorumfs 600' ]
+done
+
+: "the nightly snapshot is restored by root into a new folder, and a host gets its key back"
+quorumctl key add web1 --read-only >/run/web1.key
+systemctl start quorumfs-snapshot.service
+grep 'web1 .* read-only' /var/backups/quorumfs/*.snapshot.keys
+systemctl stop quorumd
+sed 's|^data.*|data = /mnt/open/restored|' /run/plain >$conf
+quorumd --config $conf --restore /var/backups/quorumfs/*.snapshot | grep 'key add'
+systemctl start quorumd
+quorumctl key add web1 --file /run/web1.key --read-only
+[ "$(quorumctl --server 127.0.0.1 --key /run/web1.key get /conf)" = v2 ]
+
+: "a new disk, and a folder that is missing on root's disk"
+mkdir -p /mnt/disk/lost+found
+for data in /mnt/disk /mnt/open/missing; do
+    sed "s|^data.*|data = $data|" /run/plain >$conf
+    systemctl stop quorumd
+    quorumd --check --config $conf
+    systemctl start quorumd
+    [ "$(stat -c %U $data/identity)" = quorumfs ]
+done
 SCRIPT
 }
 

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -124,6 +125,50 @@ static void test_keys_beside_the_configuration_are_given(void **state)
     assert_false(is_given("etc/ca.key") || is_given("ssl/host.key"));
 }
 
+static void test_a_missing_folder_is_made_and_a_new_disk_is_given(void **state)
+{
+    (void)state;
+    assert_int_equal(mkdir(path_of("data/lost+found"), 0700), 0);
+    give();
+    assert_true(is_given("data"));
+    (void)snprintf(config.data, sizeof config.data, "%s/other/new", folder);
+    give();
+    assert_true(is_given("other/new"));
+    assert_false(is_given("other"));
+}
+
+static void test_only_regular_files_below_a_folder_of_ours_are_given(void **state)
+{
+    char ours[128];
+    (void)state;
+    assert_int_equal(mkdir(path_of("etc/quorumfs"), 0700), 0);
+    assert_int_equal(mkdir(path_of("etc/quorumfs/tls"), 0700), 0);
+    assert_int_equal(mkdir(path_of("etc/quorumfs2"), 0700), 0);
+    make_file("etc/quorumfs/tls/host.key");
+    make_file("etc/quorumfs2/host.key");
+    assert_int_equal(symlink("../quorumfs2", path_of("etc/quorumfs/link")), 0);
+    (void)snprintf(ours, sizeof ours, "%s/etc/quorumfs/quorumd.conf", folder);
+    assert_true(owner_gives_file(path_of("etc/quorumfs/tls/host.key"), ours));
+    assert_false(owner_gives_file(path_of("etc/quorumfs/tls"), ours));
+    assert_false(owner_gives_file(path_of("etc/quorumfs2/host.key"), ours));
+    assert_false(owner_gives_file(path_of("etc/quorumfs/link/host.key"), ours));
+    (void)snprintf(ours, sizeof ours, "%s/etc/quorumd.conf", folder);
+    assert_false(owner_gives_file(path_of("etc/quorumfs2/host.key"), ours));
+}
+
+static void test_a_replica_that_runs_as_another_user_keeps_its_files(void **state)
+{
+    struct buffer error = {0};
+    (void)state;
+    int fd = open(path_of("data/lock"), O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
+    assert_int_equal(flock(fd, LOCK_EX), 0);
+    assert_true(dprintf(fd, "%d\n", (int)getpid()) > 0);
+    assert_int_equal(owner_give(&config, "/x", USER, &error), ERR_BUSY);
+    assert_false(is_given("data"));
+    buffer_done(&error);
+    (void)close(fd);
+}
+
 static void test_an_unknown_user_is_an_error(void **state)
 {
     struct buffer error = {0};
@@ -143,6 +188,12 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_keys_beside_the_configuration_are_given, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_a_missing_folder_is_made_and_a_new_disk_is_given,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_only_regular_files_below_a_folder_of_ours_are_given,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_replica_that_runs_as_another_user_keeps_its_files,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_unknown_user_is_an_error, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

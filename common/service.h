@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How this host runs the replica as a service (packaging/systemd, packaging/user). Thread: the main thread.
+ */
+#ifndef QUORUMFS_COMMON_SERVICE_H
+#define QUORUMFS_COMMON_SERVICE_H
+
+#include <pwd.h>
+#include <stdbool.h>
+
+#define SERVICE_FOLDER "/etc/quorumfs" /* of its configuration */
+
+/* NULL: no package has given the service a user of its own. Valid until the next getpwnam. */
+const struct passwd *service_user(void);
+/* Whether the unit is installed, and the administrator has neither replaced nor extended it. */
+bool service_is_as_shipped(void);
+
+#endif

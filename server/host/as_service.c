@@ -1,0 +1,223 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Checks a configuration against the limits of packaging/systemd/quorumd.service, then as the service's user. Files
+ * that the unit will give to that user (owner.h) only have to be within its reach.
+ */
+#include "server/host/as_service.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/parse.h"
+#include "common/service.h"
+#include "server/host/owner.h"
+
+#define RUNTIME_FOLDER "/run/quorumfs" /* systemd makes it for the service */
+#define NEEDS_MAX      (OWNER_FILES + 3u)
+
+/* The service needs this access to a path. */
+struct need {
+    const char *key;
+    const char *value;
+    bool is_written;
+    int access;          /* for access(2) */
+    char path[PATH_MAX]; /* the value or its folder */
+    char real[PATH_MAX]; /* without links */
+};
+
+struct needs {
+    size_t count;
+    struct need need[NEEDS_MAX];
+};
+
+static bool is_below(const char *path, const char *folder)
+{
+    size_t len = strlen(folder);
+
+    return strncmp(path, folder, len) == 0 && (path[len] == '/' || path[len] == '\0');
+}
+
+static void folder_of(const char *path, char out[PATH_MAX])
+{
+    char copy[PATH_MAX];
+
+    (void)snprintf(copy, sizeof copy, "%s", path);
+    (void)snprintf(out, PATH_MAX, "%s", dirname(copy));
+}
+
+/* ---- needs ---- */
+
+static void add(struct needs *needs, const char *key, const char *value, const char *path,
+                int access)
+{
+    struct need *need = &needs->need[needs->count++];
+
+    *need = (struct need){.key = key, .value = value, .access = access};
+    (void)snprintf(need->path, sizeof need->path, "%s", path);
+    if (realpath(path, need->real) == NULL) {
+        (void)snprintf(need->real, sizeof need->real, "%s", path);
+    }
+}
+
+static void add_written(struct needs *needs, const char *key, const char *value, const char *path,
+                        int access)
+{
+    add(needs, key, value, path, access);
+    needs->need[needs->count - 1].is_written = true;
+}
+
+static void list_needs(const struct config *config, const char *config_path, struct needs *out)
+{
+    struct owner_file files[OWNER_FILES];
+    size_t count = owner_list_files(config, files);
+    char folder[PATH_MAX];
+
+    add(out, "the configuration", config_path, config_path, R_OK);
+    for (size_t i = 0; i < count; i++) {
+        add(out, files[i].key, files[i].path, files[i].path,
+            owner_gives_file(files[i].path, config_path) ? F_OK : R_OK);
+    }
+    folder_of(config->data, folder);
+    if (access(config->data, F_OK) != 0) {
+        add_written(out, "data", config->data, folder, X_OK);
+    } else {
+        add_written(out, "data", config->data, config->data,
+                    owner_gives_folder(config->data) ? F_OK : R_OK | W_OK | X_OK);
+    }
+    folder_of(config->socket, folder);
+    if (config->socket[0] != '\0' && !is_below(folder, RUNTIME_FOLDER) &&
+        !is_below(folder, "/var" RUNTIME_FOLDER) && !is_below(folder, config->data)) {
+        if (access(folder, F_OK) != 0) {
+            folder_of(folder, folder); /* The replica makes one missing folder. */
+        }
+        add_written(out, "socket", config->socket, folder, W_OK | X_OK);
+    }
+}
+
+/* ---- the unit ---- */
+
+static enum err check_place(const struct need *need, struct buffer *error)
+{
+    static const struct {
+        const char *folder;
+        bool is_hidden; /* else it is read-only */
+    } places[] = {{"/home", true},  {"/root", true},    {"/run/user", true},
+                  {"/tmp", true},   {"/var/tmp", true}, {"/usr", false},
+                  {"/boot", false}, {"/efi", false},    {"/etc", false}};
+
+    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+        bool is_there = is_below(need->real, places[i].folder) ||
+                        (places[i].is_hidden && is_below(need->path, places[i].folder));
+        if (is_there && (places[i].is_hidden || need->is_written)) {
+            (void)buffer_printf(error, "%s = %s: the service cannot %s %s: choose another folder",
+                                need->key, need->value, places[i].is_hidden ? "see" : "write below",
+                                places[i].folder);
+            return ERR_ACCESS;
+        }
+    }
+    return ERR_OK;
+}
+
+static uint64_t first_unprivileged_port(void)
+{
+    FILE *file = fopen("/proc/sys/net/ipv4/ip_unprivileged_port_start", "re");
+    char text[16] = "";
+    uint64_t port = 1024;
+
+    if (file != NULL && fgets(text, sizeof text, file) != NULL) {
+        text[strcspn(text, "\n")] = '\0';
+        (void)parse_u64(text, 0, UINT16_MAX, &port);
+    }
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+    return port;
+}
+
+static enum err check_ports(const struct config *config, struct buffer *error)
+{
+    struct config_port ports[CONFIG_PORTS_MAX];
+    size_t count = config_list_ports(config, ports);
+    uint64_t first = first_unprivileged_port();
+
+    for (size_t i = 0; i < count; i++) {
+        if (ports[i].address->port < first) {
+            (void)buffer_printf(error,
+                                "%s: the service may not listen on port %u: choose one from %u on",
+                                ports[i].key, (unsigned)ports[i].address->port, (unsigned)first);
+            return ERR_ACCESS;
+        }
+    }
+    return ERR_OK;
+}
+
+static enum err check_unit(const struct config *config, const struct needs *needs,
+                           struct buffer *error)
+{
+    enum err err = check_ports(config, error);
+
+    for (size_t i = 0; i < needs->count && err == ERR_OK; i++) {
+        err = check_place(&needs->need[i], error);
+    }
+    return err;
+}
+
+/* ---- the user ---- */
+
+static enum err check_user(const struct passwd *user, const struct needs *needs,
+                           struct buffer *error)
+{
+    if (initgroups(user->pw_name, user->pw_gid) != 0 || setgid(user->pw_gid) != 0 ||
+        setuid(user->pw_uid) != 0) {
+        (void)buffer_printf(error, "cannot check as the user %s: %s", user->pw_name,
+                            strerror(errno));
+        return ERR_PERM;
+    }
+    for (size_t i = 0; i < needs->count; i++) {
+        const struct need *need = &needs->need[i];
+        if (access(need->path, need->access) != 0) {
+            (void)buffer_printf(error,
+                                "%s: the service's user %s cannot %s %s: %s; change its owner or "
+                                "mode, or those of the folders above it",
+                                need->key, user->pw_name, need->is_written ? "write in" : "read",
+                                need->path, strerror(errno));
+            return ERR_ACCESS;
+        }
+    }
+    return ERR_OK;
+}
+
+enum err as_service_check(const struct config *config, const char *config_path,
+                          struct buffer *error)
+{
+    static struct needs needs; /* too large for the stack of a small machine */
+    const struct passwd *user = service_user();
+    bool is_as_shipped = service_is_as_shipped();
+    char folder[PATH_MAX];
+    char real[PATH_MAX];
+    char path[PATH_MAX + NAME_MAX + 2];
+
+    if (config_path == NULL || geteuid() != 0 || (user == NULL && !is_as_shipped)) {
+        return ERR_OK;
+    }
+    folder_of(config_path, folder);
+    if (realpath(folder, real) == NULL || realpath(SERVICE_FOLDER, folder) == NULL ||
+        strcmp(real, folder) != 0) {
+        return ERR_OK;
+    }
+    /* Relative paths of the service start at the root. */
+    const char *slash = strrchr(config_path, '/');
+    (void)snprintf(path, sizeof path, SERVICE_FOLDER "/%s",
+                   slash != NULL ? slash + 1 : config_path);
+    if (chdir("/") != 0) {
+        return err_from_errno(errno);
+    }
+    list_needs(config, path, &needs);
+    enum err err = is_as_shipped ? check_unit(config, &needs, error) : ERR_OK;
+    return err == ERR_OK && user != NULL ? check_user(user, &needs, error) : err;
+}
