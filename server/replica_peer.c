@@ -142,6 +142,9 @@ void replica_peer_connected(struct replica *replica, uint64_t id)
         tell_core_closed(replica, id); /* What was on the old connection is sent again. */
     } else if (id == replica->leader) {
         forward_anew(replica); /* What was on the old connection may be lost. */
+    } else if (replica->raft != NULL) {
+        struct raft_event event = {.type = RAFT_EV_PEER_CONNECTED, .peer = id};
+        (void)replica_step(replica, &event);
     }
     reports_hurry(replica);
 }

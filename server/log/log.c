@@ -210,6 +210,10 @@ enum err log_open(const struct log_options *options, struct log **out, struct lo
         err = log_recover(log, options, state, error);
     }
     if (err == ERR_OK) {
+        err =
+            log_end_note(log); /* A power failure, or an older release, may have left it behind. */
+    }
+    if (err == ERR_OK) {
         err = log_check_space(log, &is_low);
     }
     if (err != ERR_OK) {

@@ -18,7 +18,6 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "common/check.h"
 #include "common/plant.h"
 #include "server/log/log_records.h"
 
@@ -78,7 +77,8 @@ bool log_end_is_ahead(const struct log *log)
 
 enum err log_end_note(struct log *log)
 {
-    enum err err = is_older(&log->end, &log->last) ? write_end(log, &log->last) : ERR_OK;
+    bool is_due = PLANT(END_NOT_WRITTEN, false, is_older(&log->end, &log->last));
+    enum err err = is_due ? write_end(log, &log->last) : ERR_OK;
 
     return err == ERR_NO_SPACE ? ERR_OK : err;
 }
@@ -86,7 +86,8 @@ enum err log_end_note(struct log *log)
 enum err log_end_cut(struct log *log, const struct log_position *before)
 {
     /* Also if the file seems to say that already: a failed sync may have left it in the page cache only. */
-    enum err err = log_end_is_ahead(log) ? ERR_OK : write_end(log, before);
+    enum err err =
+        PLANT(END_NOT_CUT, true, log_end_is_ahead(log)) ? ERR_OK : write_end(log, before);
 
     return err == ERR_OK ? log_sync_end(log) : err;
 }

@@ -261,6 +261,7 @@ static enum err step_message(struct raft *raft, const struct raft_message *messa
     if (peer != NULL && !asks_for_votes(message->type)) {
         peer->heard_ms = raft->now_ms;
     }
+    raft_loss_on_message(raft, message);
     return dispatch(raft, message);
 }
 
@@ -325,10 +326,12 @@ static void step_peer_closed(struct raft *raft, uint64_t id)
 
     if (peer != NULL) {
         peer->closed = true;
-        peer->restarted = true;
     }
     if (raft->role == RAFT_LEADER && peer != NULL) {
         raft_progress_probe(raft, peer); /* what was on its way is lost */
+        /* It may return with an older disk: only what it acknowledges anew counts or is committed there. */
+        peer->match = PLANT(MATCH_KEPT, peer->match, 0);
+        raft->heartbeat_wanted = raft->heartbeat_wanted || peer->had > 0; /* tells what it had */
     }
     raft_election_on_peer_closed(raft, id);
 }
@@ -376,6 +379,9 @@ static enum err step_event(struct raft *raft, const struct raft_event *event)
         return step_fetched(raft, event);
     case RAFT_EV_PEER_CLOSED:
         step_peer_closed(raft, event->peer);
+        return ERR_OK;
+    case RAFT_EV_PEER_CONNECTED:
+        raft_election_on_peer_connected(raft, event->peer);
         return ERR_OK;
     case RAFT_EV_TRANSFER:
         return raft_transfer(raft, event->peer);
@@ -432,7 +438,7 @@ void raft_status(const struct raft *raft, struct raft_status *out)
         const struct raft_progress *peer = &raft->peer[i];
         out->peer[i] = (struct raft_peer_status){
             .id = peer->id,
-            .match_index = peer->match,
+            .match_index = raft->role == RAFT_LEADER && peer->closed ? peer->had : peer->match,
             .next_index = peer->next,
             .snapshot = raft->role == RAFT_LEADER && peer->state == RAFT_SNAPSHOT,
             .active = raft->role == RAFT_LEADER && !peer->closed &&

@@ -98,14 +98,14 @@ enum raft_message_type {
 
 /* Meaning of the fields by type; a field not named is zero.
  *   (PRE)VOTE          term, log_index and log_term of the candidate's DURABLE end; force: leadership transfer
+ *   PREVOTE            also hint_index, hint_term, as in a HEARTBEAT
  *   (PRE)VOTE_ANSWER   term, reject
  *   APPEND             log_index, log_term = entry before the first; commit; entries
  *   APPEND_ANSWER      reject ? log_index = rejected prev, hint_index, hint_term : log_index =
  *                      durable match index; commit = the follower's. Releases before this one: 0
  *   HEARTBEAT          commit (never beyond the follower's match), context = round, or 0: no
  *                      answer; log_index = durable at the leader, if these two are a majority;
- *                      hint_index, hint_term = the last entry that the follower ever had durably,
- *                      if it has not acknowledged that in this term. Releases before this one: 0
+ *                      hint_index, hint_term = the last entry that the receiver once had (raft_loss.c), or 0
  *   HEARTBEAT_ANSWER   context = round
  */
 struct raft_message {
@@ -142,10 +142,11 @@ enum raft_event_type {
     RAFT_EV_FETCHED,     /* peer, log_term = term of the entry before the first, entries: what a
                             fetch asked for; entry_count 0: not available (compacted) */
     RAFT_EV_PEER_CLOSED, /* peer: its connection broke; of a leader: pre-vote in 0-30 ms */
-    RAFT_EV_TRANSFER,    /* peer: hand leadership to this voter */
-    RAFT_EV_STALLED,     /* this process was itself stalled: do not campaign on old ticks */
-    RAFT_EV_CHANGE,      /* members: the members wanted, not joint; the leader sees to the rest */
-    RAFT_EV_COMPACTED,   /* index: the first entry that the log on disk still has */
+    RAFT_EV_PEER_CONNECTED, /* peer: messages reach it again; a leader gets PEER_CLOSED instead */
+    RAFT_EV_TRANSFER,       /* peer: hand leadership to this voter */
+    RAFT_EV_STALLED,        /* this process was itself stalled: do not campaign on old ticks */
+    RAFT_EV_CHANGE,    /* members: the members wanted, not joint; the leader sees to the rest */
+    RAFT_EV_COMPACTED, /* index: the first entry that the log on disk still has */
     RAFT_EV_SNAPSHOT_ENDED, /* peer, index: it has taken a snapshot as of that entry; 0: it has
                                not */
 };
@@ -189,8 +190,7 @@ struct raft_effects {
     uint64_t truncate_index;
     size_t save_count; /* then append these, then RAFT_EV_LOG_SAVED */
     struct raft_entry **save;
-    uint64_t
-        lost_index; /* the disk has lost this entry: to be told at all starts from now on; 0: none */
+    uint64_t lost_index; /* the disk has lost this entry: to be saved for all starts; 0: none */
     uint64_t lost_term;
     size_t message_count;
     const struct raft_message *messages;
@@ -270,7 +270,7 @@ struct raft_entry *raft_entry_at(const struct raft *raft, uint64_t index);
 
 struct raft_peer_status {
     uint64_t id;
-    uint64_t match_index;
+    uint64_t match_index; /* of one whose connection is closed: the last that is known */
     uint64_t next_index;
     bool active;   /* answered within an election timeout; leader only */
     bool snapshot; /* it needs a snapshot; leader only */

@@ -95,6 +95,7 @@ static void enter_term(struct raft *raft, uint64_t term, uint64_t vote)
     raft->leader_durable = 0;
     raft->transfer_waits = false;
     raft_outbox_clear(&raft->held);
+    raft_loss_enter_term(raft);
 }
 
 void raft_become_follower(struct raft *raft, uint64_t term, uint64_t leader)
@@ -144,6 +145,8 @@ static bool log_is_durable(const struct raft *raft)
 
 static void request_votes(struct raft *raft, enum raft_message_type type, uint64_t term, bool force)
 {
+    bool tells = PLANT(LOSS_NOT_IN_PREVOTE, false, type == RAFT_MSG_PREVOTE);
+
     CHECK(log_is_durable(raft));
     for (size_t i = 0; i < raft->peer_count; i++) {
         raft->peer[i].vote = RAFT_VOTE_NONE;
@@ -156,6 +159,8 @@ static void request_votes(struct raft *raft, enum raft_message_type type, uint64
                             .term = term,
                             .log_index = raft->log.durable_index,
                             .log_term = raft->log.durable_term,
+                            .hint_index = tells ? raft->peer[i].had : 0,
+                            .hint_term = tells ? raft->peer[i].had_term : 0,
                             .force = force,
                         });
     }
@@ -283,6 +288,16 @@ void raft_election_on_peer_closed(struct raft *raft, uint64_t id)
         }
     }
     give_up_if_lost(raft);
+}
+
+/* The peer may have returned with an older disk. Our pre-vote tells it before its own timeout ends. */
+void raft_election_on_peer_connected(struct raft *raft, uint64_t id)
+{
+    const struct raft_progress *peer = raft_progress_find(raft, id);
+
+    if (peer != NULL && peer->had > 0 && raft->leader == 0 && raft->role != RAFT_CANDIDATE) {
+        raft->election_deadline_ms = raft->now_ms;
+    }
 }
 
 static bool is_up_to_date(const struct raft *raft, const struct raft_message *message)

@@ -170,7 +170,6 @@ static void take_entries(struct raft *raft, const struct raft_message *message, 
     if (index <= raft->log.last_index) {
         CHECK_OP(index, >, raft->verified);
         raft_log_truncate(&raft->log, index, term_before);
-        raft_progress_truncated(raft, index, term_before);
         raft_members_truncated(raft, index);
     }
     for (size_t i = count; i < message->entry_count; i++) {
@@ -229,19 +228,15 @@ void raft_on_heartbeat(struct raft *raft, const struct raft_message *message)
     struct raft_progress *leader = raft_progress_find(raft, message->from);
 
     raft_leader_heard(raft, message->from);
-    /* What another incarnation had is nothing that this one has promised. */
-    if (raft->self_is_member && raft_log_had(&raft->log, message->hint_index, message->hint_term)) {
-        raft->loss_is_news = true;
-    }
     commit_to(raft, message->commit < log->last_index ? message->commit : log->last_index);
     if (message->log_index > raft->leader_durable) {
         raft->leader_durable = message->log_index;
         raft_follower_commit(raft);
     }
     if (leader != NULL) {
-        raft_progress_had(raft, leader,
-                          raft->leader_durable < raft->verified ? raft->leader_durable
-                                                                : raft->verified);
+        raft_loss_note(raft, leader,
+                       raft->leader_durable < raft->verified ? raft->leader_durable
+                                                             : raft->verified);
     }
     if (message->context != 0) {
         raft_send(raft, (struct raft_message){

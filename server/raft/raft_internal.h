@@ -99,12 +99,17 @@ void raft_progress_replicate(struct raft *raft, struct raft_progress *peer);
 bool raft_progress_window_is_full(const struct raft_progress *peer);
 void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t last_index,
                         size_t bytes);
-/* The peer has this entry of our log durably. */
-void raft_progress_had(const struct raft *raft, struct raft_progress *peer, uint64_t index);
-/* Our log has lost all entries from `index` on. */
-void raft_progress_truncated(struct raft *raft, uint64_t index, uint64_t term_before);
 /* match is now at least `index`; true: it moved. */
 bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64_t index);
+
+/* ---- raft_loss.c ---- */
+
+/* The peer has this entry of the log of this term's leader durably. */
+void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index);
+/* A term begins, whose leader may replace the entries that are not committed. */
+void raft_loss_enter_term(struct raft *raft);
+/* Looks whether the sender knows of entries that the own disk has lost. Not for an older term. */
+void raft_loss_on_message(struct raft *raft, const struct raft_message *message);
 
 /* ---- raft_election.c ---- */
 
@@ -119,6 +124,7 @@ void raft_election_tick(struct raft *raft);
 void raft_election_on_log_durable(struct raft *raft);
 void raft_election_on_record_durable(struct raft *raft);
 void raft_election_on_peer_closed(struct raft *raft, uint64_t id);
+void raft_election_on_peer_connected(struct raft *raft, uint64_t id);
 bool raft_election_is_sticky(const struct raft *raft);
 void raft_on_prevote(struct raft *raft, const struct raft_message *message);
 void raft_on_vote(struct raft *raft, const struct raft_message *message);

@@ -16,6 +16,7 @@
  *
  * Invariants: match < next; inflight_count is 0 in PROBE and SNAPSHOT; inflight last_index ascends.
  */
+#include "common/plant.h"
 #include "server/raft/raft_internal.h"
 
 #include <string.h>
@@ -86,7 +87,7 @@ bool raft_may_campaign(const struct raft *raft)
 {
     const struct raft_member *before = NULL;
 
-    if (raft_log_lacks(&raft->log)) {
+    if (PLANT(LOSS_CAMPAIGNS, false, raft_log_lacks(&raft->log))) {
         return false; /* Others may count on what it had. */
     }
     if (raft->members_index > raft->log.commit_index && raft->members_before.count > 0) {
@@ -208,30 +209,11 @@ void raft_progress_replicate(struct raft *raft, struct raft_progress *peer)
     }
 }
 
-void raft_progress_had(const struct raft *raft, struct raft_progress *peer, uint64_t index)
-{
-    if (index > peer->had) {
-        peer->had = index;
-        (void)raft_log_term(&raft->log, index, &peer->had_term);
-    }
-}
-
-void raft_progress_truncated(struct raft *raft, uint64_t index, uint64_t term_before)
-{
-    for (size_t i = 0; i < raft->peer_count; i++) {
-        struct raft_progress *peer = &raft->peer[i];
-        if (peer->had >= index) {
-            peer->had = index - 1;
-            peer->had_term = peer->had_term < term_before ? peer->had_term : term_before;
-        }
-    }
-}
-
 bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64_t index)
 {
     bool moved = index > peer->match;
 
-    raft_progress_had(raft, peer, index);
+    raft_loss_note(raft, peer, index);
     if (moved) {
         peer->match = index;
         peer->moved_ms = raft->now_ms;

@@ -7,7 +7,8 @@
  *   1. It never removes or rewrites an entry of its log.
  *   2. It commits by counting only entries of its own term (dissertation 3.6.2, figure 3.7);
  *      older ones are committed with them.
- *   3. A peer's match is what that peer said is durable and equal, in this term.
+ *   3. A peer's match is what that peer said is durable and equal, in this term and since
+ *      its connection last broke.
  *   4. Heartbeats carry no entries and wait for no window.
  */
 #include "common/plant.h"
@@ -383,13 +384,7 @@ static void on_reject(struct raft *raft, struct raft_progress *peer,
     uint64_t term = 0;
 
     if (message->log_index <= peer->match) {
-        if (!peer->restarted || hint >= peer->match) {
-            return; /* overtaken: this place was acknowledged since */
-        }
-        peer->match = 0; /* its disk has lost entries: nothing of what it said counts */
-    }
-    if (hint < peer->had) {
-        raft->heartbeat_wanted = true; /* it must know at once what it had */
+        return; /* overtaken: this place was acknowledged since */
     }
     if (peer->state == RAFT_REPLICATE) {
         raft_progress_probe(raft, peer);
@@ -423,7 +418,6 @@ enum err raft_on_append_answer(struct raft *raft, const struct raft_message *mes
         on_reject(raft, peer, message);
         return ERR_OK;
     }
-    peer->restarted = false;
     peer->commits = message->commit > 0;
     moved = raft_progress_matched(raft, peer, message->log_index);
     if (peer->state == RAFT_SNAPSHOT && peer->next >= raft->log.disk_first) {

@@ -79,11 +79,9 @@ struct raft_progress {
     bool closed;    /* its connection broke and nothing has come since */
     enum raft_vote_state vote;
     enum raft_progress_state state;
-    uint64_t match; /* durable there and equal to ours */
-    uint64_t
-        had; /* the last entry of our log that it ever had durably; also of a leader, and in any term */
+    uint64_t match;    /* durable there and equal to ours, as said on this connection */
+    uint64_t had;      /* the last entry that its disk must still have (raft_loss.c) */
     uint64_t had_term; /* of that entry; where it is forgotten, of an earlier one */
-    bool restarted;    /* its connection broke, and it has acknowledged nothing since */
     uint64_t next;     /* the next entry to send; > match */
     bool probe_sent;
     bool probe_again;   /* this probe repeats one: without entries */

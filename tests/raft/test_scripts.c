@@ -13,7 +13,8 @@
  *     lose ID LAST [1]      such a disk loses the entries behind LAST; 1: the node can see that
  *     timeout ID            moves the clock to the node's deadline and ticks it
  *     wait MS, tick ID      moves the clock; ticks one node
- *     propose ID TEXT, read ID CONTEXT, transfer ID PEER, closed ID PEER, stalled ID
+ *     propose ID TEXT, read ID CONTEXT, transfer ID PEER, closed ID PEER,
+ *     connected ID PEER, stalled ID
  *     sync ID               finishes the oldest save of a node
  *     deliver ID [FROM]     what lies in the network for a node; drop ID [FROM] loses it
  *     settle                delivers and syncs until nothing is left
@@ -143,6 +144,10 @@ static bool run_event(struct ensemble *e, const struct words *words)
     } else if (strcmp(command, "closed") == 0) {
         err = ensemble_step(
             e, id, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = number(words, 2, 0)});
+    } else if (strcmp(command, "connected") == 0) {
+        err = ensemble_step(
+            e, id,
+            (struct raft_event){.type = RAFT_EV_PEER_CONNECTED, .peer = number(words, 2, 0)});
     } else if (strcmp(command, "stalled") == 0) {
         err = ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_STALLED});
     } else if (strcmp(command, "timeout") == 0) {

@@ -368,8 +368,12 @@ static void a_follower_that_lost_the_end_of_its_log_is_sent_it_again(void **stat
     propose(e, "x");
     propose(e, "y");
     acknowledge(e, 2, 4);
-    /* It starts again; recovery has dropped a torn last group, which it had acknowledged. */
+    /* It starts again with an older disk. Nothing of what it said counts, and it is told what it had. */
+    ensemble_drop_all(e, 0, 0);
     (void)ensemble_step(e, 1, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 2});
+    assert_int_equal(ensemble_find(e, RAFT_MSG_HEARTBEAT, 2)->message.commit, 0);
+    assert_int_equal(ensemble_find(e, RAFT_MSG_HEARTBEAT, 2)->message.hint_index, 4);
+    assert_int_equal(ensemble_find(e, RAFT_MSG_HEARTBEAT, 2)->message.hint_term, 2);
     ensemble_drop_all(e, 0, 0);
     tell(e, (struct raft_message){.type = RAFT_MSG_APPEND_ANSWER,
                                   .from = 2,
@@ -377,10 +381,7 @@ static void a_follower_that_lost_the_end_of_its_log_is_sent_it_again(void **stat
                                   .reject = true,
                                   .hint_index = 3,
                                   .hint_term = 2});
-    /* Nothing of what it said counts any more, and it is told what it had. */
     assert_int_equal(ensemble_status(e, 1).peer[0].match_index, 0);
-    assert_int_equal(ensemble_find(e, RAFT_MSG_HEARTBEAT, 2)->message.hint_index, 4);
-    assert_int_equal(ensemble_find(e, RAFT_MSG_HEARTBEAT, 2)->message.hint_term, 2);
     assert_int_equal(ensemble_find(e, RAFT_MSG_APPEND, 2)->message.log_index, 3);
     acknowledge(e, 2, 4);
     assert_int_equal(ensemble_status(e, 1).peer[0].match_index, 4);

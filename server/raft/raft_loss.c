@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * An older copy of a data folder looks whole, so only other replicas can notice it (docs/consensus.md,
+ * "Damaged and old disks"). Each replica remembers the last entry that each peer had. Heartbeats and
+ * pre-votes name that entry, and a peer whose log ends before it knows of its loss.
+ *
+ * Invariants:
+ *   1. A peer's `had` is committed, or an entry in the log of this term's leader. So the peer cannot
+ *      have removed it unless it is in a newer term, and a whole disk is never taken for an old one.
+ *   2. A replica that learns of a loss has forgotten its term, too. It enters the sender's, so
+ *      that no deposed leader finds a majority with it.
+ */
+#include "common/plant.h"
+#include "server/raft/raft_internal.h"
+
+void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index)
+{
+    if (index > peer->had) {
+        peer->had = index;
+        (void)raft_log_term(&raft->log, index, &peer->had_term);
+    }
+}
+
+void raft_loss_enter_term(struct raft *raft)
+{
+    uint64_t commit = PLANT(LOSS_OF_UNCOMMITTED, UINT64_MAX, raft->log.commit_index);
+
+    for (size_t i = 0; i < raft->peer_count; i++) {
+        struct raft_progress *peer = &raft->peer[i];
+        if (peer->had > commit) {
+            peer->had = 0;
+            peer->had_term = 0;
+            raft_loss_note(raft, peer, commit);
+        }
+    }
+}
+
+void raft_loss_on_message(struct raft *raft, const struct raft_message *message)
+{
+    bool is_prevote = message->type == RAFT_MSG_PREVOTE;
+    uint64_t term = is_prevote ? message->term - 1 : message->term; /* of the sender */
+
+    /* What another incarnation had is nothing that this one has promised. */
+    if ((!is_prevote && message->type != RAFT_MSG_HEARTBEAT) || !raft->self_is_member ||
+        term < raft->term || message->hint_term > term ||
+        !raft_log_had(&raft->log, message->hint_index, message->hint_term)) {
+        return;
+    }
+    raft->loss_is_news = true;
+    if (PLANT(LOSS_TERM_KEPT, false, term > raft->term) || raft->role != RAFT_FOLLOWER) {
+        raft_become_follower(raft, term, 0 /* no leader */);
+    }
+}
