@@ -28,6 +28,7 @@ static atomic_int level_max = LOG_LEVEL_INFO;
 static const char *level_name(enum log_level level)
 {
     switch (level) {
+    case LOG_LEVEL_NONE:
     case LOG_LEVEL_ERROR:
         return "error";
     case LOG_LEVEL_WARN:

@@ -10,6 +10,7 @@
 #define QUORUMFS_COMMON_LOGGING_H
 
 enum log_level {
+    LOG_LEVEL_NONE = -1, /* for logging_set_level: no line is written */
     LOG_LEVEL_ERROR,
     LOG_LEVEL_WARN,
     LOG_LEVEL_INFO,

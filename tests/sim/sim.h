@@ -8,7 +8,8 @@
  * sim_store.c a replica, its log and its store · sim_serve.c between clients and replicas ·
  * sim_client.c, sim_load.c, sim_lock.c, sim_key.c a client and what it asks · sim_model.c,
  * sim_model_*.c what the log means ·
- * sim_check.c invariants of the replicas · sim_restore.c older copies of all data folders.
+ * sim_check.c invariants of the replicas · sim_restore.c older copies of all data folders ·
+ * sim_damage.c a disk that returns something else than was written.
  */
 #ifndef QUORUMFS_TESTS_SIM_H
 #define QUORUMFS_TESTS_SIM_H
@@ -54,11 +55,12 @@ struct sim_rates {
     uint64_t change_every_us; /* changes of the members */
     uint64_t log_keep_bytes;
     size_t segment_bytes;
-    uint32_t leave_ppm;   /* per tick: a client changes its replica */
-    uint32_t abandon_ppm; /* per tick: it forgets its session */
-    uint32_t close_ppm;   /* per tick: it ends its session */
-    uint32_t away_ppm;    /* per tick: it is gone until its session is about to expire */
-    uint64_t copy_at_us;  /* all data folders are copied, to be put back later; 0: never */
+    uint32_t leave_ppm;    /* per tick: a client changes its replica */
+    uint32_t abandon_ppm;  /* per tick: it forgets its session */
+    uint32_t close_ppm;    /* per tick: it ends its session */
+    uint32_t away_ppm;     /* per tick: it is gone until its session is about to expire */
+    uint64_t copy_at_us;   /* all data folders are copied, to be put back later; 0: never */
+    uint64_t damage_at_us; /* the disk of one replica is damaged, or goes back in time; 0: never */
 };
 
 /* What the checks remember of the history of the ensemble. */
@@ -98,6 +100,7 @@ struct sim {
     uint64_t
         level_zxid; /* of the entry that raised the level to FEATURE_ZOOKEEPER; UINT64_MAX: none */
     struct sim_known known;
+    struct sim_damage *damage; /* under way; NULL: none */
 };
 
 /* ---- world (sim_world.c) ---- */
@@ -124,6 +127,15 @@ void sim_run(uint64_t seed, enum plant plant, bool trace, struct sim_totals *tot
 void sim_known_done(struct sim_known *known);
 /* An event: the folders of all nodes are copied, and put back at a later time. */
 void sim_copy_all(struct sim *sim, void *arg);
+
+/* ---- damaged disks (sim_damage.c) ---- */
+
+/* An event: one disk gets a bad sector, zeros at the end of its log, or is replaced by an older copy. */
+void sim_damage_begin(struct sim *sim, void *arg);
+/* Whether a message that arrives now is lost, because an older copy has not met its witness yet.
+ * `message` is NULL for one that is not the core's. */
+bool sim_damage_drops(struct sim *sim, uint64_t from, uint64_t to,
+                      const struct raft_message *message);
 
 /* ---- checks (sim_check.c) ---- */
 

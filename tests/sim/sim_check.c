@@ -34,19 +34,21 @@ void sim_only_one(struct sim *sim, struct omap *map, uint64_t key, uint64_t valu
 
 /* ---- durable majorities ---- */
 
-/* A log that was lost with its folder counts as it was: its loss is no fault of ours. */
+static bool is_in(const struct sim_durable *durable, uint64_t index, uint64_t hash)
+{
+    return index <= durable->count && durable->hash[index - 1] == hash;
+}
+
+/* A log that its disk has lost counts as it was: its loss is no fault of ours. */
 static bool holds(const struct sim *sim, const struct raft_member *member, uint64_t index,
                   uint64_t hash)
 {
     const struct sim_node *node = &sim->node[member->id - 1];
-    const struct sim_durable *durable = &node->durable;
-    if (node->identity.incarnation != member->incarnation) {
-        if (node->credit_incarnation != member->incarnation) {
-            return false;
-        }
-        durable = &node->credit;
-    }
-    return index <= durable->count && durable->hash[index - 1] == hash;
+    bool is_same = node->identity.incarnation == member->incarnation;
+    bool has_credit =
+        node->credit_incarnation == member->incarnation && (!is_same || node->is_damaged);
+    return (is_same && is_in(&node->durable, index, hash)) ||
+           (has_credit && is_in(&node->credit, index, hash));
 }
 
 /* The newest leader that is up; NULL: there is none. */

@@ -70,7 +70,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: sim [SEEDS [FIRST]] | sim --seed N\n");
         return 2;
     }
-    logging_set_level(trace ? LOG_LEVEL_INFO : LOG_LEVEL_ERROR);
+    logging_set_level(trace ? LOG_LEVEL_INFO : LOG_LEVEL_NONE);
     if (trace) {
         (void)setvbuf(stdout, NULL, _IOLBF, 0);
         run(first, true /* trace */, &totals);

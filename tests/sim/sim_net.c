@@ -203,7 +203,8 @@ static void deliver(struct sim *sim, void *arg)
         return;
     }
     const struct sim_link *link = link_of(sim, packet->from, node->id);
-    if (node->up && link->up && link->number == packet->number) {
+    if (node->up && link->up && link->number == packet->number &&
+        !sim_damage_drops(sim, packet->from, node->id, packet->is_raft ? &packet->raft : NULL)) {
         sim_node_time(node);
         hand_over(node, packet);
         sim_node_soon(node);

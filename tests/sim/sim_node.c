@@ -247,7 +247,12 @@ void sim_node_turn(struct sim_node *node)
     node->soon_at_us = 0;
     if (node->start_due) {
         node->start_due = false;
-        CHECK(replica_start(node->replica, &node->log_state, now_ms) == ERR_OK);
+        enum err err = replica_start(node->replica, &node->log_state, now_ms);
+        if (err == ERR_CORRUPT && node->is_damaged) {
+            sim_node_wipe(node); /* as the operator is told */
+            return;
+        }
+        CHECK(err == ERR_OK);
     }
     uint64_t deadline_ms = replica_turn(
         node->replica, now_ms, (int64_t)sim->now_us * 1000 + node->skew_ns + node->wrong_ns);
@@ -284,6 +289,10 @@ void sim_node_start(struct sim_node *node)
 {
     struct sim *sim = node->sim;
     CHECK(!node->up);
+    if (!sim_save_open(node)) {
+        sim_node_wipe(node); /* as the operator is told */
+        return;
+    }
     node->up = true;
     memset(node->giving, 0, sizeof node->giving);
     node->failed = false;
@@ -295,7 +304,6 @@ void sim_node_start(struct sim_node *node)
     node->full_until_us = 0;
     node->soon_at_us = 0;
     node->led = false;
-    sim_save_open(node);
     node_replica_new(node);
     sim_save_fit(node);
     node->start_due = node->identity.formed;
@@ -330,12 +338,17 @@ static void restart(struct sim *sim, void *arg)
     }
 }
 
+void sim_node_start_at(struct sim_node *node, uint64_t at_us)
+{
+    sim_at(node->sim, at_us, restart, node);
+}
+
 void sim_node_stop(struct sim_node *node)
 {
     struct sim *sim = node->sim;
     if (node->up) {
         sim_node_crash(node);
-        sim_at(sim, sim->now_us + 1000 + sim_random(sim, sim->rates.restart_us_max), restart, node);
+        sim_node_start_at(node, sim->now_us + 1000 + sim_random(sim, sim->rates.restart_us_max));
     }
 }
 
@@ -345,14 +358,18 @@ void sim_node_wipe(struct sim_node *node)
     if (node->up) {
         sim_node_crash(node);
     }
-    sim_save_damage(node);
     sim_trace(sim, "node %" PRIu64 " loses its folder", node->id);
     sim_disk_free(node->disk);
     node->disk = sim_disk_new(sim_random(sim, 0));
     CHECK(node->disk != NULL);
-    free(node->credit.hash);
-    node->credit = node->durable;
-    node->credit_incarnation = node->identity.incarnation;
+    if (node->is_damaged) {
+        free(node->durable.hash); /* It has the credit of before the damage. */
+    } else {
+        free(node->credit.hash);
+        node->credit = node->durable;
+        node->credit_incarnation = node->identity.incarnation;
+    }
+    node->is_damaged = false;
     node->durable = (struct sim_durable){0};
     node->installing = false;
     node->term_durable = 0;
@@ -395,8 +412,10 @@ void sim_node_put_back(struct sim_node *node, const struct sim_node *copy)
 {
     uint64_t life = node->life;
     int64_t skew_ns = node->skew_ns;
+    int64_t wrong_ns = node->wrong_ns;
     sim_node_done(node);
     *node = *copy;
     node->life = life;
     node->skew_ns = skew_ns;
+    node->wrong_ns = wrong_ns;
 }

@@ -18,6 +18,8 @@
 struct sim;
 struct sim_client;
 
+#define SIM_LOG_FOLDER "/log"
+
 #define SIM_PEERS 8u /* ids below this */
 
 /* ---- events ---- */
@@ -64,8 +66,11 @@ struct sim_node {
     struct log *log;
     struct log_state log_state;
     struct sim_durable durable;
-    struct sim_durable credit;   /* what it had said to have before it lost its folder ... */
+    struct sim_durable
+        credit; /* what it had said to have before it lost its folder or entries ... */
     uint64_t credit_incarnation; /* ... as this incarnation; 0: it never did */
+    bool is_damaged;             /* its disk may have lost what it had said to have */
+    bool has_saved_loss;         /* another replica has told it so, and that is durable */
     uint64_t term_durable;
     uint64_t vote_durable;
     struct omap *rows;           /* all rows, as the tree sees them */
@@ -113,6 +118,7 @@ void sim_net_break(struct sim *sim, struct sim_node *a, struct sim_node *b);
 
 void sim_node_init(struct sim *sim, struct sim_node *node, uint64_t id);
 void sim_node_start(struct sim_node *node);
+void sim_node_start_at(struct sim_node *node, uint64_t at_us); /* if it is down then */
 void sim_node_crash(struct sim_node *node);
 void sim_node_stop(struct sim_node *node); /* if it is up; it starts again later */
 void sim_node_wipe(struct sim_node *node);
@@ -137,14 +143,21 @@ enum err sim_save_read(void *context, uint64_t index, size_t bytes_max, size_t c
 enum err sim_save_term(void *context, uint64_t index, uint64_t *out_term);
 uint64_t sim_save_index_of_bytes(void *context, uint64_t bytes);
 void sim_save_compact(void *context, uint64_t index);
-void sim_save_open(struct sim_node *node);
+/* False: the log refuses its damaged disk. */
+bool sim_save_open(struct sim_node *node);
 /* A snapshot was put in the place of the rows: the log goes on behind it. */
 void sim_save_fit(struct sim_node *node);
 void sim_save_found(struct sim_node *node, const struct replica_identity *identity);
 void sim_save_crash(struct sim_node *node);
-/* The node is down for good with this disk: a bit that changes in the last group of its log must be
- * seen, whatever the crash has left. */
-void sim_save_damage(struct sim_node *node);
+
+/* ---- the disk of a node that is down (sim_sectors.c) ---- */
+
+/* One sector of some file becomes zeros or random bytes, or one of its bits changes. */
+void sim_sectors_spoil_one(struct sim_node *node);
+/* The last written sectors of the log become zeros, or are cut off. */
+void sim_sectors_lose_end(struct sim_node *node);
+/* On a copy of the disk: a bit that changes in the last group must be seen, whatever the crash has left. */
+void sim_sectors_check_last_group(struct sim_node *node);
 
 /* ---- store of a node (sim_store.c) ---- */
 

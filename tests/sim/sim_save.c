@@ -9,18 +9,13 @@
  */
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/check.h"
 #include "tests/sim/sim.h"
 
-#define FOLDER     "/log"
 #define TEAR_CALLS 8u
-
-#define NAME_BYTES   32u
-#define SECTOR_BYTES 512u
 
 static void save_free(struct sim_save *save)
 {
@@ -90,7 +85,7 @@ static enum err save_write(struct sim_node *node, const struct log_save *work)
     if (work->save_term && node->sim->plant != PLANT_VOTE_NOT_SAVED) {
         err = log_save_term(node->log, work->term, work->vote);
     }
-    if (err == ERR_OK && work->lost_index != 0) {
+    if (err == ERR_OK && work->lost_index != 0 && node->sim->plant != PLANT_LOSS_NOT_SAVED) {
         err = log_save_end(node->log, work->lost_index, work->lost_term);
     }
     if (err == ERR_OK && work->truncate) {
@@ -138,6 +133,7 @@ static void save_note(struct sim_node *node, const struct log_save *work)
         node->term_durable = work->term;
         node->vote_durable = work->vote;
     }
+    node->has_saved_loss = node->has_saved_loss || work->lost_index != 0;
     if (work->truncate) {
         durable_cut(&node->durable, work->truncate_index);
     }
@@ -165,9 +161,10 @@ static void durable_read(struct sim_node *node)
             raft_entry_unref(entries[i]);
         }
     }
-    if (node->durable.count < before.count ||
-        (before.count > 0 &&
-         memcmp(before.hash, node->durable.hash, before.count * sizeof *before.hash) != 0)) {
+    bool is_kept = node->durable.count >= before.count &&
+                   (before.count == 0 || memcmp(before.hash, node->durable.hash,
+                                                before.count * sizeof *before.hash) == 0);
+    if (!is_kept && !node->is_damaged) {
         sim_failed(node->sim, "a crash took durable entries", node->id, before.count);
     }
     free(before.hash);
@@ -283,6 +280,9 @@ enum err sim_save_submit(void *context, const struct log_save *work)
 {
     struct sim_node *node = context;
     struct sim_save *save = sim_new(sizeof *save);
+    if (work->lost_index != 0 && !node->is_damaged) {
+        sim_failed(node->sim, "a whole disk is taken for an old one", node->id, work->lost_index);
+    }
     save->work = *work;
     save->work.entries = NULL;
     if (work->entry_count > 0) {
@@ -384,21 +384,26 @@ void sim_save_fit(struct sim_node *node)
     }
 }
 
-void sim_save_open(struct sim_node *node)
+bool sim_save_open(struct sim_node *node)
 {
     struct sim *sim = node->sim;
     struct buffer error = {0};
     node->io = *sim_disk_io(node->disk);
     plant_in_disk(node);
     struct log_options options = {
-        .folder = FOLDER, .io = &node->io, .segment_bytes = sim->rates.segment_bytes};
-    if (log_open(&options, &node->log, &node->log_state, &error) != ERR_OK) {
+        .folder = SIM_LOG_FOLDER, .io = &node->io, .segment_bytes = sim->rates.segment_bytes};
+    enum err err = log_open(&options, &node->log, &node->log_state, &error);
+    if (err == ERR_CORRUPT && node->is_damaged) {
+        buffer_done(&error);
+        return false;
+    }
+    if (err != ERR_OK) {
         sim_failed(sim, error.data != NULL ? (const char *)error.data : "log_open", node->id, 0);
     }
     buffer_done(&error);
     durable_read(node);
     const struct log_state *state = &node->log_state;
-    if (state->lost_index != 0 || state->vote_is_lost) {
+    if ((state->lost_index != 0 && !node->is_damaged) || state->vote_is_lost) {
         sim_failed(sim, "a crash looks like a damaged disk", node->id, state->lost_index);
     }
     if (state->term < node->term_durable ||
@@ -408,6 +413,7 @@ void sim_save_open(struct sim_node *node)
     }
     node->term_durable = state->term; /* It may have become durable as we crashed. */
     node->vote_durable = state->vote;
+    return true;
 }
 
 /* The first entry of a new ensemble; it replaces that of a forming that was cut off. */
@@ -458,50 +464,4 @@ void sim_save_crash(struct sim_node *node)
     log_close(node->log);
     node->log = NULL;
     sim_disk_crash(node->disk);
-}
-
-/* ---- damage ---- */
-
-static void note_newest(void *arg, const char *name)
-{
-    char *newest = arg;
-    const char *dot = strrchr(name, '.');
-    if (dot != NULL && strcmp(dot, ".log") == 0 && strcmp(name, newest) > 0) {
-        (void)snprintf(newest, NAME_BYTES, "%s", name);
-    }
-}
-
-/* Where a bit of the last group is: groups fill whole sectors, and behind the last there are zeros. */
-static uint64_t in_last_group(struct sim *sim, const uint8_t *bytes, uint64_t len)
-{
-    while (len > 0 && bytes[len - 1] == 0) {
-        len--;
-    }
-    CHECK(len > 0);
-    return (len - 1) / SECTOR_BYTES * SECTOR_BYTES + sim_random(sim, SECTOR_BYTES);
-}
-
-void sim_save_damage(struct sim_node *node)
-{
-    struct sim *sim = node->sim;
-    struct sim_disk *disk = sim_disk_copy(node->disk);
-    const struct log_io *io = sim_disk_io(disk);
-    struct log_options options = {
-        .folder = FOLDER, .io = io, .segment_bytes = sim->rates.segment_bytes};
-    struct log_state state;
-    struct log *log = NULL;
-    char newest[NAME_BYTES] = "";
-    char path[NAME_BYTES + sizeof FOLDER];
-    uint64_t len = 0;
-    /* The first start drops what the crash has torn. */
-    CHECK(log_open(&options, &log, &state, NULL) == ERR_OK);
-    log_close(log);
-    CHECK(io->list(io->context, FOLDER, note_newest, newest) == 0);
-    (void)snprintf(path, sizeof path, "%s/%s", FOLDER, newest);
-    const uint8_t *bytes = sim_disk_bytes(disk, path, &len);
-    sim_disk_flip(disk, path, in_last_group(sim, bytes, len), (unsigned)sim_random(sim, 8));
-    if (log_open(&options, &log, &state, NULL) != ERR_CORRUPT) {
-        sim_failed(sim, "a changed bit in the last group was not seen", node->id, state.last_index);
-    }
-    sim_disk_free(disk);
 }

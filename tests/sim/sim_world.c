@@ -325,7 +325,7 @@ static bool may_lose_voter(const struct sim *sim, const struct raft_members *mem
     for (size_t i = 0; i < members->count; i++) {
         voters += members->member[i].voter;
     }
-    return voters > (sim->rates.wipe_at_us > 0 ? 3 : 1);
+    return voters > (sim->rates.wipe_at_us > 0 || sim->rates.damage_at_us > 0 ? 3 : 1);
 }
 
 /* What an operator may ask for. False: nothing. */
@@ -379,7 +379,12 @@ static void change_some(struct sim *sim, void *arg)
 static void wipe_one(struct sim *sim, void *arg)
 {
     (void)arg;
-    sim_node_wipe(some_node(sim));
+    struct sim_node *node = some_node(sim);
+    if (node->up) {
+        sim_node_crash(node);
+    }
+    sim_sectors_check_last_group(node);
+    sim_node_wipe(node);
 }
 
 static void flush_some(struct sim *sim, void *arg)
@@ -515,6 +520,15 @@ static void draw_copy(struct sim *sim)
     }
 }
 
+/* One disk fails in a run, and the others are a majority. */
+static void draw_damage(struct sim *sim)
+{
+    struct sim_rates *rates = &sim->rates;
+    if (sim->founders >= 3 && rates->wipe_at_us == 0 && rates->copy_at_us == 0) {
+        rates->damage_at_us = draw(sim, 600000, START_US + 500000, 3500000);
+    }
+}
+
 static void begin_faults(struct sim *sim)
 {
     const struct sim_rates *rates = &sim->rates;
@@ -538,6 +552,9 @@ static void begin_faults(struct sim *sim)
     }
     if (rates->copy_at_us > 0) {
         sim_at(sim, rates->copy_at_us, sim_copy_all, NULL);
+    }
+    if (rates->damage_at_us > 0) {
+        sim_at(sim, rates->damage_at_us, sim_damage_begin, NULL);
     }
     sim_at(sim, FAULTS_UNTIL_US, heal, NULL);
     sim_at(sim, QUIET_US, quieten, NULL);
@@ -566,6 +583,7 @@ static struct sim *sim_begin(uint64_t seed, enum plant plant, bool trace)
         draw_late(sim);
     }
     draw_copy(sim);
+    draw_damage(sim);
     begin_faults(sim);
     for (size_t i = 0; i < sim->node_count; i++) {
         sim_node_init(sim, &sim->node[i], i + 1);
