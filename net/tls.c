@@ -129,6 +129,8 @@ static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESS
             OPENSSL_cleanse(&found, sizeof(found));
             return *out != NULL;
         }
+    } else if (tls->server->certificates != NULL) {
+        return 1; /* a session ticket of another server: the client goes on with its certificate */
     }
     tls->is_unknown = true;
     return 0;
@@ -297,7 +299,8 @@ static void explain(struct tls *tls)
     int code = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
     const char *text = ERR_reason_error_string(error);
 
-    if (tls->server != NULL && verified != X509_V_OK) {
+    /* The result alone says nothing: a connection with a key has none that is good. */
+    if (tls->server != NULL && code == SSL_R_CERTIFICATE_VERIFY_FAILED) {
         (void)snprintf(tls->reason, sizeof(tls->reason), "its certificate: %s",
                        X509_verify_cert_error_string(verified));
         tls->state = TLS_FAILED;

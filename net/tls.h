@@ -6,7 +6,7 @@
  * resumed sessions: a ticket would outlive its key.
  *
  * A side that accepts may have a certificate too. Then TLS 1.2 and 1.3 are also spoken with those who show one
- * of the same authority.
+ * of the same authority. A ticket that such a client has from another server is ignored.
  *
  * One thread at a time for each struct tls.
  */
@@ -40,7 +40,8 @@ struct tls_server {
 struct tls_certificates;
 
 /* Reads the certificate (with those between it and the authority behind it), its key, and the certificates of the
- * authorities whose clients are accepted, all as PEM. ERR_CONFIG: `error` gets a sentence with the file. */
+ * authorities whose clients are accepted, all as PEM. An authority need not be a root. ERR_CONFIG, also for a key with a
+ * pass phrase: `error` gets a sentence with the file. */
 enum err tls_certificates_read(const char *certificate, const char *key, const char *authorities,
                                struct tls_certificates **out, struct buffer *error);
 /* New connections use those of `from`, which is freed. */

@@ -28,20 +28,55 @@ static enum err complain(const char *file, const char *what, struct buffer *erro
     return ERR_CONFIG;
 }
 
+/* OpenSSL would ask at the terminal, which a service lacks. `arg` is a bool that notes the question. */
+// NOLINTNEXTLINE(readability-non-const-parameter): the type is OpenSSL's
+static int refuse_pass_phrase(char *to, int size, int is_writing, void *arg)
+{
+    (void)to;
+    (void)size;
+    (void)is_writing;
+    if (arg != NULL) {
+        *(bool *)arg = true;
+    }
+    return -1;
+}
+
+static enum err read_key(SSL_CTX *context, const char *key, struct buffer *error)
+{
+    bool is_encrypted = false;
+
+    SSL_CTX_set_default_passwd_cb_userdata(context, &is_encrypted);
+    /* A key of another algorithm than the certificate's is noticed only by the check. */
+    bool is_read = SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) == 1 &&
+                   SSL_CTX_check_private_key(context) == 1;
+    SSL_CTX_set_default_passwd_cb_userdata(context, NULL);
+    if (is_encrypted) {
+        (void)buffer_printf(error,
+                            "%s: the key is encrypted, and a service cannot ask for its password; "
+                            "decrypt it: openssl pkey -in %s -out NEW_FILE",
+                            key, key);
+        return ERR_CONFIG;
+    }
+    return is_read ? ERR_OK : complain(key, "no key of the certificate can be read", error);
+}
+
 static enum err read_files(SSL_CTX *context, const char *certificate, const char *key,
                            const char *authorities, struct buffer *error)
 {
     STACK_OF(X509_NAME) *names = NULL;
 
     ERR_clear_error();
+    SSL_CTX_set_default_passwd_cb(context, refuse_pass_phrase);
     if (SSL_CTX_use_certificate_chain_file(context, certificate) != 1) {
         return complain(certificate, "no certificate can be read", error);
     }
-    if (SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) != 1) {
-        return complain(key, "no key of the certificate can be read", error);
+    enum err err = read_key(context, key, error);
+    if (err != ERR_OK) {
+        return err;
     }
     names = SSL_load_client_CA_file(authorities);
     if (names == NULL || SSL_CTX_load_verify_file(context, authorities) != 1) {
+        sk_X509_NAME_pop_free(names, X509_NAME_free);
         return complain(authorities, "no certificates can be read", error);
     }
     SSL_CTX_set_client_CA_list(context, names);
@@ -64,6 +99,8 @@ enum err tls_certificates_read(const char *certificate, const char *key, const c
     /* OpenSSL wants one when it verifies, also for keys. */
     (void)SSL_CTX_set_session_id_context(context, (const unsigned char *)"quorumfs", 8);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    /* As in a truststore of Java, an authority counts without the root above it. */
+    (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
     err = read_files(context, certificate, key, authorities, error);
 
 out:

@@ -42,11 +42,12 @@ static void add(X509_NAME *name, const char *what, const char *value, int set)
                      1);
 }
 
-/* Valid for a day from `from` days on. `by` NULL: signed by itself. */
+/* Valid for a day from `from` days on. `by` NULL: signed by itself. A name with "authority" may sign others. */
 static void make(struct identity *out, const char *folder, const char *name, long from,
                  const struct identity *by)
 {
     const struct identity *signer = by != NULL ? by : out;
+    bool is_authority = by == NULL || strstr(name, "authority") != NULL;
     FILE *file = NULL;
 
     out->key = EVP_EC_gen("P-256");
@@ -69,7 +70,7 @@ static void make(struct identity *out, const char *folder, const char *name, lon
     assert_int_equal(
         X509_set_issuer_name(out->certificate, X509_get_subject_name(signer->certificate)), 1);
     X509_EXTENSION *basic = X509V3_EXT_conf_nid(NULL, NULL, NID_basic_constraints,
-                                                by != NULL ? "CA:FALSE" : "critical,CA:TRUE");
+                                                is_authority ? "critical,CA:TRUE" : "CA:FALSE");
     assert_int_equal(X509_add_ext(out->certificate, basic, -1), 1);
     X509_EXTENSION_free(basic);
     assert_true(X509_sign(out->certificate, signer->key, EVP_sha256()) > 0);
@@ -239,6 +240,91 @@ static void others_are_refused_with_the_reason(void **state)
     drop(&other);
 }
 
+static void an_issuing_authority_counts_without_its_root(void **state)
+{
+    struct fixture own = *(struct fixture *)*state;
+    struct identity issuing;
+    struct identity issued;
+    struct buffer plain = {0};
+
+    make(&issuing, own.folder, "issuing-authority", 0, &own.authority);
+    make(&issued, own.folder, "issued", 0, &issuing);
+    assert_int_equal(tls_certificates_read(own.replica.certificate_file, own.replica.key_file,
+                                           issuing.certificate_file, &own.certificates, &plain),
+                     ERR_OK);
+    const struct tls_server keys = {.find = find, .certificates = own.certificates};
+    struct tls *server = tls_new_server(&keys);
+    SSL *client = client_of(&own, &issued, TLS1_3_VERSION);
+    assert_int_equal(connect_them(client, server, &plain), TLS_SECURED);
+    /* Other clients of the root are not trusted by that. */
+    expect_refused(&own, &own.client,
+                   "its certificate: self-signed certificate in certificate chain");
+    SSL_free(client);
+    tls_free(server);
+    tls_certificates_free(own.certificates);
+    buffer_done(&plain);
+    drop(&issued);
+    drop(&issuing);
+}
+
+/* A session that an ordinary server with our certificate has given to this client. */
+static SSL_SESSION *ticket_of_another_server(const struct fixture *fixture, int version)
+{
+    SSL_CTX *context = SSL_CTX_new(TLS_server_method());
+    SSL *client = client_of(fixture, &fixture->client, version);
+    BIO *ends[2];
+    char byte = 0;
+
+    assert_int_equal(SSL_CTX_use_certificate(context, fixture->replica.certificate), 1);
+    assert_int_equal(SSL_CTX_use_PrivateKey(context, fixture->replica.key), 1);
+    SSL *server = SSL_new(context);
+    assert_int_equal(BIO_new_bio_pair(&ends[0], 0, &ends[1], 0), 1);
+    SSL_set_bio(client, ends[0], ends[0]);
+    SSL_set_bio(server, ends[1], ends[1]);
+    SSL_set_accept_state(server);
+    for (int round = 0; round < 4; round++) {
+        (void)SSL_read(client, &byte, 1);
+        (void)SSL_read(server, &byte, 1);
+    }
+    SSL_SESSION *session = SSL_SESSION_dup(SSL_get0_session(client));
+    assert_true(SSL_SESSION_has_ticket(session));
+    SSL_free(client);
+    SSL_free(server);
+    SSL_CTX_free(context);
+    return session;
+}
+
+static void a_client_with_a_ticket_of_another_server_is_accepted_at_once(void **state)
+{
+    static const int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
+    const struct fixture *fixture = *state;
+    const struct tls_server keys = {.find = find, .certificates = fixture->certificates};
+
+    for (size_t i = 0; i < 2; i++) {
+        SSL_SESSION *ticket = ticket_of_another_server(fixture, versions[i]);
+        struct tls *server = tls_new_server(&keys);
+        SSL *client = client_of(fixture, &fixture->client, versions[i]);
+        struct buffer plain = {0};
+
+        assert_int_equal(SSL_set_session(client, ticket), 1);
+        assert_int_equal(connect_them(client, server, &plain), TLS_SECURED);
+        assert_int_equal(plain.len, 5);
+        assert_string_equal(tls_key_name(server), "");
+        SSL_free(client);
+        tls_free(server);
+
+        /* The ticket does not stand in for a certificate. */
+        server = tls_new_server(&keys);
+        client = client_of(fixture, NULL, versions[i]);
+        assert_int_equal(SSL_set_session(client, ticket), 1);
+        assert_int_equal(connect_them(client, server, &plain), TLS_FAILED);
+        buffer_done(&plain);
+        SSL_SESSION_free(ticket);
+        SSL_free(client);
+        tls_free(server);
+    }
+}
+
 static void keys_are_accepted_beside_certificates(void **state)
 {
     const struct fixture *fixture = *state;
@@ -261,6 +347,13 @@ static void keys_are_accepted_beside_certificates(void **state)
     assert_string_equal(tls_key_name(server), "web1");
     assert_int_equal(tls_subject(server, &plain), ERR_OK);
     assert_int_equal(plain.len, 0);
+    /* When such a connection breaks, no certificate is blamed. */
+    buffer_clear(&to_server);
+    assert_int_equal(tls_send(client, "hello", 5, &to_server), ERR_OK);
+    to_server.data[to_server.len - 1] ^= 1;
+    assert_int_equal(tls_take(server, to_server.data, to_server.len, &plain, &to_client),
+                     TLS_FAILED);
+    assert_null(strstr(tls_reason(server), "certificate"));
     buffer_done(&to_server);
     buffer_done(&to_client);
     tls_free(client);
@@ -293,8 +386,9 @@ static void a_file_that_cannot_be_used_is_named(void **state)
     assert_int_equal(
         tls_certificates_read("/none.pem", replica->key_file, authority, &certificates, &error),
         ERR_CONFIG);
-    assert_ptr_equal(strstr((const char *)error.data, "/none.pem: no certificate can be read"),
-                     error.data);
+    assert_ptr_equal(
+        strstr((const char *)error.data, "/none.pem: no certificate can be read: No such file"),
+        error.data);
     buffer_clear(&error);
     assert_int_equal(tls_certificates_read(replica->certificate_file, fixture->client.key_file,
                                            authority, &certificates, &error),
@@ -310,11 +404,46 @@ static void a_file_that_cannot_be_used_is_named(void **state)
     buffer_done(&error);
 }
 
+/* The replica's certificate with this key is refused with these words. */
+static void expect_bad_key(const struct fixture *fixture, EVP_PKEY *key, const EVP_CIPHER *cipher,
+                           const char *words)
+{
+    struct tls_certificates *certificates = NULL;
+    struct buffer error = {0};
+    char path[64];
+
+    (void)snprintf(path, sizeof(path), "%s/bad.key", fixture->folder);
+    FILE *file = fopen(path, "we");
+    assert_int_equal(
+        PEM_write_PrivateKey(file, key, cipher, (const unsigned char *)"secret", 6, NULL, NULL), 1);
+    assert_int_equal(fclose(file), 0);
+    assert_int_equal(tls_certificates_read(fixture->replica.certificate_file, path,
+                                           fixture->authority.certificate_file, &certificates,
+                                           &error),
+                     ERR_CONFIG);
+    assert_non_null(strstr((const char *)error.data, words));
+    assert_int_equal(unlink(path), 0);
+    buffer_done(&error);
+}
+
+static void a_key_with_which_no_service_works_is_refused(void **state)
+{
+    const struct fixture *fixture = *state;
+    EVP_PKEY *of_another_algorithm = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
+
+    expect_bad_key(fixture, fixture->replica.key, EVP_aes_128_cbc(), "the key is encrypted");
+    expect_bad_key(fixture, of_another_algorithm, NULL, "no key of the certificate");
+    EVP_PKEY_free(of_another_algorithm);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(who_shows_a_certificate_of_the_authority_is_known_by_its_name),
         cmocka_unit_test(others_are_refused_with_the_reason),
+        cmocka_unit_test(an_issuing_authority_counts_without_its_root),
+        cmocka_unit_test(a_client_with_a_ticket_of_another_server_is_accepted_at_once),
+        cmocka_unit_test(a_key_with_which_no_service_works_is_refused),
         cmocka_unit_test(keys_are_accepted_beside_certificates),
         cmocka_unit_test(a_file_that_cannot_be_used_is_named),
     };
