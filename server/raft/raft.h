@@ -102,7 +102,7 @@ enum raft_message_type {
  *   (PRE)VOTE_ANSWER   term, reject
  *   APPEND             log_index, log_term = entry before the first; commit; entries
  *   APPEND_ANSWER      reject ? log_index = rejected prev, hint_index, hint_term : log_index =
- *                      durable match index; commit = the follower's. Releases before this one: 0
+ *                      durable match index, log_term = its term or 0; commit = the follower's, or 0
  *   HEARTBEAT          commit (never beyond the follower's match), context = round, or 0: no
  *                      answer; log_index = durable at the leader, if these two are a majority;
  *                      hint_index, hint_term = the last entry that the receiver once had (raft_loss.c), or 0

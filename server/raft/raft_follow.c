@@ -234,9 +234,9 @@ void raft_on_heartbeat(struct raft *raft, const struct raft_message *message)
         raft_follower_commit(raft);
     }
     if (leader != NULL) {
-        raft_loss_note(raft, leader,
-                       raft->leader_durable < raft->verified ? raft->leader_durable
-                                                             : raft->verified);
+        uint64_t had =
+            raft->leader_durable < raft->verified ? raft->leader_durable : raft->verified;
+        raft_loss_note(raft, leader, had, 0 /* not told */);
     }
     if (message->context != 0) {
         raft_send(raft, (struct raft_message){
@@ -252,6 +252,7 @@ void raft_follower_flush(struct raft *raft)
     const struct raft_log *log = &raft->log;
     uint64_t equal = PLANT(ACK_UNVERIFIED, UINT64_MAX, raft->verified);
     uint64_t match = log->durable_index < equal ? log->durable_index : equal;
+    uint64_t term = 0;
 
     if (raft->role != RAFT_FOLLOWER || raft->leader == 0 ||
         (match <= raft->acked && !raft->ack_wanted)) {
@@ -259,10 +260,12 @@ void raft_follower_flush(struct raft *raft)
     }
     raft->ack_wanted = false;
     raft->acked = match;
+    (void)raft_log_term(log, match, &term);
     raft_send(raft, (struct raft_message){
                         .type = RAFT_MSG_APPEND_ANSWER,
                         .to = raft->leader,
                         .log_index = match,
+                        .log_term = term,
                         .commit = log->commit_index,
                     });
 }

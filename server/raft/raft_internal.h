@@ -104,8 +104,10 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
 
 /* ---- raft_loss.c ---- */
 
-/* The peer has this entry of the log of this term's leader durably. */
-void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index);
+/* The peer has this entry of the log of this term's leader durably. `term` is the entry's as the peer has told
+ * it, or 0: we do not know the terms of entries from before our start. */
+void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
+                    uint64_t term);
 /* A term begins, whose leader may replace the entries that are not committed. */
 void raft_loss_enter_term(struct raft *raft);
 /* Looks whether the sender knows of entries that the own disk has lost. Not for an older term. */

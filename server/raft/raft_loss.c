@@ -13,10 +13,12 @@
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
 
-void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index)
+void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
+                    uint64_t term)
 {
     if (index > peer->had) {
         peer->had = index;
+        peer->had_term = term > peer->had_term ? term : peer->had_term;
         (void)raft_log_term(&raft->log, index, &peer->had_term);
     }
 }
@@ -30,7 +32,7 @@ void raft_loss_enter_term(struct raft *raft)
         if (peer->had > commit) {
             peer->had = 0;
             peer->had_term = 0;
-            raft_loss_note(raft, peer, commit);
+            raft_loss_note(raft, peer, commit, 0 /* not told */);
         }
     }
 }

@@ -213,7 +213,6 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
 {
     bool moved = index > peer->match;
 
-    raft_loss_note(raft, peer, index);
     if (moved) {
         peer->match = index;
         peer->moved_ms = raft->now_ms;

@@ -419,6 +419,7 @@ enum err raft_on_append_answer(struct raft *raft, const struct raft_message *mes
         return ERR_OK;
     }
     peer->commits = message->commit > 0;
+    raft_loss_note(raft, peer, message->log_index, message->log_term);
     moved = raft_progress_matched(raft, peer, message->log_index);
     if (peer->state == RAFT_SNAPSHOT && peer->next >= raft->log.disk_first) {
         raft_progress_probe(raft, peer); /* it has what it needs, from wherever */
