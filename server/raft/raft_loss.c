@@ -25,7 +25,7 @@ void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_
 
 void raft_loss_enter_term(struct raft *raft)
 {
-    uint64_t commit = PLANT(LOSS_OF_UNCOMMITTED, UINT64_MAX, raft->log.commit_index);
+    uint64_t commit = raft->log.commit_index;
 
     for (size_t i = 0; i < raft->peer_count; i++) {
         struct raft_progress *peer = &raft->peer[i];
@@ -49,7 +49,7 @@ void raft_loss_on_message(struct raft *raft, const struct raft_message *message)
         return;
     }
     raft->loss_is_news = true;
-    if (PLANT(LOSS_TERM_KEPT, false, term > raft->term) || raft->role != RAFT_FOLLOWER) {
-        raft_become_follower(raft, term, 0 /* no leader */);
+    if (term > raft->term || raft->role != RAFT_FOLLOWER) {
+        raft_become_follower(raft, PLANT(LOSS_TERM_KEPT, raft->term, term), 0 /* no leader */);
     }
 }

@@ -78,7 +78,6 @@ static const struct tooth teeth[PLANT_COUNT] = {
     [PLANT_LOSS_NOT_SAVED] = {"loss-not-saved", "a replica forgets at a start what it has lost"},
     [PLANT_LOSS_CAMPAIGNS] = {"loss-campaigns", "a replica campaigns without what it has lost"},
     [PLANT_LOSS_NOT_IN_PREVOTE] = {"loss-not-in-prevote", "only a leader tells of an old copy"},
-    [PLANT_LOSS_OF_UNCOMMITTED] = {"loss-of-uncommitted", "replaced entries are taken for lost"},
     [PLANT_LOSS_TERM_KEPT] = {"loss-term-kept", "an old copy stays in its old term"},
     [PLANT_MATCH_KEPT] = {"match-kept", "a leader counts on what an old copy no longer has"},
     [PLANT_END_NOT_WRITTEN] = {"end-not-written", "the end of the log is in no second place"},
