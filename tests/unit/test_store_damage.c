@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A table file that cannot be read ends the process: no scan goes on without its rows.
+ */
+#include <fcntl.h>
+#include <glob.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "common/check.h"
+#include "server/store/database_internal.h"
+#include "tests/lib/store_fixture.h"
+
+#define FILES 3u
+
+static struct database *open_at(const char *folder)
+{
+    const struct store_options options = {.folder = folder};
+    struct database *database = NULL;
+    struct buffer error = {0};
+
+    CHECK(database_open(&options, &database, &error) == ERR_OK);
+    return database;
+}
+
+/* Two rows in a table file of their own. */
+static void write_table(struct database *database, uint8_t first, uint8_t last)
+{
+    struct omap *map = omap_new();
+
+    CHECK(omap_put(map, &first, 1, "value", 5) == ERR_OK);
+    CHECK(omap_put(map, &last, 1, "value", 5) == ERR_OK);
+    CHECK(database_write(database, map) == ERR_OK);
+    CHECK(database_flush(database, /* wait */ true) == ERR_OK);
+    omap_free(map);
+}
+
+/* FILES tables side by side in one level, and a newer one with rows before and behind them. */
+static void write_tables(const char *folder)
+{
+    struct database *database = open_at(folder);
+
+    for (uint8_t i = 1; i <= FILES; i++) {
+        write_table(database, (uint8_t)(10 * i), (uint8_t)(10 * i + 1));
+    }
+    rocksdb_compact_range(database->db, NULL, 0, NULL, 0);
+    write_table(database, 1, 200);
+    database_close(database);
+}
+
+static void scan(const char *folder)
+{
+    struct database_cursor *cursor = database_cursor_open(open_at(folder), NULL, 0, 0);
+    struct omap_entry row;
+
+    while (database_cursor_get(cursor, &row)) {
+        database_cursor_next(cursor);
+    }
+}
+
+/* The exit status of a process that does this. RocksDB's threads do not survive a fork. */
+static int status_of(void (*work)(const char *folder), const char *folder)
+{
+    int status = 0;
+    pid_t child = fork();
+
+    if (child == 0) {
+        work(folder);
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+static void a_scan_does_not_skip_a_table_whose_first_block_is_bad(void **state)
+{
+    struct store_fixture fixture;
+    char pattern[sizeof(fixture.folder) + 8];
+    glob_t tables;
+
+    (void)state;
+    store_fixture_init(&fixture);
+    assert_int_equal(status_of(write_tables, fixture.folder), 0);
+    assert_int_equal(status_of(scan, fixture.folder), 0);
+    (void)snprintf(pattern, sizeof(pattern), "%s/*.sst", fixture.folder);
+    assert_int_equal(glob(pattern, 0, NULL, &tables), 0);
+    assert_int_equal(tables.gl_pathc, FILES + 1);
+    int fd = open(tables.gl_pathv[1], O_WRONLY | O_CLOEXEC);
+    assert_int_equal(pwrite(fd, "bad", 3, 12), 3);
+    assert_int_equal(close(fd), 0);
+    assert_int_equal(status_of(scan, fixture.folder), 1);
+    globfree(&tables);
+    store_fixture_done(&fixture);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_scan_does_not_skip_a_table_whose_first_block_is_bad),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
