@@ -90,15 +90,22 @@ static void describe_process(struct replica_host *out)
     }
 }
 
+static struct {
+    char bytes[1024];
+    struct passwd entry;
+    struct passwd *found; /* NULL: the name service does not know the user */
+} user;
+
+void host_find_user(void)
+{
+    (void)getpwuid_r(geteuid(), &user.entry, user.bytes, sizeof(user.bytes), &user.found);
+}
+
 static void describe_user(struct replica_host *out)
 {
-    char bytes[1024];
-    struct passwd user;
-    struct passwd *found = NULL;
-
-    if (getpwuid_r(geteuid(), &user, bytes, sizeof(bytes), &found) == 0 && found != NULL) {
-        (void)snprintf(out->user, sizeof(out->user), "%s", user.pw_name);
-        (void)snprintf(out->home, sizeof(out->home), "%s", user.pw_dir);
+    if (user.found != NULL) {
+        (void)snprintf(out->user, sizeof(out->user), "%s", user.found->pw_name);
+        (void)snprintf(out->home, sizeof(out->home), "%s", user.found->pw_dir);
     }
 }
 

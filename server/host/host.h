@@ -10,6 +10,9 @@
 #include "server/host/config.h"
 #include "server/replica.h"
 
+/* Once, before the loop runs: asks the name service, which may take seconds, for the user's name. */
+void host_find_user(void);
+
 /* What cannot be found out stays as it is. */
 void host_describe(const struct config *config, struct replica_host *out);
 

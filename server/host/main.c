@@ -12,6 +12,7 @@
 #include "server/host/as_service.h"
 #include "server/host/config.h"
 #include "server/host/daemon.h"
+#include "server/host/host.h"
 #include "server/host/login.h"
 #include "server/host/owner.h"
 #include "server/host/preflight.h"
@@ -237,6 +238,7 @@ int main(int argc, char **argv)
     }
     config.join = arguments.join;
     logging_set_level(config.log_level);
+    host_find_user();
     return arguments.recover_alone ? recover(&config, arguments.yes)
                                    : daemon_run(arguments.config, &config);
 }

@@ -305,3 +305,26 @@ agree()
     done
     [ "$(ctl 1 status --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["nodes"] >= 100000)')" = True ]
 }
+
+@test "figures are served without the name service, which may take seconds" {
+    cc -shared -fPIC -o "$T/names.so" -x c - <<'SOURCE'
+#include <pwd.h>
+#include <stdio.h>
+int getpwuid_r(uid_t uid, struct passwd *user, char *bytes, size_t len, struct passwd **found)
+{
+    fputs("the name service is asked\n", stderr);
+    *user = (struct passwd){.pw_name = "somebody", .pw_dir = "/"};
+    *found = user;
+    return 0;
+}
+SOURCE
+    with_names() { echo "env LD_PRELOAD=$T/names.so"; }
+    HTTP=(x "127.0.0.1:$(free_ports 1)")
+    SETTINGS='zk_words = envi' write_configs 1
+    PREFIX=with_names start_replicas
+    curl -fsS -m 10 -o /dev/null "http://${HTTP[1]}/metrics"
+    exec 7<>"/dev/tcp/127.0.0.1/${CLIENT_PORTS[1]}"
+    printf envi >&7
+    grep -x user.name=somebody <&7
+    [ "$(grep -c 'the name service is asked' "$T/1/log")" -eq 1 ]
+}
