@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Data folders of older programs. compat/level4.tar.xz is one of feature level 4, of a replica that was
-# killed, so that a part lies in the log alone; the listing beside it is what dump.py found there.
+# Data folders of older programs. compat/levelN.tar.xz is one of feature level N, of a replica that was
+# killed, so that a part lies in the log alone; the listing beside it is what the older programs showed.
 
 load ../lib/ensemble
 load ../lib/zookeeper
@@ -10,8 +10,8 @@ load ../lib/zookeeper
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-# has_risen I: replica I has a newer feature level than 4.
-has_risen() { [ "$(ctl "$1" status | awk '/^feature level/ { print $3 }')" -gt 4 ]; }
+# has_risen I [LEVEL]: replica I has a newer feature level than that one, or than 4.
+has_risen() { [ "$(ctl "$1" status | awk '/^feature level/ { print $3 }')" -gt "${2:-4}" ]; }
 
 @test "a data folder of feature level 4 is served with all that was stored in it" {
     local old=$BATS_TEST_DIRNAME/compat
@@ -28,6 +28,24 @@ has_risen() { [ "$(ctl "$1" status | awk '/^feature level/ { print $3 }')" -gt 4
     mkdir "$T/a/zk/b"
     [ "$(ctl 1 create -s --plain /zk/s-)" = /zk/s-0000000006 ]
     rm -r "$T/a/etc" "$T/a/zk"
+}
+
+@test "a data folder of feature level 10 is served with all that was stored in it" {
+    local old=$BATS_TEST_DIRNAME/compat
+    write_configs 1
+    tar -C "$T/1" -xf "$old/level10.tar.xz"
+    start_replicas
+    mount_tree a 1
+    python3 "$old/dump.py" "$T/a" extended >"$T/found"
+    xz -dc "$old/level10.listing.xz" | diff - "$T/found"
+    ctl 1 key ls | grep '^web1 .* /etc read-only$'
+    wait_for 20 has_risen 1 10
+    # Its nodes can be used, also after a start on what the new programs have written.
+    echo three >"$T/a/linked/one"
+    kill_replica 1
+    start_replicas
+    [ "$(ctl 1 get /etc/three)" = three ]
+    ! grep level=error "$T/1/log"
 }
 
 # Writes more entries than lie between two digests, through each replica. Prints what a client may do with files

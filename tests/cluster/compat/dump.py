@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# dump.py MOUNT: all that users have stored, a block for each node, in the order of the names.
+# dump.py MOUNT [extended]: all that users have stored, a block for each node, in the order of the names.
+# `extended` adds links, devices, POSIX ACLs and the attributes of root.
 import hashlib
 import os
+import re
 import stat
+import subprocess
 import sys
 import time
 
@@ -11,6 +14,14 @@ import time
 def time_of(status):
     seconds, rest = divmod(status.st_mtime_ns, 10**9)
     return time.strftime('%Y-%m-%d %H:%M:%S', time.gmtime(seconds)) + f'.{rest:09d} +0000'
+
+
+def attributes(path, prefix):
+    names = [name for name in os.listxattr(path, follow_symlinks=False) if name.startswith(prefix)]
+    for name in names:
+        yield f'{name}="{os.getxattr(path, name).decode()}"'
+    if names:
+        yield ''
 
 
 def blocks(path):
@@ -29,11 +40,17 @@ def blocks(path):
     for line in os.getxattr(path, 'user.znode').decode().splitlines():
         if not line.startswith('holder'):
             yield line
-    names = os.listxattr(path)
-    for name in names:
-        yield f'{name}="{os.getxattr(path, name).decode()}"'
-    if names:
-        yield ''
+    yield from attributes(path, 'user.')
+
+
+def extended(path):
+    status = os.lstat(path)
+    if status.st_nlink != 1 or status.st_rdev != 0:
+        yield f'links {status.st_nlink} dev {os.major(status.st_rdev):x}:{os.minor(status.st_rdev):x}'
+    if any(name.startswith('system.posix_acl') for name in os.listxattr(path, follow_symlinks=False)):
+        acl = subprocess.run(['getfacl', '-ncp', path], capture_output=True, text=True, check=True).stdout
+        yield from (line for line in acl.splitlines() if re.search(':.+:', line))
+    yield from attributes(path, 'trusted.')
 
 
 def main():
@@ -43,7 +60,7 @@ def main():
         folders[:] = [name for name in folders if f'{folder}/{name}' != './zookeeper']
         paths += [f'{folder}/{name}' for name in folders + files]
     for path in sorted(paths, key=os.fsencode):
-        print(*blocks(path), sep='\n')
+        print(*blocks(path), *(extended(path) if sys.argv[2:] == ['extended'] else ()), sep='\n')
 
 
 main()

@@ -1,0 +1,81 @@
+# shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
+# SPDX-License-Identifier: Apache-2.0
+#
+# A rolling upgrade from the programs in OLD_BIN, which tests/upgrade.sh builds (docs/operations.md, "Upgrades").
+
+load ../lib/ensemble
+load ../lib/load
+
+setup() { ensemble_setup; }
+teardown() { ensemble_teardown; }
+
+old() { QUORUMFS_BIN=${OLD_BIN:?run by tests/upgrade.sh} "$@"; }
+new() { "$@"; }
+
+level() { ctl "$1" status | awk '/^feature level/ { print $3 }'; }
+is_above() { [ "$(level "$1")" -gt "$2" ]; }
+lead() { [ "$(leader)" = "$1" ] || { ctl_any members transfer "$1" && [ "$(leader)" = "$1" ]; }; }
+
+# Appends numbers to a file through the mount until $T/enough exists. $T/counted gets those that were confirmed.
+count()
+{
+    local number=0
+    while [ ! -e "$T/enough" ]; do
+        number=$((number + 1))
+        echo "$number" | dd of="$T/a/numbers" oflag=append conv=notrunc,fsync status=none || return 1
+        echo "$number" >>"$T/counted"
+    done
+}
+
+# More entries than lie between two digests.
+all_write()
+{
+    local from
+    from=$(answers y)
+    goes_on x 520
+    wait_for 20 has_answers y $((from + 520))
+}
+
+# replace I old|new stop|kill: the replica starts again with these programs, and leads for a while.
+replace()
+{
+    "$3_replica" "$1"
+    all_write
+    "$2" start_replica "$1"
+    wait_for 20 takes_changes "$1"
+    all_write
+    wait_for 20 lead "$1"
+    all_write
+}
+
+@test "replicas change to the new programs one by one, and one back, while clients lose no write" {
+    local i before counter
+    write_configs 3
+    old start_replicas
+    old mount_tree a 1 2 3
+    in_background count
+    counter=$!
+    start_load x 1 2 3
+    start_load y 3 2 1
+    all_write
+    replace 1 new stop
+    replace 2 new kill
+    before=$(level 3)
+    replace 1 old kill
+    replace 1 new stop
+    [ "$(level 3)" = "$before" ]
+    replace 3 new stop
+    for i in 1 2 3; do
+        wait_for 20 is_above "$i" "$before"
+    done
+    all_write
+    touch "$T/enough"
+    wait "$counter"
+    end_load x
+    end_load y
+    for i in 1 2 3; do
+        check_load "$i" x y
+        old ctl "$i" get /numbers | cmp - "$T/counted"
+    done
+    ! grep -E 'level=error|event=states_differ' "$T"/?/log
+}
