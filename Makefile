@@ -213,10 +213,11 @@ cluster-tests: ## run the tests that start replicas
 mixed-tests:
 	$(call run_tests,all $(BUILD)/tests/cluster/free_ports,mixed)
 
-soak: ## the tests that are too slow for `check`: faults, sanitizers, Debian 13, arm64
+soak: ## the tests that are too slow for `check`: faults, sanitizers, upgrade, Debian 13, arm64
 	@packaging/deps.sh soak
 	@$(MAKE) soak-faults
 	@$(MAKE) SAN=address,undefined mount-tests
+	@tests/upgrade.sh
 	@tests/debian13.sh
 	@tests/arm64.sh
 
