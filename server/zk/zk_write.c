@@ -54,6 +54,7 @@ bool zk_is_write(int32_t type)
     case ZK_DELETE:
     case ZK_SET_DATA:
     case ZK_SET_ACL:
+    case ZK_CHECK:
     case ZK_MULTI:
     case ZK_CREATE2:
     case ZK_RECONFIG:
@@ -350,8 +351,8 @@ static void take_part(struct jute_in *in, int32_t type, const struct zk_client *
 
 /* ---- a command ---- */
 
-/* The operation of a part, for a command of its own. */
-static void op_of_part(const struct part *part, Wire__Op *op)
+/* The operation of a part, for a command of its own; `multi` has only this part. */
+static void op_of_part(const struct part *part, Wire__MultiOp *multi, Wire__Op *op)
 {
     switch (part->wire.body_case) {
     case WIRE__PART__BODY_CREATE:
@@ -374,14 +375,18 @@ static void op_of_part(const struct part *part, Wire__Op *op)
         op->body_case = WIRE__OP__BODY_REFUSED;
         op->refused = part->wire.refused;
         break;
-    case WIRE__PART__BODY_CHECK: /* only in a multi */
+    case WIRE__PART__BODY_CHECK:
+        /* A transaction of nothing else. */
+        op->body_case = WIRE__OP__BODY_MULTI;
+        op->multi = multi;
+        break;
     case WIRE__PART__BODY_RENAME:
     case WIRE__PART__BODY_XATTR:
     case WIRE__PART__BODY_LINK:
     case WIRE__PART__BODY_STAMP:
     case WIRE__PART__BODY__NOT_SET:
     case _WIRE__PART__BODY__CASE_IS_INT_SIZE:
-        CHECK(part->wire.body_case != part->wire.body_case); /* write_one makes none. */
+        CHECK(part->wire.body_case != part->wire.body_case); /* take_part makes none. */
     }
 }
 
@@ -416,9 +421,13 @@ static enum err write_one(struct replica *replica, struct client *client, int32_
                           struct jute_in *in)
 {
     struct part part = {.knows_null = tree_feature_level(replica->tree) >= FEATURE_POSIX};
+    Wire__Part *parts[] = {&part.wire};
+    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
     Wire__Op op = WIRE__OP__INIT;
     enum err err = ERR_OK;
 
+    multi.parts = parts;
+    multi.n_parts = 1;
     if (type == ZK_RECONFIG) {
         err = zk_reconfig_check(replica);
         refuse(&part, err != ERR_OK ? err : ERR_MEMBERS_BUSY); /* allowed since it came */
@@ -428,7 +437,7 @@ static enum err write_one(struct replica *replica, struct client *client, int32_
     if (in->bad) {
         refuse(&part, ERR_MALFORMED);
     }
-    op_of_part(&part, &op);
+    op_of_part(&part, &multi, &op);
     err = zk_propose(replica, client, &op, /* is_judged */ false);
     buffer_done(&part.acl);
     buffer_done(&part.path);

@@ -533,7 +533,6 @@ def breaking():
 
     for op in (-100, -2, 0, 10, 18 + 90, 23, 99, 200, 999, 2 ** 31 - 1):
         yield from on_its_own((op, b''))
-    yield from on_its_own(('check', ('/', 9)))
     yield from on_its_own(('sasl', (b'',)))
     yield from on_its_own(('sasl', (b'token',)))
     yield from on_its_own(('reconfig', (None, None, None, -1)))

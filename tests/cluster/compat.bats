@@ -48,6 +48,21 @@ has_risen() { [ "$(ctl "$1" status | awk '/^feature level/ { print $3 }')" -gt "
     ! grep level=error "$T/1/log"
 }
 
+@test "a check outside of a transaction is answered, as by earlier releases" {
+    start_ensemble 1
+    timeout 60 "$PYTHON" - "${CLIENT_PORTS[1]}" <<'PYTHON'
+import socket, struct, sys
+stream = socket.create_connection(('127.0.0.1', int(sys.argv[1]))).makefile('rwb')
+def ask(body):
+    stream.write(struct.pack('>i', len(body)) + body)
+    stream.flush()
+    return stream.read(struct.unpack('>i', stream.read(4))[0])
+ask(struct.pack('>iqiqi16s', 0, 0, 10000, 0, 16, bytes(16)))
+codes = [struct.unpack('>iqi', ask(struct.pack('>iii1si', 1, 13, 1, b'/', version)))[2] for version in (0, 9)]
+assert codes == [0, -103], codes
+PYTHON
+}
+
 # Writes more entries than lie between two digests, through each replica. Prints what a client may do with files
 # of root; NAME is new.
 write_all()
