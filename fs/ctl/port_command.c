@@ -263,8 +263,8 @@ const struct command command_import = {
             "                         client has left the source\n"
             "      --zxid ZXID        the newest zxid of the source, if it does not tell\n"
             "      --files DIR        read the files in DIR, the dataDir of a ZooKeeper\n"
-            "                         server, which may run, or a backup of it; needs no\n"
-            "                         --auth. The arguments are then [PATH [TARGET]]\n"
+            "                         server, which may run, or a backup of it; this\n"
+            "                         needs no --auth. The arguments are [PATH [TARGET]]\n"
             "      --logs DIR         the dataLogDir of that server, if it has one\n",
     .options = {{'a', "auth", true},
                 {'m', "merge", false},

@@ -288,7 +288,7 @@ static void say_refusal(const struct replica *replica, struct health *health)
     } else if (replica->leader == 0) {
         SAY(text, "there is no leader: %s",
             health->spare_voters < 0 ? "no majority of the members can be reached"
-                                     : "the members have not elected one yet");
+                                     : "an election is under way; if it lasts, see the log");
     } else if (!replica->serving) {
         SAY(text, "this replica has not caught up with the others yet");
     } else if (upkeep_refuses_growth(replica)) {

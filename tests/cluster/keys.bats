@@ -24,6 +24,8 @@ secret() { sed -n 's/^secret = //p' "$1"; }
     [ "$(head -n 2 "$T/web1.key")" = "# quorumfs key web1
 name = web1" ]
     [ "$(secret "$T/web1.key" | base64 -d | wc -c)" = 32 ]
+    "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/web1.key" --json status |
+        jq -e '.health.state != null and .health.reasons == [] and .members == []' # The key is bound.
     ctl 1 key add ops@office.example --admin >"$T/ops.key"
     [ "$(secret "$T/web1.key")" != "$(secret "$T/ops.key")" ]
 

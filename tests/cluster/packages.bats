@@ -139,6 +139,7 @@ UNIT
     [ "$(dpkg-deb -f "$DEBS"/quorumfs_*.deb Version)" = "$version" ]
     # A clone tells which build it is, and the next one is newer.
     [ ! -e .git ] || [[ $version == *+20[0-9]*.*.$(git -c safe.directory='*' log -1 --format=%h --abbrev=8) ]]
+    [ ! -e .git ] || dpkg --compare-versions "$version" gt "${version%%+*}+20261223.094912.f6e418b0"
     [ "$(dpkg-parsechangelog -S Version)" = "${version%%+*}" ]
     grep -x "Version: *${version%%+*}" packaging/quorumfs.spec
 }

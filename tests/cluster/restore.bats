@@ -81,7 +81,7 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     [[ $output == *"/none/x: "*"not there"* ]]
     run -1 ctl 1 restore "$T/snapshot" / /
     [[ $output == *root* ]]
-    head -c 200 "$T/snapshot" >"$T/cut"
+    head -c -40 "$T/snapshot" >"$T/cut"
     run -1 ctl 1 restore "$T/cut" /d /x
     [[ $output == *"$T/cut: damaged"* ]]
     run -1 ctl 1 restore "$T/no-file" /d /x
