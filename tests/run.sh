@@ -138,7 +138,8 @@ files_of()
     case $1 in
     unit | raft)
         for source in tests/"$1"/test_*.c; do
-            [ -e "$source" ] && echo "$BUILD/${source%.c}"
+            # qemu-user needs gigabytes to keep track of the addresses that this one reserves.
+            [ "${QUORUMFS_EMULATOR:+emulated-}${source##*/}" = emulated-test_zookeeper_files.c ] || echo "$BUILD/${source%.c}"
         done
         ;;
     fuzz)

@@ -16,7 +16,8 @@
 
 #include "common/check.h"
 
-#define ADDRESSES   (sizeof(size_t) > 4 ? (size_t)1 << 40 : (size_t)1 << 30)
+/* Some kernels for arm64 give a process only 512 GiB of addresses. */
+#define ADDRESSES   (sizeof(size_t) > 4 ? (size_t)1 << 37 : (size_t)1 << 30)
 #define GROWTH      (16u * 1024 * 1024)
 #define ALIGNMENT   16u
 #define USES_A_LOOK 64u

@@ -170,7 +170,7 @@ static void failed_check_shows_place_and_values_and_aborts(void **state)
     assert_true(WIFSIGNALED(status));
     assert_int_equal(WTERMSIG(status), SIGABRT);
     assert_matches(text, "place=tests/unit/test_common_logging.c:[0-9]+ check=\"applied >= 7\" "
-                         "a=5 b=7\n$");
+                         "a=5 b=7\n(qemu: .*)?$");
 }
 
 static void clocks_do_not_run_backwards(void **state)

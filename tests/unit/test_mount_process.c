@@ -3,6 +3,7 @@
  * Tests of fs/mount/process: which process is watched, with real ones.
  */
 #include "fs/mount/base/process.h"
+#include "tests/lib/emulator.h"
 
 #include <fcntl.h>
 #include <grp.h>
@@ -149,6 +150,7 @@ static void a_leader_that_has_ended_is_no_leader(void **state)
 
 static void who_adopts_is_no_parent(void **state)
 {
+    skip_if_emulated();
     (void)state;
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
     family_start(begin_session);
@@ -176,6 +178,7 @@ static bool mount_proc(void)
  * be `wanted`. */
 static void look_in_container(enum proc proc, pid_t (*look)(pid_t child), pid_t wanted)
 {
+    skip_if_emulated();
     int status = 0;
     pid_t outer = fork();
     if (outer == 0) {
@@ -311,6 +314,7 @@ static void descriptors_that_write_to_a_file_are_counted(void **state)
 
 static void a_description_names_host_number_and_command(void **state)
 {
+    skip_if_emulated();
     char text[PROCESS_TEXT_BYTES];
     char wanted[64];
     (void)state;

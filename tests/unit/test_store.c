@@ -23,6 +23,7 @@
 
 #include "common/clock.h"
 #include "common/limits.h"
+#include "tests/lib/emulator.h"
 #include "tests/lib/store_fixture.h"
 
 #define MANY_ROWS 20000u
@@ -378,6 +379,7 @@ static void expect_open_error(const char *folder, enum err expected, const char 
 
 static void a_folder_in_use_is_refused(void **state)
 {
+    skip_if_emulated();
     struct store_fixture *fixture = *state;
     char sentence[128];
     (void)snprintf(sentence, sizeof(sentence), "data folder %s is in use by another quorumd",

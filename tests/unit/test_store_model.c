@@ -21,6 +21,7 @@
 #include "common/limits.h"
 #include "common/omap.h"
 #include "common/parse.h"
+#include "tests/lib/emulator.h"
 #include "tests/lib/store_fixture.h"
 
 #define STEPS         6000u
@@ -301,6 +302,7 @@ static void run_and_kill(struct store_fixture *fixture, unsigned base, unsigned 
 
 static void after_kill_the_store_stands_at_the_end_of_an_entry(void **state)
 {
+    skip_if_emulated();
     (void)state;
     static struct change change;
     struct store_fixture fixture;

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * For unit tests that `make ARCH=arm64 unit` cannot run. Include it after cmocka.h.
+ */
+#ifndef QUORUMFS_TESTS_EMULATOR_H
+#define QUORUMFS_TESTS_EMULATOR_H
+
+#include <stdlib.h>
+
+/* Under qemu-user a program cannot execute itself, become a subreaper or make a pid namespace, and
+ * /proc shows the emulator's name. */
+static inline void skip_if_emulated(void)
+{
+    if (getenv("QUORUMFS_EMULATOR") != NULL) {
+        skip();
+    }
+}
+
+#endif
