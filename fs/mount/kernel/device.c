@@ -447,7 +447,7 @@ enum err device_open(struct mount *mount, const struct device_users *users, stru
     err = ERR_IO;
     device->session = fuse_session_new(&args, users->operations, sizeof *users->operations, mount);
     if (device->session == NULL || !connect_kernel(device)) {
-        (void)buffer_printf(error, "cannot mount on '%s'", mount->options->mountpoint);
+        mountpoint_explain_failure(mount->options->mountpoint, error);
         goto out;
     }
     err = start_polling(device);

@@ -9,10 +9,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <linux/capability.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
@@ -115,7 +117,10 @@ enum err mountpoint_prepare(const char *path, char **out, struct buffer *error)
     } else if (look(absolute, &mounted)) {
         (void)buffer_printf(error, "something is already mounted on '%s'", path);
     } else if (!is_empty(absolute)) {
-        (void)buffer_printf(error, "mount point '%s' is not an empty directory", path);
+        (void)buffer_printf(error,
+                            "mount point '%s' is not an empty directory: move its files away, "
+                            "a mount would hide them",
+                            path);
     } else {
         *out = absolute;
         absolute = NULL;
@@ -124,6 +129,33 @@ enum err mountpoint_prepare(const char *path, char **out, struct buffer *error)
     mounted_done(&mounted);
     free(absolute);
     return err;
+}
+
+static const char *cause_of_failure(void)
+{
+    int device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
+    if (device < 0) {
+        return errno == ENOENT || errno == ENODEV || errno == ENXIO
+                   ? "there is no /dev/fuse; run 'modprobe fuse', or give the container "
+                     "--device /dev/fuse"
+                   : "this process may not open /dev/fuse; check its mode, or give the container "
+                     "--device /dev/fuse";
+    }
+    (void)close(device);
+    /* The bounding set also limits fusermount3, which mounts for other users than root. */
+    if (prctl(PR_CAPBSET_READ, CAP_SYS_ADMIN) == 0) {
+        return "this process lacks the capability SYS_ADMIN; give the container "
+               "--cap-add SYS_ADMIN";
+    }
+    return geteuid() == 0 ? "the mount was refused; check the options, and in a container try "
+                            "--security-opt apparmor=unconfined"
+                          : "fusermount3 is missing or has refused; a user needs write access to "
+                            "the directory, and user_allow_other in /etc/fuse.conf for allow_other";
+}
+
+void mountpoint_explain_failure(const char *path, struct buffer *error)
+{
+    (void)buffer_printf(error, "cannot mount on '%s': %s", path, cause_of_failure());
 }
 
 unsigned mountpoint_minor(const char *path)

@@ -14,6 +14,10 @@
  * mount of ours there is detached first. ERR_INVALID: `error` has one sentence. */
 enum err mountpoint_prepare(const char *path, char **out, struct buffer *error);
 
+/* Appends to `error` one sentence for a mount on this path that has failed: the likely cause, and
+ * the remedy on a host and in a container. */
+void mountpoint_explain_failure(const char *path, struct buffer *error);
+
 /* The absolute path (malloc) if a mount of ours is there, alive or dead; else NULL. */
 char *mountpoint_find(const char *path);
 
