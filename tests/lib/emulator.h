@@ -1,11 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * For unit tests that `make ARCH=arm64 unit` cannot run. Include it after cmocka.h.
+ * For unit tests that `make ARCH=arm64 unit` cannot run.
  */
 #ifndef QUORUMFS_TESTS_EMULATOR_H
 #define QUORUMFS_TESTS_EMULATOR_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <stdlib.h>
+
+#include <cmocka.h>
 
 /* Under qemu-user a program cannot execute itself, become a subreaper or make a pid namespace, and
  * /proc shows the emulator's name. */
