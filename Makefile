@@ -293,6 +293,9 @@ deb: ## build Debian packages into build/deb (ARCH=arm64)
 	@$(parallel) all
 	@packaging/deb.sh build/deb
 
+image: deb ## build a container image of the packages (IMAGE=localhost/quorumfs)
+	@packaging/container/image.sh build/deb
+
 clean: ## remove all build folders
 	rm -rf build
 

@@ -18,6 +18,8 @@ libraries=$(sed -n '/^Build-Depends:/,/^[^ B]/s/^ \(.*-dev\),$/\1/p' "$here/../d
 to_build="gcc make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libraries
     ${cross:+crossbuild-essential-$cross}"
 to_package="build-essential debhelper po-debconf"
+# Docker brings a runc of its own, which the package would remove.
+runc=$(command -v runc >/dev/null || echo runc)
 to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellcheck openssl
     faketime curl prometheus e2fsprogs iproute2 nftables procps rsync python3 jq nginx-light
     lockfile-progs procmail openssh-client
@@ -25,7 +27,9 @@ to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellch
     krb5-kdc krb5-admin-server
     acl git fio stress-ng sqlite3 vim-tiny zip unzip entr
     samba smbclient nfs-ganesha-vfs libnfs-dev
-    user-mode-linux kmod lintian rpm rpmlint systemd ${cross:+qemu-user}"
+    user-mode-linux kmod lintian rpm rpmlint systemd
+    podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml
+    dnsmasq-base gnupg ansible-core plocate ${cross:+qemu-user}"
 to_soak="debootstrap qemu-user"
 
 case ${1:-test} in
@@ -136,7 +140,7 @@ export DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 # by this systemctl star
 before=$(enabled_units)
 trap disable_new_units EXIT
 # A fresh machine may be installing its updates.
-install="apt-get install -qq -y --no-install-recommends -o DPkg::Lock::Timeout=600 $missing"
+install="apt-get install -qq -y --no-remove --no-install-recommends -o DPkg::Lock::Timeout=600 $missing"
 if ! $install >/dev/null 2>&1; then
     # The package lists may be missing or old.
     apt-get update -qq >&2

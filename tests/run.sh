@@ -27,7 +27,8 @@ cd "$(dirname "$0")/.." || exit 1
 kinds=${*:-unit raft fuzz kernel sim clients cluster mount mount@6.1 tidy}
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # most of the long ones wait for three quarters of their time
 # They begin first, so that none runs alone at the end.
-longest='kernel/debian tidy clients/import cluster/packages clients/differential cluster/turns mount/files. mount/remote
+longest='kernel/debian tidy clients/import cluster/containers cluster/packages clients/differential cluster/turns
+    mount/files. mount/remote mount/recipes
     mount/programs. mount/lifetimes mount/failover mount/large. cluster/watch clients/words clients/kazoo cluster/replica
     mount/examples cluster/disk clients/pipeline cluster/members cluster/ensemble cluster/network cluster/lock. sim/sim
     cluster/soak mount/locks clients/config cluster/freeze cluster/demo cluster/faults'

@@ -1,0 +1,174 @@
+# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
+# SPDX-License-Identifier: Apache-2.0
+#
+# The image, the compose file and the pods of packaging/container, run by podman as docs/containers.md says.
+
+load ../lib/ensemble
+load ../lib/podman
+
+FILES=$BATS_TEST_DIRNAME/../../packaging/container
+IMAGE=localhost/quorumfs
+
+setup_file()
+{
+    [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
+    [ "$(id -u)" -eq 0 ] || skip "needs root"
+    ensemble_setup
+    start_container_host
+    DEB_BUILD_OPTIONS=noautodbgsym "$FILES/../deb.sh" "$T/debs" >"$T/debs.log" 2>&1
+    # shellcheck disable=SC2046 # words are wanted
+    make_base_image localhost/base libsasl2-modules \
+        $(for deb in "$T"/debs/*.deb; do dpkg-deb -f "$deb" Depends; done | tr , '\n' | awk '{ print $1 }')
+    BASE=localhost/base ENGINE=podman on_host "$FILES/image.sh" "$T/debs"
+}
+
+teardown_file()
+{
+    [ -n "${T:-}" ] || return 0
+    [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
+    ensemble_teardown
+}
+
+setup() { cd "$BATS_TEST_TMPDIR" || return 1; }
+
+teardown()
+{
+    local name
+    if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
+        for name in $(podman ps --all --format '{{.Names}}'); do
+            echo "== $name" && podman logs --tail 8 "$name"
+        done
+    fi
+    podman rm --all --force --time 0 >/dev/null
+    on_host umount -l /mnt/quorumfs/tree 2>/dev/null || true
+}
+
+compose() { on_host podman-compose --project-name q "$@" &>>"$T/compose.log"; }
+
+# An application without privileges, which binds the folder above the mount.
+start_application() { podman run -d --name app --network none -v /mnt/quorumfs:/q:rslave "$IMAGE" sleep infinity; }
+
+in_application() { podman exec app sh -ec "$1"; }
+
+application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
+
+@test "compose: another container uses the mount, also after the mount's container or a replica was replaced" {
+    cp "$FILES/compose.yaml" .
+    head -c 32 /dev/urandom | base64 >peer.key
+    chmod 440 peer.key
+    compose up -d replica1 replica2 replica3
+    wait_for 30 podman exec quorumfs-1 quorumctl status
+    [ "$(podman top quorumfs-1 user | tail -n 1 | xargs)" = quorumfs ]
+    on_host curl -fsS http://127.0.0.1:8080/ready
+    podman exec quorumfs-1 quorumctl key add host >mount.key
+    on_host mkdir -p /mnt/quorumfs
+    start_application
+    compose up -d mount
+    wait_for 30 in_application 'test -e /q/tree/.quorumfs/status'
+    in_application 'echo v1 >/q/tree/conf'
+    [ "$(podman exec quorumfs-2 quorumctl get /conf)" = v1 ]
+
+    # The mount ends in order, or is killed and leaves a dead mount behind.
+    local seconds
+    for seconds in 20 0; do
+        podman rm --force --time "$seconds" quorumfs-mount
+        run ! in_application 'cat /q/tree/conf'
+        compose up -d mount
+        wait_for 30 application_reads conf v1
+    done
+    [ "$(on_host grep -c ' /mnt/quorumfs/tree ' /proc/mounts)" = 1 ]
+
+    # The new replica has another address, and is needed for the majority.
+    podman rm --force quorumfs-3
+    compose up -d replica3
+    podman kill quorumfs-1
+    wait_for 30 in_application 'echo v2 >/q/tree/conf; sync /q/tree/conf'
+    [ "$(podman exec quorumfs-3 quorumctl get /conf)" = v2 ]
+}
+
+# start_pod MANIFEST NAME
+start_pod()
+{
+    local options
+    mapfile -d '' options < <(python3 "$BATS_TEST_DIRNAME/pod.py" "$FILES/kubernetes/$1.yaml" options "$2")
+    on_host install -d -g 2181 -m 2775 "/run/$2/"{run,data,data/lost+found}
+    podman run -d --network pods "${options[@]}"
+}
+
+probe_of() { python3 "$BATS_TEST_DIRNAME/pod.py" "$FILES/kubernetes/$1.yaml" "$2Probe"; }
+
+# answers POD PORT/PATH
+answers() { on_host curl -fsS "$(podman inspect -f '{{.NetworkSettings.Networks.pods.IPAddress}}' "$1"):$2"; }
+
+# make_secret NAME FILE GROUP: from standard input, as the kubelet stores it.
+make_secret()
+{
+    on_host sh -ec 'mkdir -p "/run/$1/..data"; cd "/run/$1"; cat >"..data/$2"; ln -s "..data/$2" .
+        chgrp "$3" "$2"; chmod 440 "$2"' - "$@"
+}
+
+@test "kubernetes: a replica that waits for the others is alive but not ready; the pods form an ensemble and mount it" {
+    local ready
+    ready=$(probe_of replicas readiness)
+    podman network create pods
+    head -c 32 /dev/urandom | base64 | make_secret quorumfs-peer peer.key 2181
+    start_pod replicas quorumfs-0
+    wait_for 30 answers quorumfs-0 "$(probe_of replicas startup)"
+    answers quorumfs-0 "$(probe_of replicas liveness)" >/dev/null
+    run -22 answers quorumfs-0 "$ready"
+    start_pod replicas quorumfs-1
+    start_pod replicas quorumfs-2
+    wait_for 30 answers quorumfs-0 "$ready"
+
+    podman exec quorumfs-0 quorumctl key add nodes | make_secret quorumfs-mount mount.key 0
+    on_host mkdir -p /mnt/quorumfs
+    start_pod mounts mount
+    wait_for 30 podman exec mount sh -c "$(probe_of mounts readiness)"
+    start_application
+    in_application 'echo v1 >/q/tree/f'
+    [[ $(on_host getfattr --only-values -n user.znode.writer /mnt/quorumfs/tree/f) == *" node1 "* ]]
+    [ "$(podman exec quorumfs-2 quorumctl get /f)" = v1 ]
+
+    # A node ends with a process of another container.
+    in_application 'mkdir /q/tree/services'
+    on_host setfattr -n user.znode.lifetime -v process /mnt/quorumfs/tree/services
+    in_application ': >/q/tree/services/web; test -e /q/tree/services/web'
+    wait_for 10 in_application 'test -d /q/tree/services; test ! -e /q/tree/services/web'
+}
+
+# refuses STATUS TEXT ARGUMENT...: `podman run` ends so, and its last line has the text.
+refuses()
+{
+    run "-$1" podman run --rm "${@:3}"
+    echo "$output"
+    [[ ${lines[-1]} == *"$2"* ]]
+}
+
+@test "a container that cannot mount says why" {
+    podman run -d --name one --network none -e QUORUMFS_SETTINGS=$'listen = 127.0.0.1:2200\r\n' "$IMAGE"
+    local beside=(--network container:one -e QUORUMFS_SERVERS=127.0.0.1:2200)
+    refuses 1 "there is no /dev/fuse" "${beside[@]}" --cap-add SYS_ADMIN "$IMAGE" mount
+    refuses 1 "lacks the capability SYS_ADMIN" "${beside[@]}" --device /dev/fuse "$IMAGE" mount
+    refuses 1 "not an empty directory" "${beside[@]}" --privileged -v "$FILES:/mnt/quorumfs/tree/full:ro" "$IMAGE" mount
+}
+
+@test "a container with a wrong environment says what to correct" {
+    podman run -d --name idle --network none --hostname b "$IMAGE" sleep infinity
+    podman exec -i idle bash -e <<'SCRIPT'
+refuses()
+{
+    said=$(env "${@:3}" timeout 20 quorumfs-entry "$1" 2>&1 </dev/null; echo "status $?")
+    echo "$said"
+    [[ $said == *"$2"*"status 2" ]]
+}
+refuses mount "QUORUMFS_SERVERS is not set"
+refuses replica "QUORUMFS_ID needs QUORUMFS_MEMBERS" QUORUMFS_ID=2
+refuses replica "host name 'b': set QUORUMFS_ID" QUORUMFS_MEMBERS=a,bb,c
+refuses replica "2 of QUORUMFS_MEMBERS have the host name" QUORUMFS_MEMBERS=b.x,b.y,c
+refuses replica "has only the ids 1 7 8" QUORUMFS_MEMBERS="a, 7=b c" QUORUMFS_ID=2
+refuses replica "two members have the id 2" QUORUMFS_MEMBERS=a,b,2=c
+refuses replica "'x=b' is not [ID=]HOST[:PORT]" QUORUMFS_MEMBERS=a,x=b
+refuses replica "/run/secrets/peer.key is missing" QUORUMFS_MEMBERS=a,b:2999,c
+refuses replica "no_such_key" QUORUMFS_SETTINGS="no_such_key = 1"
+SCRIPT
+}
