@@ -1,0 +1,235 @@
+# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
+# SPDX-License-Identifier: Apache-2.0
+#
+# The recipes of docs/recipes.md. Their commands and settings are read from that page.
+
+load ../lib/ensemble
+
+setup()
+{
+    ensemble_setup
+    A=$T/a B=$T/b
+    mkdir "$T/etc"
+    PATH=$QUORUMFS_BIN:$PATH
+    export HOME=$T GIT_{AUTHOR,COMMITTER}_{NAME=test,EMAIL=test@example.org}
+}
+
+teardown() { ensemble_teardown; }
+
+two_hosts()
+{
+    start_ensemble 1
+    mount_tree a 1
+    mount_tree b 1
+}
+
+# recipe SECTION N [MOUNT]: the N-th block of that section, with this mount and $T/etc in it. Fails without one.
+recipe()
+{
+    awk -v section="## $1" -v wanted="$2" '
+        /^## / { is_here = $0 == section }
+        is_here && /^    / { count += !in_block; if (count == wanted) print substr($0, 5) }
+        { in_block = /^    / }' "$BATS_TEST_DIRNAME/../../docs/recipes.md" |
+        sed "s|/mnt/q|${3:-$A}|g; s| /etc/| $T/etc/|g" | grep .
+}
+
+# follow SECTION N [MOUNT]: runs that block in this shell.
+follow()
+{
+    local commands
+    commands=$(recipe "$@")
+    eval "$commands"
+}
+
+# resolves NAME ADDRESS: or to nothing.
+resolves()
+{
+    python3 - "$PORT" "$@" <<'PYTHON'
+import socket, sys
+port, name, address = sys.argv[1:]
+question = b'\0\1\1\0\0\1' + bytes(6) + b''.join(bytes([len(part)]) + part.encode() for part in name.split('.')) + b'\0\0\1\0\1'
+with socket.socket(type=socket.SOCK_DGRAM) as server:
+    server.settimeout(1)
+    server.sendto(question, ('127.0.0.1', int(port)))
+    answer = server.recv(512)
+assert (answer[7], answer[7] and socket.inet_ntoa(answer[-4:])) == ((1, address) if address else (0, 0))
+PYTHON
+}
+
+@test "dnsmasq follows the host files that another host writes, changes and removes" {
+    two_hosts
+    PORT=$(free_ports 1)
+    mkdir "$B/dns"
+    chmod 755 "$T"
+    recipe dnsmasq 1 "$B" >"$T/etc/dnsmasq.conf"
+    in_background dnsmasq --keep-in-foreground --conf-file="$T/etc/dnsmasq.conf" --port="$PORT" --pid-file= \
+        --listen-address=127.0.0.1 --bind-interfaces --no-resolv --no-hosts --log-facility="$T/dnsmasq.log"
+    wait_for 10 resolves db.example ''
+    follow dnsmasq 2
+    wait_for 10 resolves db.example 192.0.2.7
+    sed -i 's/2.7/2.8/' "$A/dns/db"
+    wait_for 10 resolves db.example 192.0.2.8
+    rm "$A/dns/db"
+    wait_for 10 resolves db.example ''
+}
+
+nginx_config()
+{
+    printf 'user root; pid %s/nginx.pid; events {} http { access_log off; server { listen 127.0.0.1:%d; return 200 %s; } }\n' \
+        "$T" "$PORT" "$1"
+}
+
+nginx_answers() { [ "$(curl -s "http://127.0.0.1:$PORT/")" = "$1" ]; }
+
+@test "nginx loads each good configuration that another host writes, and no bad one" {
+    two_hosts
+    PORT=$(free_ports 1)
+    mkdir "$T/etc/nginx" "$T/bin"
+    # Its defaults are those of this test; a later -c replaces the first.
+    printf '#!/bin/sh\nexec /usr/sbin/nginx -e stderr -c %s "$@"\n' "$T/etc/nginx/nginx.conf" >"$T/bin/nginx"
+    chmod +x "$T/bin/nginx"
+    PATH=$T/bin:$PATH
+    nginx_config v1 | tee "$A/nginx.conf" >"$T/etc/nginx/nginx.conf"
+    in_background nginx -g 'daemon off;'
+    wait_for 10 nginx_answers v1
+    in_background bash -c "exec $(recipe nginx 1 "$B") 2>$T/watch.log"
+    nginx_config v2 >"$A/nginx.conf"
+    wait_for 10 nginx_answers v2
+    echo 'no_such_directive;' >"$A/nginx.conf"
+    wait_for 10 grep no_such_directive "$T/watch.log"
+    nginx_config v2 | cmp - "$T/etc/nginx/nginx.conf"
+    nginx_config v3 >"$A/nginx.conf"
+    wait_for 10 nginx_answers v3
+}
+
+# $T/work: 3 MB that cannot be compressed, in more files than git unpacks by itself.
+make_repository()
+{
+    git init -q -b main "$T/work"
+    head -c 3000000 /dev/urandom | split -b 25000 - "$T/work/"
+    git -C "$T/work" add .
+    git -C "$T/work" commit -qm first
+}
+
+@test "git clones into a mount and collects garbage there without settings" {
+    two_hosts
+    make_repository
+    git clone -q "file://$T/work" "$A/clone"
+    git -C "$A/clone" gc -q
+    sync "$B"
+    git -C "$B/clone" fsck
+    diff -r --exclude=.git "$T/work" "$B/clone"
+}
+
+@test "git takes a push and a gc that are larger than the largest file" {
+    SETTINGS='file_bytes_max = 2M' two_hosts
+    make_repository
+    git init -q --bare "$A/plain.git"
+    run ! git -C "$T/work" push -q "$A/plain.git" main
+    recipe git 1 | sed 's/48m/1m/' | sh -e
+    git -C "$T/work" push -q "$A/repo.git" main
+    sync "$B"
+    git -C "$B/repo.git" gc -q
+    sync "$A"
+    git clone -q -b main "file://$A/repo.git" "$T/again"
+    diff -r --exclude=.git "$T/work" "$T/again"
+}
+
+@test "GnuPG signs on two hosts in turn with one key ring, without /run/user" {
+    [ "$(id -u)" -eq 0 ] || skip "needs root"
+    two_hosts
+    follow GnuPG 1
+    mkdir "$T/home-a" "$T/home-b"
+    # The agents end with this namespace.
+    T=$T timeout 120 unshare --mount --pid --fork --kill-child --mount-proc bash -ex <<'SCRIPT'
+# These copies of the mounts of other tests would outlive their unmount.
+findmnt -rn -o TARGET -t fuse.quorumfs | grep -v "^$T/" | xargs -r umount -lc || true
+mount -t tmpfs tmpfs /run
+gpg_at() { HOME=$T/home-$1 GNUPGHOME=$T/$1/gnupg gpg --batch --quiet "${@:2}"; }
+gpg_at a --passphrase '' --quick-gen-key test@example.org ed25519 sign never </dev/null
+sync "$T/b"
+for host in b a b a; do
+    echo text | gpg_at "$host" --sign >"$T/signed"
+    gpg_at a --verify "$T/signed" </dev/null
+done
+SCRIPT
+}
+
+smb() { timeout 20 smbclient -N -p "$PORT" //127.0.0.1/q -c "lcd $T; $1"; }
+
+@test "Samba saves files that are not executable, and serves those of another host" {
+    two_hosts
+    PORT=$(free_ports 1)
+    mkdir "$T/samba"
+    {
+        printf '[global]\ninterfaces = 127.0.0.1\nbind interfaces only = yes\nsmb ports = %d\n' "$PORT"
+        printf 'disable netbios = yes\nmap to guest = Bad User\nload printers = no\ndisable spoolss = yes\n'
+        printf "%s = $T/samba\n" {lock,state,cache,pid}' directory' 'private dir'
+        printf 'ncalrpc dir = %s/samba/rpc\nlog file = %s/samba.log\nguest ok = yes\nforce user = root\n' "$T" "$T"
+        recipe Samba 1
+    } >"$T/etc/smb.conf"
+    in_background smbd -F -s "$T/etc/smb.conf"
+    echo saved >"$T/text"
+    wait_for 20 smb 'put text'
+    sync "$B"
+    [ "$(stat -c %a "$B/text") $(cat "$B/text")" = "644 saved" ]
+    echo other >"$B/text"
+    sync "$A"
+    smb 'get text'
+    [ "$(cat "$T/text")" = other ]
+}
+
+@test "Ansible replaces a file once, and the next task finds it on every host" {
+    two_hosts
+    echo old >"$A/app.conf"
+    sync "$B"
+    [ "$(cat "$B/app.conf")" = old ]
+    echo new >"$T/app.conf"
+    printf '%s ansible_connection=local ansible_python_interpreter=/usr/bin/python3 ansible_remote_tmp=%s\n' \
+        a "$T/tmp" b "$T/tmp" >"$T/hosts"
+    recipe Ansible 1 "$T/{{ inventory_hostname }}" >"$T/play.yml"
+    echo "    - ansible.builtin.command: grep -x new $T/{{ inventory_hostname }}/app.conf" >>"$T/play.yml"
+    LC_ALL=C.UTF-8 timeout 120 ansible-playbook -i "$T/hosts" "$T/play.yml" </dev/null
+    [ "$(ctl 1 get /app.conf)" = new ]
+}
+
+@test "two hosts go on without either of them, by a small third one" {
+    local section='Two hosts and a small third one' lost
+    write_configs 3
+    sed -i "1i $(recipe "$section" 2)" "$T/3/conf"
+    start_replicas
+    quorumctl() { ctl 3 "$@"; }
+    wait_for 20 ctl 1 members transfer 3
+    wait_for 20 follow "$section" 3
+    [ "$(leader_by 1)" = 1 ]
+    COUNT=0 mount_tree a 1
+    COUNT=0 mount_tree b 2
+    for lost in '1 b' '2 a'; do
+        kill_replica "${lost% *}"
+        wait_for 20 mkdir -p "$T/${lost#* }/without-${lost% *}"
+        start_replica "${lost% *}"
+        wait_for 20 sync "$A" "$B"
+    done
+    [ "$(echo "$B"/*)" = "$B/without-1 $B/without-2" ]
+}
+
+# updatedb reads no other configuration than that in /etc.
+indexed()
+{
+    unshare --mount sh -ec 'mount --bind "$1/etc/updatedb.conf" /etc/updatedb.conf
+        updatedb.plocate --database-root "$1" --output "$1/index" --require-visibility no' - "$T"
+    plocate --database "$T/index" --count needle || true
+}
+
+@test "updatedb leaves the tree out" {
+    [ "$(id -u)" -eq 0 ] || skip "needs root"
+    two_hosts
+    touch "$A/needle" "$T/needle"
+    sync "$B"
+    printf 'PRUNEFS="NFS afs"\n' >"$T/etc/updatedb.conf"
+    [ "$(indexed)" = 3 ]
+    follow updatedb 1
+    follow updatedb 1
+    grep -x 'PRUNEFS="fuse.quorumfs NFS afs"' "$T/etc/updatedb.conf"
+    [ "$(indexed)" = 1 ]
+}
