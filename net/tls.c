@@ -261,6 +261,8 @@ static const struct cause {
     {SSL_R_CERTIFICATE_VERIFY_FAILED, "it does not know the key", true},
     {SSL_R_BINDER_DOES_NOT_VERIFY, "it has another secret for the key", true},
     {SSL_R_SSLV3_ALERT_ILLEGAL_PARAMETER, "it has another secret for the key", true},
+    /* OpenSSL 3.5 sends this alert in place of the one above. */
+    {SSL_R_TLSV1_ALERT_DECRYPT_ERROR, "it has another secret for the key", true},
     {SSL_R_NO_SUITABLE_SIGNATURE_ALGORITHM, "it offers no key", false},
     {SSL_R_NO_SHARED_CIPHER, "it offers no key", false},
     {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, "it shows neither a key nor a certificate", false},

@@ -20,6 +20,7 @@ cd "$(dirname "$0")/.." || exit 1
 flags=$(grep -oE -e '-(std=|D_GNU|I|isystem )[^ ]+' "$BUILD/flags" | tr '\n' ' ')
 cache=${XDG_CACHE_HOME:-~/.cache}/quorumfs-tidy
 
+LLVM_RELEASE=14
 LINES_MAX_C=800
 LINES_MAX_H=300
 NESTING_MAX=4 # blocks within a function body
@@ -452,6 +453,12 @@ echo "1..$#"
 for check in "$@"; do
     number=$((number + 1))
     : >"$files"
+    # Other releases format a few lines differently and have more checks, so the code cannot satisfy two.
+    if [[ $check =~ ^(format|lint|analyzer)$ && $(clang-format --version) =~ version\ ([0-9]+) &&
+        ${BASH_REMATCH[1]} -ne $LLVM_RELEASE ]]; then
+        echo "ok $number - tidy: $check # skip needs LLVM $LLVM_RELEASE of Debian 12, not ${BASH_REMATCH[1]}"
+        continue
+    fi
     case $check in
     format) check_format ;;
     heads) check_heads ;;

@@ -330,7 +330,7 @@ install -D -t /usr/local/sbin /mnt/files/usr/sbin/quorumd
 install -D -m 644 -t /usr/local/lib/systemd/system "$(find /mnt/files -name quorumd.service)"
 systemctl daemon-reload
 PATH=$PATH:/usr/local/sbin /mnt/files/usr/bin/quorumctl setup 127.0.0.1
-/mnt/files/usr/bin/quorumctl create /conf v1
+/mnt/files/usr/bin/quorumctl --server unix:/run/quorumfs/quorumd.sock create /conf v1
 replica=$(systemctl show -P MainPID quorumd)
 
 : "neither the packages nor a reload take its files away; a restart changes the user"
