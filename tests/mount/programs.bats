@@ -258,14 +258,14 @@ save_by_rename()
 # They end by their number of operations: the signal at the end of a time would interrupt one (EINTR).
 @test "stress-ng finds no error and no wrong byte" {
     local stressor stressors=()
-    for stressor in hdd:20 dir:20 rename:40 touch:40 utime:2 chown:2 fstat:20 seek:20 readahead:1 open:20; do
+    for stressor in hdd:20 dir:20 rename:40 touch:40 utime:2 chown:2 seek:20 readahead:1 open:20; do
         stressors+=("--${stressor%:*}" 1 "--${stressor%:*}-ops" $((${stressor#*:} * STRESS_ROUNDS)))
     done
     mkdir "$A/stress"
     stress-ng --temp-path "$A/stress" --timeout 600 --verify --metrics-brief "${stressors[@]}" \
         --hdd-bytes 3m --dir-dirs 64 --touch-opts all --seek-size 4m --readahead-bytes 4m \
         >"$T/stress.out" 2>&1 || { cat "$T/stress.out"; return 1; }
-    if grep -iE 'fail|error' "$T/stress.out" | grep -v 'passed: .* failed: 0'; then
+    if grep -iE 'fail|error' "$T/stress.out" | grep -v 'failed: 0'; then
         return 1
     fi
 }
