@@ -20,6 +20,7 @@ to_build="gcc make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libr
 to_package="build-essential debhelper po-debconf"
 # Docker brings a runc of its own, which the package would remove.
 runc=$(command -v runc >/dev/null || echo runc)
+uml=$([ "$(uname -m)" != x86_64 ] || echo user-mode-linux) # Debian builds it for no arm64
 to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellcheck openssl
     faketime curl prometheus e2fsprogs iproute2 nftables procps rsync python3 jq nginx-light
     lockfile-progs procmail openssh-client
@@ -27,7 +28,7 @@ to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellch
     krb5-kdc krb5-admin-server
     acl git fio stress-ng sqlite3 vim-tiny zip unzip entr
     samba smbclient nfs-ganesha-vfs libnfs-dev
-    user-mode-linux kmod lintian rpm rpmlint systemd
+    $uml kmod lintian rpm rpmlint systemd
     podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml
     dnsmasq-base gnupg ansible-core plocate ${cross:+qemu-user}"
 to_soak="debootstrap qemu-user"

@@ -157,7 +157,7 @@ files_of()
     cluster) ls tests/*.bats tests/cluster/*.bats 2>/dev/null ;;
     clients | mixed | mount) ls tests/"$1"/*.bats 2>/dev/null ;;
     mount@*) files_of mount | xargs -r grep -l '^# bats .*_tags=kernel$' | sed "s/$/@${1#mount@}/" ;;
-    kernel) [ -n "${QUORUMFS_SAN:-}" ] || echo tests/kernel/debian.sh ;;
+    kernel) [ -n "${QUORUMFS_SAN:-}" ] || [ "$(uname -m)" != x86_64 ] || echo tests/kernel/debian.sh ;;
     tidy) [ -n "${QUORUMFS_SAN:-}" ] || echo tests/tidy.sh ;;
     *) echo "run.sh: no such kind of test: $1" >&2 ;;
     esac

@@ -13,7 +13,9 @@ setup_file()
     local jars=/usr/share/java
     export CLASSES JARS=$ZOOKEEPER_JARS:$jars/curator-recipes.jar:$jars/curator-framework.jar
     JARS=$JARS:$jars/curator-client.jar:$jars/guava.jar
-    JAVA_ARGS="${JAVA[*]:1}" ecj -11 -proc:none -nowarn -cp "$JARS" -d "$CLASSES" "$BATS_TEST_DIRNAME"/*Client.java
+    # Not by ecj(1): that of Debian 13 looks for the compiler in the wrong jar.
+    "${JAVA[@]}" -cp "$jars/eclipse-jdt-core.jar:$jars/eclipse-jdt-core-compiler-batch.jar" \
+        org.eclipse.jdt.internal.compiler.batch.Main -11 -proc:none -nowarn -cp "$JARS" -d "$CLASSES" "$BATS_TEST_DIRNAME"/*Client.java
 }
 
 teardown_file() { rm -rf "$CLASSES"; }

@@ -64,7 +64,7 @@ PYTHON
     [ "$(ctl 1 acl /mine)" = sasl:bob:cdrwa ]
     [ "$(anonymous /mine)" = NoAuthError ]
     run by_password alice other <<<'get /mine'
-    [[ $output == *$'\nm\n'* ]] # no ACL binds zk_super_user
+    grep -x m <<<"$output" # no ACL binds zk_super_user
     ctl 1 acl --set sasl:bob:cdrwa,world:anyone:r /mine
     [ "$(anonymous /mine)" = m ]
 }

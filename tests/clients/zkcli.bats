@@ -30,7 +30,7 @@ answers()
         sed -zE 's/\n(WATCHER::|WatchedEvent [^\n]*)\n//g' "$2"
         grep '^WatchedEvent' "$2" | grep -v state:Closed
     } | sed -E 's/(Zxid = 0x).*/\1X/; s/((c|m)time = ).*/\1T/; s/(ephemeralOwner = 0x)[1-9a-f].*/\1S/
-            s/^(ZooKeeper CLI version: [0-9.]*).*/\1/; s/127\.0\.0\.1:[0-9]+/ADDRESS/g' |
+            s/^(ZooKeeper CLI version: ).*/\1V/; s/^(WatchedEvent .*) zxid: .*/\1/; s/127\.0\.0\.1:[0-9]+/ADDRESS/g' |
         awk -v mark="$MARK" '
             FNR == NR {
                 if (sub(/^> /, "")) {

@@ -37,7 +37,8 @@ mount -t sysfs sys /sys
 mount -t tmpfs tmpfs /run
 mount -t tmpfs tmpfs /mnt
 mkdir /run/out
-mount -t hostfs -o "$work" none /run/out
+# The newer system calls for mounting take no folder as an option.
+LIBMOUNT_FORCE_MOUNT2=always mount -t hostfs -o "$work" none /run/out
 exec >/run/out/tap 2>/run/out/errors </dev/null
 mkdir -p /dev/shm /dev/pts
 mount -t tmpfs shm /dev/shm

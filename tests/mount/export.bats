@@ -36,7 +36,8 @@ smb()
 @test "NFS: write, rename, locks, what another host has written, also after the mount program was killed" {
     read -r PORT <<<"$(free_ports 1)"
     cat >"$T/ganesha" <<END
-NFS_CORE_PARAM { Protocols = 4; Bind_addr = 127.0.0.1; NFS_Port = $PORT; Enable_NLM = false; Enable_RQUOTA = false; }
+NFS_CORE_PARAM { Protocols = 4; Bind_addr = 127.0.0.1; NFS_Port = $PORT; Enable_NLM = false; Enable_RQUOTA = false;
+    allow_set_io_flusher_fail = true; }
 NFSv4 { Graceless = true; RecoveryRoot = "$T"; }
 EXPORT { Export_Id = 1; Filesystem_Id = 1.1; Path = $A; Pseudo = /q; Access_Type = RW; Squash = No_Root_Squash;
     Attr_Expiration_Time = 0; FSAL { Name = VFS; } }

@@ -51,7 +51,7 @@ watches() { grep -qs "inotify .* ino:$(printf %x "$(stat -c %i "$2")") " "/proc/
 
 # entr_waits PID FILE: on a tmpfs, too, it misses what comes in the 50 ms behind each run of its command, and while it
 # begins to watch a file of the same name. Then it waits in poll(2) without an end.
-entr_waits() { watches "$@" && grep -q '^7 0x[0-9a-f]* 0x[0-9a-f]* 0xffffffff ' "/proc/$1/syscall"; }
+entr_waits() { watches "$@" && grep -q '^7 0x[0-9a-f]* 0x[0-9a-f]* 0xffffffff* ' "/proc/$1/syscall"; }
 
 @test "entr runs its command for each change of a file, by > and by rename, and for a new file with -d" {
     local i
