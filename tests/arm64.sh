@@ -30,5 +30,6 @@ done
 chmod +x "$work"/bin/*
 
 OTHER_QUORUMD=$work/bin/quorumd SLOWNESS=4 make mixed-tests
+# Under qemu-user the mount cannot execute itself, and it lacks openat2, by which it replays changes for inotify.
 QUORUMFS_BIN=$work/bin QUORUMFS_TESTS=$PWD/build/release/tests REPLICAS=1 SLOWNESS=4 \
-    tests/bats.bash tests/mount/{links,names,publish,xattr}.bats
+    tests/bats.bash tests/mount/{publish,xattr}.bats
