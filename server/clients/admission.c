@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What this replica takes for the log at all, of whatever client. Asked by command.c and session_open.c. The
- * tree judges each command once more when it is applied.
+ * Admission checks for the commands of all clients. The tree validates each command again when it applies it.
  */
 #include "server/clients/admission.h"
 
@@ -15,7 +14,7 @@
 #include "server/clients/session.h"
 #include "server/ensemble/upkeep.h"
 
-#define FULL_AGAIN_MS 10000u /* it is said again that there are too many sessions */
+#define FULL_AGAIN_MS 10000u /* interval between warnings about too many sessions */
 
 bool requests_have_session_left(struct replica *replica, bool is_zookeeper)
 {
@@ -37,16 +36,17 @@ uint64_t requests_file_bytes_max(const struct replica *replica)
 {
     uint64_t bytes = replica->options.file_bytes_max;
     uint64_t packet_bytes = replica->options.zookeeper.packet_bytes_max;
-    bytes = packet_bytes > bytes ? packet_bytes
-                                 : bytes; /* Mounts can write what those clients have made. */
+    bytes = packet_bytes > bytes
+                ? packet_bytes
+                : bytes; /* Mounts must be able to write the nodes that ZooKeeper clients made. */
     bool is_more = bytes > FILE_BYTES_MAX && tree_feature_level(replica->tree) >= FEATURE_FILES;
     return is_more ? bytes : FILE_BYTES_MAX;
 }
 
 /* ---- names ---- */
 
-/* Mounts show something of their own by these names: a node of such a name would be out of reach there, and keep
- * its directory from being removed. */
+/* Mounts use these names for virtual files. A node with such a name would be unreachable there, and would keep its
+ * directory from being removed. */
 static bool is_reserved(const Wire__Address *at)
 {
     static const char *const names[] = {".znode-data", ".quorumfs"};
@@ -67,7 +67,7 @@ static bool is_reserved(const Wire__Address *at)
 
 /* ---- transactions of lower feature levels ---- */
 
-/* How many bytes of rows a write may make at the most. It writes whole chunks. */
+/* An upper bound on the row bytes that a write produces. A write rewrites whole chunks. */
 static uint64_t bytes_of_write(struct replica *replica, const Wire__WriteOp *op)
 {
     static const struct tree_identity trusted = {.trusted = true};
@@ -93,8 +93,8 @@ static uint64_t bytes_of_write(struct replica *replica, const Wire__WriteOp *op)
     return bytes < touched ? bytes : touched;
 }
 
-/* A transaction is in memory as a whole. From FEATURE_POSIX on the tree bounds that, in the same way on all
- * replicas; below, 4,096 small patches could take 4 GiB, so the replica that admits them does. */
+/* A transaction is held in memory as a whole. From FEATURE_POSIX on, the tree limits its size, identically on all
+ * replicas. At lower levels the admitting replica must do so: 4,096 small patches could take 4 GiB. */
 static bool is_too_much(struct replica *replica, const Wire__Op *op)
 {
     uint64_t bytes = 0;
@@ -116,7 +116,7 @@ enum err requests_check_op(struct replica *replica, const Wire__Op *op)
     if (tree_op_makes_name(op, is_reserved)) {
         return ERR_BAD_NAME;
     }
-    /* From FEATURE_LARGE on transactions have stages, too, and the tree judges the write. */
+    /* From FEATURE_LARGE on, transactions use stages too, and the tree validates the write. */
     if (level >= FEATURE_FILES && level < FEATURE_LARGE && op->body_case == WIRE__OP__BODY_STAGE &&
         !op->stage->drop && requests_file_bytes_max(replica) <= FILE_BYTES_MAX) {
         return ERR_FILE_TOO_BIG;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What this replica takes for the log at all, of whatever client. The tree judges each command once more when it
- * is applied. Thread of the loop.
+ * Admission checks: they decide which commands of clients, of any protocol, this replica proposes for the log. The
+ * tree validates each command again when it applies it. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_CLIENTS_ADMISSION_H
 #define QUORUMFS_SERVER_CLIENTS_ADMISSION_H
@@ -15,13 +15,13 @@
 
 struct replica;
 
-/* Whether one more session may be opened; else the log says so. */
+/* True if one more session may be opened; otherwise logs a warning. */
 bool requests_have_session_left(struct replica *replica, bool is_zookeeper);
-/* How long a client may make data. */
+/* The largest data size that a client may give a node. */
 uint64_t requests_file_bytes_max(const struct replica *replica);
-/* Whether there is room for what this operation does. ERR_FILE_TOO_BIG, ERR_DISK_LOW. */
+/* Checks the names, size and disk space that the operation needs. ERR_FILE_TOO_BIG, ERR_DISK_LOW. */
 enum err requests_check_op(struct replica *replica, const Wire__Op *op);
-/* Whether all replicas know what is in this packed command. ERR_UNSUPPORTED. */
+/* Checks that all replicas understand this packed command. ERR_UNSUPPORTED. */
 enum err requests_check_command(const struct replica *replica, const struct buffer *packed);
 
 #endif

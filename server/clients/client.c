@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The connections of all clients, and how much of each may wait. Handed them by the rim; their protocols
- * count here what they ask for.
+ * The connections of all clients, and flow control: limits on how much each client may have pending.
  *
  * Invariants:
- *   1. client->waiting counts what was held for it and not released.
+ *   1. client->waiting is the number of client_hold calls not yet matched by client_release.
  *   2. A client is ATTACHED exactly while sessions_find(client->session)->client == client.
  */
 #include "server/clients/client.h"
@@ -131,9 +130,9 @@ void client_touch(struct replica *replica, struct client *client)
     }
 }
 
-/* ---- how much waits ---- */
+/* ---- flow control ---- */
 
-/* Whether what waits of all clients is a `part` of what may. */
+/* True if the pending work of all clients has reached 1/`part` of a limit. */
 static bool is_crowded(const struct replica *replica, size_t part)
 {
     return proposals_count(replica->proposals) >= PROPOSALS_MAX / part ||

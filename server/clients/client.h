@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A client of this replica, whatever protocol it speaks: its connection, its session, and what of it waits.
- * A protocol (server/native, server/zk) only parses requests and makes answers. It opens sessions by
- * session_open.h, changes the tree by command.h, waits by wait.h, and is told what came of it by the
- * functions of struct client_protocol. Thread of the loop.
+ * A client of this replica, of any protocol: its connection, its session and its pending requests. A protocol
+ * (server/native, server/zk) only parses requests and builds replies. It opens sessions through session_open.h,
+ * changes the tree through command.h, waits through wait.h, and gets the outcomes through the callbacks of struct
+ * client_protocol. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_CLIENTS_CLIENT_H
 #define QUORUMFS_SERVER_CLIENTS_CLIENT_H
@@ -20,23 +20,23 @@
 
 struct tree_result;
 
-/* What a protocol does for one of its clients. None of them may free the client. */
+/* The callbacks of a protocol. No callback may free the client. */
 struct client_protocol {
-    /* Until its session is open, nothing more is read from a client. */
+    /* If true, reading from a client pauses until its session is open. */
     bool needs_session;
-    /* The open or attach is applied, or refused: client->session is 0 then. */
+    /* The open or attach was applied or refused. If it was refused, client->session is 0. */
     void (*opened)(struct replica *replica, struct client *client,
                    const struct tree_result *result);
-    /* The command `call` is applied. For its own close it is the last that the client is told. tell_me: the
-     * client was told of the changes by events. */
+    /* The command `call` was applied. The client's own close is the last command reported. tell_me: the client has
+     * received the changes as events. */
     void (*applied)(struct replica *replica, struct client *client, uint64_t call,
                     const struct tree_result *result, bool tell_me);
-    /* The leader has heard of the client since that ping. NULL: there are no pings with numbers. */
+    /* The leader has heard of the client since that ping. NULL: the protocol has no numbered pings. */
     void (*confirmed)(struct replica *replica, struct client *client, uint64_t ping);
-    /* The change of the members that it asked for has begun (ERR_OK), or is refused. */
+    /* The membership change that the client requested has begun (ERR_OK) or was refused. */
     void (*members_told)(struct replica *replica, struct client *client, uint64_t call,
                          enum err err);
-    /* The connection has gone: frees client->own and ends its waits. */
+    /* The connection has closed. Frees client->own and ends the client's waits. */
     void (*closed)(struct replica *replica, struct client *client);
 };
 
@@ -51,22 +51,21 @@ struct client {
     LIST_ENTRY(client) link;
     struct client_conn *conn;
     struct client_origin origin;
-    const struct client_protocol *protocol; /* NULL: nothing has come yet */
-    void *own;                              /* what the protocol knows of it */
+    const struct client_protocol *protocol; /* NULL: no message received yet */
+    void *own;                              /* the protocol's state for this client */
     enum client_phase phase;
-    bool opening;            /* a session is on its way */
-    bool is_closing;         /* it has asked for the end of its session */
-    bool was_full;           /* the rim has stopped reading from it */
-    struct client_name name; /* to be shown */
-    uint64_t reads;          /* that it asked for */
+    bool opening;            /* an open or attach is in progress */
+    bool is_closing;         /* the client has asked to close its session */
+    bool was_full;           /* the network layer has stopped reading from the client */
+    struct client_name name; /* for display */
+    uint64_t reads;          /* number of reads requested */
     uint64_t session;        /* 0: none */
     uint64_t epoch;          /* of its attachment */
-    uint64_t
-        sequence; /* of the newest command of the epoch, if the protocol has no numbers of its own */
-    uint64_t ping;  /* number of the newest; 0: none yet */
-    size_t waiting; /* requests, waits and commands of this client */
+    uint64_t sequence; /* of the epoch's newest command, if the protocol does not number commands */
+    uint64_t ping;     /* number of the newest ping; 0: none yet */
+    size_t waiting;    /* pending requests, waits and commands */
     size_t waiting_bytes;
-    struct wait_list crowded; /* of them; they are over, but it does not take its answers */
+    struct wait_list crowded; /* finished waits, blocked until the client reads its replies */
     TAILQ_ENTRY(client) in_crowded;
 };
 
@@ -74,47 +73,49 @@ struct client {
 struct clients {
     LIST_HEAD(, client) all;
     size_t count;
-    size_t kept_bytes; /* of requests that protocols keep until their turn */
-    bool is_crowded;   /* too much waits: clients were told to wait */
+    size_t kept_bytes; /* size of the requests that protocols have queued */
+    bool is_crowded;   /* a global limit was reached and reading from clients is paused */
     uint64_t last_attachment;
-    uint64_t sessions_full_due_ms; /* too many sessions: not to be said again before */
+    uint64_t sessions_full_due_ms; /* earliest time for the next warning about too many sessions */
 };
 
 struct clients *clients_new(void); /* NULL: no memory */
-/* Their connections go, too. */
+/* Also frees all remaining clients. */
 void clients_free(struct replica *replica);
 
-/* ---- for the rim ---- */
+/* ---- for the network layer ---- */
 
-/* Who has proved to have the key of this name: fills in all but the address. False: there is no such key. */
+/* Fills in the origin, except the address, of a client that has authenticated with the key `name`. False: no such
+ * key. */
 bool client_origin_of_key(struct replica *replica, const char *name, struct client_origin *out);
 
-/* What such a client has to prove. False: there is no such key. */
+/* Gets the secret that a client must know to authenticate with the key `name`. False: no such key. */
 bool client_secret_of_key(struct replica *replica, const char *name,
                           uint8_t secret[KEY_SECRET_BYTES]);
 
 /* NULL: no memory or CONNECTIONS_MAX. */
 struct client *client_opened(struct replica *replica, struct client_conn *conn,
                              const struct client_origin *origin);
-/* The connection is gone, for whatever reason; `client` is freed. */
+/* The connection has closed, for any reason. Frees `client`. */
 void client_closed(struct replica *replica, struct client *client);
-/* Too much of it waits, or of all who write: stop reading until replica_env.client_resume. */
+/* True if this client, or all writers together, have too much pending. The caller then stops reading until
+ * replica_env.client_resume. */
 bool client_is_full(struct replica *replica, struct client *client);
 
 /* ---- for the protocols ---- */
 
-/* `client` has one thing more that waits, of so many bytes. */
+/* Counts one more pending item of `bytes` bytes for `client`. */
 void client_hold(struct client *client, size_t bytes);
-/* The same less. `client` may be NULL: it has gone. */
+/* Undoes client_hold. `client` may be NULL if it has disconnected. */
 void client_release(struct replica *replica, struct client *client, size_t bytes);
-/* It was heard of, whatever it sent. */
+/* Marks the client's session as alive. Any message counts. */
 void client_touch(struct replica *replica, struct client *client);
-/* Sends what was answered and ends the connection. */
+/* Sends the queued replies, then closes the connection. */
 void client_end(struct replica *replica, struct client *client, const char *reason);
 void clients_end(struct replica *replica, const char *reason);
-/* The same for all who came with this key, which was removed. */
+/* Calls client_end for all clients that authenticated with this key, which was removed. */
 void clients_end_key(struct replica *replica, uint64_t key);
-/* Once a turn: reads on from those for whom there is room again. */
+/* Call once per turn. Resumes reading from paused clients that have room again. */
 void clients_resume(struct replica *replica);
 
 #endif

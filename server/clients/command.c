@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handed changes by the protocols, and outcomes by replica.c; hands on to proposal.c, from where the commands
- * go to the leader.
+ * Turns the requests of clients into proposals (proposal.h), and matches applied commands to their proposals.
  *
- * Invariant: what is proposed for a client is held for it (client_hold) until its outcome is told.
+ * Invariant: a proposal counts against its client (client_hold) until its outcome is reported.
  */
 #include "server/clients/command.h"
 #include "server/clients/writer.h"
@@ -20,7 +19,7 @@
 #include "server/clients/session.h"
 #include "server/clients/session_open.h"
 
-/* ---- on the way ---- */
+/* ---- proposing ---- */
 
 static enum err propose(struct replica *replica, struct proposal *proposal, Wire__Command *command)
 {
@@ -33,7 +32,7 @@ static enum err propose(struct replica *replica, struct proposal *proposal, Wire
     enum err err = wire_pack(&command->base, &proposal->bytes);
     err = err == ERR_OK ? requests_check_command(replica, &proposal->bytes) : err;
     if (err == ERR_OK) {
-        /* A reconnected client asks again while its old connection still stands. */
+        /* A reconnected client may resend a command while its old connection is still open. */
         const struct proposal *first = proposals_find(replica->proposals, &proposal->key);
         struct client *holder = first != NULL ? first->client : NULL;
         size_t held_bytes = first != NULL ? first->bytes.len : 0;
@@ -137,7 +136,7 @@ static struct proposal_key key_of(const struct tree_result *result)
         .kind = PROPOSAL_COMMAND, .a = result->session, .b = result->sequence};
 }
 
-/* Counts how long the client waits for its answer. */
+/* Records the latency of the command. */
 static void count(struct replica *replica, const struct proposal *proposal,
                   const struct tree_result *result)
 {
@@ -163,7 +162,7 @@ static void count(struct replica *replica, const struct proposal *proposal,
     (void)snprintf(slow->client, sizeof slow->client, "%s", proposal->client->origin.address);
 }
 
-/* Ends the proposal of that key, if it is one of a client here. */
+/* Completes the proposal with this key, if a client of this replica has one. */
 static void settle(struct replica *replica, const struct proposal_key *key,
                    const struct tree_result *result)
 {
@@ -175,12 +174,12 @@ static void settle(struct replica *replica, const struct proposal_key *key,
     uint64_t call = proposal->call;
     bool tell_me = proposal->tell_me;
     size_t bytes = proposal->bytes.len;
-    /* An old epoch's resend may meet the same number under the new one: only its own counts. */
+    /* A resend from an old epoch may have the same sequence number. Only the client's own epoch counts. */
     if (key->kind == PROPOSAL_COMMAND && client->epoch != result->epoch) {
         return;
     }
     if (result->err == ERR_OUT_OF_ORDER) {
-        return; /* It is offered again, behind the one that is missing. */
+        return; /* The proposal is offered again, after the missing one. */
     }
     count(replica, proposal, result);
     proposals_remove(replica->proposals, proposal);
@@ -195,7 +194,8 @@ static void settle(struct replica *replica, const struct proposal_key *key,
     client_release(replica, client, bytes);
 }
 
-/* Whoever waits for the end of a session hears of the last part of it. */
+/* True if the entry closed only part of a session. A client that waits for the close is answered after the last
+ * part. */
 static bool is_part(struct replica *replica, const struct tree_result *result)
 {
     struct tree_session ending;

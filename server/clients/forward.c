@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Commands of this replica's clients on their way to the leader, here or elsewhere, and those of other
- * replicas that come to this leader. Looked after in each turn by replica.c; takes them from proposal.c.
+ * Offers the commands of this replica's clients to the leader, local or remote. On the leader, accepts the commands
+ * that other replicas forward.
  *
- * A session counts on the order of its commands, so a leader that refuses one refuses all behind it.
- * Both sides know what was sent by a round, which begins anew whenever something may be lost, and by the
- * number of each offer.
+ * A session relies on the order of its commands, so a leader that refuses one refuses all later ones. Both sides
+ * identify a command by its round and offer number. A new round begins whenever an offer may have been lost.
  */
 #include "server/clients/forward.h"
 
@@ -14,15 +13,15 @@
 #include "common/wire.h"
 #include "server/clients/proposal.h"
 
-#define OFFER_AGAIN_MS       1000u /* a command whose fate is unknown is offered again after this */
-#define REFUSED_PAUSE_MS     20u   /* one that the leader had no room for, after this */
+#define OFFER_AGAIN_MS       1000u /* retry interval for a command whose outcome is unknown */
+#define REFUSED_PAUSE_MS     20u   /* retry delay when the leader had no room */
 #define FORWARD_COMMANDS_MAX 1024u
 #define FORWARD_BYTES_MAX    (2u * MIB)
 
 struct forward {
-    uint64_t round;  /* another one after each start */
-    uint64_t due_ms; /* the leader had no room: not before this */
-    bool any_new;    /* since they were last offered */
+    uint64_t round;  /* differs after each restart */
+    uint64_t due_ms; /* the leader had no room: offer nothing before this time */
+    bool any_new;    /* proposals were added since the last offer */
 };
 
 struct forward *forward_new(uint64_t seed)
@@ -41,8 +40,8 @@ void forward_free(struct forward *forward)
 
 /* ---- on the leader ---- */
 
-/* A lock that is given back and asked for anew would be nobody's if the second command overtook the
- * first, and the commands of a ZooKeeper client would wait for OFFER_AGAIN_MS. */
+/* Order matters. If a new lock request overtook the preceding unlock, the lock would end up without a holder.
+ * Reordered commands of a ZooKeeper client would wait for OFFER_AGAIN_MS. */
 enum err forward_take(const struct replica *replica, struct peer *peer,
                       const Wire__Forward *forward)
 {
@@ -58,7 +57,8 @@ enum err forward_take(const struct replica *replica, struct peer *peer,
             peer->refused_first = forward->first + i;
         }
     }
-    if (is_refused && forward->round != 0) { /* Said again with each, as it may be lost. */
+    if (is_refused &&
+        forward->round != 0) { /* Repeat the refusal for each message: it may be lost. */
         Wire__ForwardRefused refused = WIRE__FORWARD_REFUSED__INIT;
         refused.round = peer->refused_round;
         refused.first = peer->refused_first;
@@ -72,7 +72,7 @@ enum err forward_take(const struct replica *replica, struct peer *peer,
 
 /* ---- to the leader ---- */
 
-/* The leader had no room from offer `first` on. */
+/* Begins a new round, which repeats the offers from number `first` on. */
 static void begin_round(const struct replica *replica, uint64_t first, uint64_t due_ms)
 {
     proposals_unsend(replica->proposals, first);

@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The last changes with their paths. Handed changes by replica.c as each entry is applied; feed.c
- * reads.
+ * The most recent changes, with their paths.
  *
- * A change names its directory by number. The path of that is asked of the tree, once: a small
- * table keeps the paths of the directories that were asked for last. Writes then cost a look-up
- * and a copy.
+ * A change names its directory by inode number. A small cache (`places`) holds the paths of recently used
+ * directories, so the tree is asked only once for each. A write then costs one lookup and one copy.
  *
  * Invariants:
- *   1. Records stand in the order of (zxid, number), in a ring: the one numbered `at` in the slot at
- *      modulo slots, from `first` to below `end`.
- *   2. `begin` is behind every record that was dropped, and before every one that is held.
- *   3. A path in the table is that of its directory as of the last applied entry, or the directory
- *      is gone: numbers of nodes are never used again, and a rename of a directory empties it.
+ *   1. The ring holds the records in (zxid, number) order. Record `at`, with first <= at < end, is in slot at %
+ *      slots.
+ *   2. `begin` is after every dropped record and before every record in the ring.
+ *   3. A cached path is that of its directory as of the last applied entry, or the directory is gone: inode numbers
+ *      are never reused, and a rename of a directory clears the cache.
  */
 #include "server/clients/history.h"
 
@@ -22,10 +20,10 @@
 #include "common/check.h"
 #include "common/limits.h"
 
-#define PLACES        1024u /* in the table of paths */
-#define RECORD_AROUND 16u   /* what malloc keeps beside a record */
+#define PLACES        1024u /* slots in the path cache */
+#define RECORD_AROUND 16u   /* malloc overhead per record, in bytes */
 
-/* A directory whose path is known. */
+/* A slot of the path cache. */
 struct place {
     uint64_t ino;
     uint8_t *path; /* owned; NULL: free. "" is the root */
@@ -42,7 +40,7 @@ struct history {
     uint64_t end;
     struct history_position begin;
     struct place places[PLACES];
-    struct buffer path; /* that is being made */
+    struct buffer path; /* scratch space for the path being built */
     struct buffer to_path;
 };
 
@@ -72,7 +70,7 @@ bool history_before(const struct history_position *a, const struct history_posit
     return a->zxid != b->zxid ? a->zxid < b->zxid : a->skip < b->skip;
 }
 
-/* Whether the record stands behind the position. */
+/* True if the record comes after the position. */
 static bool is_behind(const struct history_record *record, const struct history_position *position)
 {
     uint64_t before = record->zxid - 1;
@@ -161,7 +159,7 @@ void history_free(struct history *history)
     free(history);
 }
 
-/* There was no memory for a change of this entry. */
+/* Empties the history, because memory ran out for a change of the entry `zxid`. */
 static void lose(struct history *history, uint64_t zxid)
 {
     while (history->first < history->end) {
@@ -173,7 +171,7 @@ static void lose(struct history *history, uint64_t zxid)
 
 /* ---- paths ---- */
 
-/* The changes of one entry, in which directories may have gone that earlier changes name. */
+/* The changes of one entry. A later change may remove a directory that an earlier one refers to. */
 struct entry {
     struct history *history;
     struct tree *tree;
@@ -195,7 +193,7 @@ static void place_keep(struct history *history, uint64_t ino, const struct buffe
     free(place->path);
     *place = (struct place){0};
     if (copy == NULL) {
-        return; /* It is asked for again. */
+        return; /* The next use looks the path up again. */
     }
     if (len > 0) {
         memcpy(copy, path->data, len);
@@ -217,7 +215,7 @@ static enum err prepend(struct buffer *path, const uint8_t *bytes, size_t len)
     return ERR_OK;
 }
 
-/* The change by which a directory went in this entry, behind change number `from`. */
+/* Finds the change that removed the directory `ino` in this entry, searching from index `from`. */
 static const struct tree_change *removal_of(const struct entry *entry, size_t from, uint64_t ino)
 {
     for (size_t i = from; i < entry->count; i++) {
@@ -228,18 +226,18 @@ static const struct tree_change *removal_of(const struct entry *entry, size_t fr
     return NULL;
 }
 
-/* The path of a directory that the table does not know, asked from the tree; the names of those
- * that this entry removed come from the changes. */
+/* Looks up the path of an uncached directory in the tree. The names of directories that this entry removed come from
+ * its changes. */
 static enum err path_ask(const struct entry *entry, size_t from, uint64_t ino, struct buffer *out)
 {
-    struct buffer below = {0}; /* the names of what is gone */
+    struct buffer below = {0}; /* the names of the removed directories */
     enum err err = tree_path(entry->tree, ino, out);
     uint64_t at = ino;
 
     while (err == ERR_STALE) {
         const struct tree_change *removal = removal_of(entry, from, at);
         if (removal == NULL) {
-            break; /* A change that names nobody's directory: better a gap than an end. */
+            break; /* The directory is unknown. A gap in the history is better than a crash. */
         }
         from = (size_t)(removal - entry->changes) + 1;
         err = prepend(&below, removal->name.bytes, removal->name.len);
@@ -249,7 +247,7 @@ static enum err path_ask(const struct entry *entry, size_t from, uint64_t ino, s
         }
     }
     if (err == ERR_OK && at == ROOT_INO) {
-        buffer_clear(out); /* "/" would be doubled by what comes behind. */
+        buffer_clear(out); /* The next component brings its own "/". */
     }
     if (err == ERR_OK && below.len > 0) {
         err = buffer_append(out, below.data, below.len);
@@ -258,8 +256,8 @@ static enum err path_ask(const struct entry *entry, size_t from, uint64_t ino, s
     return err;
 }
 
-/* Replaces *out by the path of a name in the directory `ino`, which may be longer than a record
- * takes; *out_truncated: it is longer still. */
+/* Sets *out to the path of `name` in the directory `ino`. Cuts a path that is too long for a record, and then sets
+ * *out_truncated. */
 static enum err path_make(const struct entry *entry, size_t change, uint64_t ino,
                           struct node_name name, struct buffer *out, bool *out_truncated)
 {
@@ -340,7 +338,7 @@ static bool may_have_children(const struct node_attr *attr)
     return attr->kind == NODE_DIR || attr->kind == NODE_PLAIN;
 }
 
-/* All paths below have changed; those of the names themselves have not. */
+/* True if the change renames a directory, which changes all paths below it. */
 static bool moves_directory(const struct tree_change *change)
 {
     return change->kind == CHANGE_RENAMED &&
@@ -372,7 +370,7 @@ static enum err add_one(const struct entry *entry, size_t number)
         record->number = (uint32_t)number + 1;
         put(history, record);
     }
-    /* To ask the tree takes a look at each directory above, and what is made in a new one comes next. */
+    /* Cache a new directory: files are likely to be created in it next, and a lookup visits every ancestor. */
     if (err == ERR_OK && change->kind == CHANGE_CREATED && change->attr.kind == NODE_DIR &&
         !truncated) {
         place_keep(history, change->ino, &history->path);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The last changes that this replica has applied, each with its paths, in memory: what the streams
- * of changes (feed.h) are read from. Bounded by number and bytes; the oldest go first. Empty after a
- * start. Thread of the loop.
+ * The most recent changes that this replica has applied, with their paths, in memory. Change streams (feed.h) read
+ * from it. It is bounded by count and bytes, drops the oldest records first, and is empty after a restart. Event
+ * loop thread only.
  *
  * The records of an entry have the same order and numbers on all replicas.
  */
@@ -15,7 +15,7 @@
 
 #include "server/tree/tree.h"
 
-/* Between two changes: behind all of the entries up to `zxid` and the first `skip` of the next. */
+/* A position between two changes: after all entries up to `zxid` and the first `skip` changes of the next entry. */
 struct history_position {
     uint64_t zxid;
     uint32_t skip;
@@ -24,14 +24,14 @@ struct history_position {
 /* One change. Paths are absolute, not NUL-terminated, at most PATH_BYTES_MAX. */
 struct history_record {
     uint64_t zxid;
-    uint64_t parent; /* the directory it is a change of (of the root: the root) */
+    uint64_t parent; /* the directory that contains the node; for the root, the root */
     uint64_t to_parent;
     uint32_t number; /* among the changes of the entry, from 1 */
     uint32_t version;
     enum change_kind kind;
     enum node_kind node_kind;
     uint16_t path_len;
-    uint16_t to_path_len; /* renamed, else 0 */
+    uint16_t to_path_len; /* 0 unless renamed */
     bool exchanged;
     bool truncated;  /* a path was longer than PATH_BYTES_MAX and was cut */
     uint8_t bytes[]; /* path, then to_path */
@@ -39,26 +39,26 @@ struct history_record {
 
 struct history;
 
-/* Knows nothing of the entries up to `zxid`, and all that is added. NULL: no memory. */
+/* Creates a history that begins after the entry `zxid`. NULL: no memory. */
 struct history *history_new(uint64_t zxid, size_t changes_max, size_t bytes_max);
 void history_free(struct history *history);
 
-/* One of the changes of the entry that `tree` has just applied; they have to come in their order. Without memory the
- * history is empty afterwards and this entry is not known. */
+/* Adds changes[at], a change of the entry that `tree` has just applied. Changes must be added in order. If memory
+ * runs out, the history becomes empty and begins after this entry. */
 void history_add(struct history *history, struct tree *tree, const struct tree_change *changes,
                  size_t count, size_t at);
 
-/* The record of the change that was added last; NULL: there was no memory for it, or for one before it. */
+/* The record of the change that was added last. NULL: memory ran out for this change or an earlier one. */
 const struct history_record *history_newest(const struct history *history);
 
-/* Where the history begins: what is before is not known. */
+/* The position at which the history begins. Earlier changes are unknown. */
 struct history_position history_begin(const struct history *history);
 
-/* True if a stands before b. */
+/* True if a comes before b. */
 bool history_before(const struct history_position *a, const struct history_position *b);
 
-/* The first record behind a position that is not before history_begin: to be used with
- * history_at, which gives NULL behind the last one. */
+/* Returns the index of the first record after `position`, which must not be before history_begin. history_at takes
+ * such an index and returns NULL after the last record. */
 uint64_t history_seek(const struct history *history, const struct history_position *position);
 const struct history_record *history_at(const struct history *history, uint64_t at);
 

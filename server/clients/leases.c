@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How long sessions live: replicas tell the leader whom they have heard of, the leader confirms it and
- * ends the sessions that nobody has heard of (docs/consensus.md, "Leases"). Looked after in each turn by
- * replica.c; hands on to session.c and the log.
+ * Session leases. Each replica sends the leader a "touch": the sessions that it has heard from. The leader confirms
+ * the touch, and closes the sessions that no replica has heard from (docs/consensus.md, "Leases").
  */
 #include "server/clients/leases.h"
 
@@ -17,23 +16,23 @@
 #include "server/clients/session.h"
 
 #define TOUCH_MS           100u  /* touches are gathered for this long */
-#define EXPIRE_MS          100u  /* deadlines are looked at this often */
-#define ENDING_AGAIN_MS    1000u /* a part of the end of a session may be lost with its leader */
-#define ENDING_PAUSE_MS    5u    /* between two parts of it, for others */
+#define EXPIRE_MS          100u  /* interval between deadline checks */
+#define ENDING_AGAIN_MS    1000u /* retry interval: a leader change may lose one part of a close */
+#define ENDING_PAUSE_MS    5u    /* pause between the parts of a close, to let other commands in */
 #define TOUCH_SESSIONS_MAX 8192u
 #define TOUCH_ROUNDS_MAX   256u
 
 /* A touch that the leader took and that a quorum round will confirm. */
 struct touch_round {
-    uint64_t replica; /* 0: free; who sent it */
+    uint64_t replica; /* the sender; 0: free */
     uint64_t batch;
-    struct buffer except; /* uint64_t each: sessions of it that are not confirmed */
+    struct buffer except; /* array of uint64_t: the sessions that are not confirmed */
 };
 
 struct leases {
     uint64_t touch_due_ms;
     uint64_t expire_due_ms;
-    uint64_t ending_due_ms; /* the next part of a session that ends by parts */
+    uint64_t ending_due_ms; /* when to propose the next part of a multi-part close */
     uint64_t last_round;
     struct touch_round round[TOUCH_ROUNDS_MAX];
 };
@@ -58,10 +57,9 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
 
 /* ---- touches ---- */
 
-/* Leader: the sessions were heard of; a quorum round from now on confirms it to their replica. A
- * confirmed session must live on for its whole timeout. So one is not confirmed while a close of it
- * may already stand in the log: one of an earlier leader is applied before leader_ready, the own
- * ones are marked. */
+/* A confirmed session must live for its whole timeout, so the leader does not confirm a session whose close may
+ * already be in the log. Closes by an earlier leader are applied before leader_ready; this leader marks the sessions
+ * that it proposes to close. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch)
 {
     if (!replica->leader_ready) {
@@ -82,10 +80,10 @@ void leases_take_touch(const struct replica *replica, uint64_t from, const Wire_
     }
     struct raft_event event = {.type = RAFT_EV_READ,
                                .context = READ_CONTEXT(READ_FOR_TOUCH, number)};
-    (void)replica_step(replica, &event); /* Refused: unconfirmed, the next touch does it. */
+    (void)replica_step(replica, &event); /* If refused, the next touch confirms them. */
 }
 
-/* This replica's clients learn which of their pings is confirmed. */
+/* Tells a client of this replica which of its pings is confirmed. */
 static void ping_confirmed(void *arg, struct session *session, uint64_t ping)
 {
     struct replica *replica = arg;
@@ -115,7 +113,7 @@ void leases_confirmed(struct replica *replica, uint64_t number, enum err err)
     if (round->replica == replica->identity.id) {
         leases_take_touched(replica, &touched);
     } else if (touched.n_except == 0 || tree_feature_level(replica->tree) >= FEATURE_ZOOKEEPER) {
-        /* Before that level somebody may not know of exceptions; the next touch confirms the rest. */
+        /* Below that level a replica may not understand `except`; the next touch confirms the other sessions. */
         Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
         message.body_case = WIRE__PEER_MESSAGE__BODY_TOUCHED;
         message.touched = &touched;
@@ -164,7 +162,7 @@ static enum err propose_close(struct replica *replica, uint64_t session, uint64_
     return replica_propose_op(replica, &op);
 }
 
-/* The leader asks for the end of a session by a log entry; it does nothing if the epoch moved. */
+/* Leader: proposes to close the session. The entry has no effect if the epoch has changed by then. */
 static bool expire(void *arg, struct session *session)
 {
     struct replica *replica = arg;
@@ -186,14 +184,15 @@ static void expire_sessions(struct replica *replica)
     sessions_expired(replica->sessions, replica->now_ms, expire, replica);
 }
 
-/* The next nodes or locks of a session that had too many for one entry, a moment after those before. */
+/* Continues to close a session that had too many nodes or locks for one entry, shortly after the previous part. */
 static void end_sessions(struct replica *replica)
 {
     struct tree_session ending;
     if (replica->leader_ready && replica->now_ms >= replica->leases->ending_due_ms &&
         tree_session_ending(replica->tree, &ending)) {
         replica->leases->ending_due_ms = replica->now_ms + ENDING_AGAIN_MS;
-        (void)propose_close(replica, ending.id, ending.epoch); /* Refused: then. */
+        (void)propose_close(replica, ending.id,
+                            ending.epoch); /* If refused, retried at ending_due_ms. */
     }
 }
 
@@ -221,7 +220,6 @@ enum err leases_take_session(struct replica *replica, const struct tree_session 
     return err;
 }
 
-/* Brings the run-time tables to what the entry did. */
 void leases_follow(struct replica *replica, const struct tree_result *result)
 {
     if (result->session_opened || result->session_attached) {
@@ -241,7 +239,7 @@ void leases_follow(struct replica *replica, const struct tree_result *result)
     if (old != NULL && (result->session_closed || old->epoch != result->epoch)) {
         session->client = NULL;
         old->session = 0;
-        /* Its own polite close is answered by commands_applied, which also ends the connection. */
+        /* commands_applied answers the client's own close, and also ends the connection. */
         struct proposal_key key = {
             .kind = PROPOSAL_CLOSE, .a = result->session, .b = result->epoch};
         if (proposals_find(replica->proposals, &key) == NULL) {

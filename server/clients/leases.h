@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How long the sessions of all replicas live. Thread of the loop.
+ * Keeps the sessions of all replicas alive, and expires them. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_CLIENTS_LEASES_H
 #define QUORUMFS_SERVER_CLIENTS_LEASES_H
@@ -12,19 +12,19 @@ struct leases;
 struct leases *leases_new(void); /* NULL: no memory */
 void leases_free(struct leases *leases);
 
-/* Leader: the replica `from` has heard of these sessions; a quorum round from now on confirms it. */
+/* Leader: the replica `from` has heard from these sessions. Starts a quorum round that confirms the touch. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch);
-/* The quorum round of that number is over. */
+/* Handles the end of the quorum round `number`. */
 void leases_confirmed(struct replica *replica, uint64_t number, enum err err);
-/* The leader has confirmed sessions of this replica: their clients learn it. */
+/* The leader has confirmed sessions of this replica. Notifies their clients. */
 void leases_take_touched(struct replica *replica, const Wire__Touched *touched);
-/* An entry was applied: brings the table of sessions to what it did. */
+/* Updates the session table after an entry was applied. */
 void leases_follow(struct replica *replica, const struct tree_result *result);
-/* Notes a session of the tree as it is now. ERR_MEMORY ends the process. */
+/* Copies the current state of a session from the tree to the session table. ERR_MEMORY ends the process. */
 enum err leases_take_session(struct replica *replica, const struct tree_session *from);
-/* Some keys may have gone: their sessions end. */
+/* Expires the sessions whose key no longer exists. */
 void leases_check_keys(struct replica *replica);
-/* Returns when it wants to be called again. */
+/* Returns the time at which to call it again. */
 uint64_t leases_turn(struct replica *replica);
 
 #endif

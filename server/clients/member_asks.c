@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes of the members that clients of this replica ask for. Only the leader can make them: it is asked,
- * and its answer goes back to the client. Handed requests by the protocols.
+ * Membership changes that clients of this replica request. Only the leader can make them, so this module forwards
+ * each request ("ask") to the leader and returns the reply to the client.
  */
 #include "server/clients/member_asks.h"
 
@@ -11,12 +11,12 @@
 #include "server/clients/client.h"
 #include "server/ensemble/changes.h"
 
-#define ASK_MS   5000u /* for the answer of the leader */
+#define ASK_MS   5000u /* timeout for the leader's reply */
 #define ASKS_MAX 16u
 
 struct ask {
     uint64_t number;       /* 0: free */
-    struct client *client; /* NULL: it has gone */
+    struct client *client; /* NULL: disconnected */
     uint64_t call;
     uint64_t until_ms;
 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes of the members that clients ask for. Thread of the loop.
+ * Membership changes that clients request. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_CLIENTS_MEMBER_ASKS_H
 #define QUORUMFS_SERVER_CLIENTS_MEMBER_ASKS_H
@@ -12,17 +12,18 @@ struct member_asks;
 struct member_asks *member_asks_new(void); /* NULL: no memory */
 void member_asks_free(struct member_asks *asks);
 
-/* For a client of this replica, asks the leader for one of the two; the other is NULL. Its end is told
- * by client_protocol.members_told, perhaps within this call. ERR_NO_LEADER, ERR_LIMIT: nothing was asked. */
+/* Asks the leader for `change` or `reconfig` on behalf of a client; the other must be NULL.
+ * client_protocol.members_told reports the outcome, possibly before this call returns. ERR_NO_LEADER, ERR_LIMIT:
+ * nothing was sent. */
 enum err member_asks_begin(struct replica *replica, struct client *client, uint64_t call,
                            Wire__MembersChange *change, Wire__Reconfig *reconfig);
 void member_asks_client_closed(struct replica *replica, const struct client *client);
-/* Ends what the leader has not answered. */
+/* Times out the requests that the leader has not answered. */
 void member_asks_turn(struct replica *replica);
 
-/* Another replica asks this one, which should be the leader. ERR_MALFORMED. */
+/* Handles a request from another replica, which takes this one for the leader. ERR_MALFORMED. */
 enum err member_asks_take(struct replica *replica, uint64_t from, const Wire__MembersAsk *ask);
-/* The leader has answered. */
+/* Handles the leader's reply. */
 void member_asks_told(struct replica *replica, const Wire__MembersTold *told);
 
 #endif

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes between admission and apply. Handed commands by request.c; replica_peer.c offers them to
- * the leader; replica.c takes them out when their entry is applied.
+ * The table of commands that are admitted but not yet applied.
  *
  * Invariants:
  *   1. The hash table keeps the order of admission (uthash iterates in order of insertion).
- *   2. All before unsent_from have been offered (NULL: all): a turn looks at the new ones only.
- *   3. Each is in the list of its client, so that the end of one does not look at those of others; a client
- *      without any has no list.
+ *   2. All proposals before unsent_from have been offered (NULL: all), so a turn visits only the new ones.
+ *   3. Each proposal is in its client's list, so a disconnect does not scan the proposals of other clients. A client
+ *      without proposals has no list.
  */
 #include "server/clients/proposal.h"
 
@@ -36,7 +35,7 @@ struct proposals {
     struct owner *owners;
     struct proposal_row *unsent_from;
     size_t bytes;
-    uint64_t looked_ms; /* when all were last looked at for their age */
+    uint64_t looked_ms; /* time of the last scan for overdue proposals */
     uint64_t last_offer;
 };
 
@@ -54,7 +53,7 @@ static struct owner *owner_find(struct proposals *proposals, const struct client
     return owner;
 }
 
-/* Finds or makes that of the client. NULL: no memory. */
+/* Finds or creates the owner of the client. NULL: no memory. */
 static struct owner *owner_get(struct proposals *proposals, const struct client *client)
 {
     struct owner *owner = owner_find(proposals, client);
@@ -129,7 +128,7 @@ static struct proposal_row *row_find(struct proposals *proposals, const struct p
     return row;
 }
 
-/* The row of the key, of that client from now on. NULL: no memory, and nothing has changed. */
+/* Finds or creates the row of the key, and assigns it to `client`. NULL: no memory, and nothing has changed. */
 static struct proposal_row *row_get(struct proposals *proposals, const struct proposal_key *key,
                                     const struct client *client)
 {
@@ -173,7 +172,7 @@ enum err proposals_add(struct proposals *proposals, struct proposal *proposal)
     row->proposal.sent_ms = 0;
     proposal->bytes = (struct buffer){0};
     if (HASH_COUNT(proposals->rows) == count) {
-        proposals->unsent_from = proposals->rows; /* it stands somewhere among them */
+        proposals->unsent_from = proposals->rows; /* the replaced row may be anywhere */
     } else if (proposals->unsent_from == NULL) {
         proposals->unsent_from = row;
     }
@@ -199,7 +198,7 @@ void proposals_drop_client(struct proposals *proposals, const struct client *cli
     struct proposal_row *row = owner != NULL ? LIST_FIRST(&owner->rows) : NULL;
     while (row != NULL) {
         struct proposal_row *next = LIST_NEXT(row, in_owner);
-        row_free(proposals, row); /* with the last one the owner goes */
+        row_free(proposals, row); /* the last row frees the owner too */
         row = next;
     }
 }

@@ -21,7 +21,7 @@ enum proposal_kind {
     PROPOSAL_COMMAND = 1, /* a = session, b = sequence */
     PROPOSAL_OPEN = 2,    /* a, b = nonce: open and attach */
     PROPOSAL_CLOSE = 3,   /* a = session, b = epoch */
-    PROPOSAL_KILL = 4,    /* the same: asked for by somebody else */
+    PROPOSAL_KILL = 4,    /* as PROPOSAL_CLOSE, but requested by another client */
 };
 
 struct proposal_key {
@@ -33,20 +33,20 @@ struct proposal_key {
 struct proposal {
     struct proposal_key key;
     struct client *client;
-    uint64_t call;       /* to answer */
-    bool tell_me;        /* its client wants the events too */
-    uint64_t sent_ms;    /* last offered to a leader; 0: not */
-    uint64_t offer;      /* number of that offer: they grow by one */
-    uint64_t since_us;   /* when it came (replica_clock_us) */
-    uint32_t operation;  /* its number in Op */
+    uint64_t call;       /* identifies the request in the reply */
+    bool tell_me;        /* the client wants the events too */
+    uint64_t sent_ms;    /* when last offered to a leader; 0: not offered */
+    uint64_t offer;      /* number of that offer; offers are numbered consecutively */
+    uint64_t since_us;   /* arrival time (replica_clock_us) */
+    uint32_t operation;  /* field number in Op */
     struct buffer bytes; /* struct Command, packed */
 };
 
 struct proposals *proposals_new(void); /* NULL: no memory */
 void proposals_free(struct proposals *proposals);
 
-/* Takes over `proposal` with the content of its bytes (they are empty afterwards). A proposal with
- * the same key is replaced in place: its client asks again. ERR_MEMORY: nothing is taken. */
+/* Copies `proposal` and takes ownership of its bytes, which are empty afterwards. Replaces a proposal with the same
+ * key in place: the client has resent the command. ERR_MEMORY: nothing is taken. */
 enum err proposals_add(struct proposals *proposals, struct proposal *proposal);
 
 /* NULL: none. */
@@ -55,14 +55,14 @@ struct proposal *proposals_find(struct proposals *proposals, const struct propos
 /* Removes and frees. */
 void proposals_remove(struct proposals *proposals, struct proposal *proposal);
 
-/* Removes all of a client that has gone, calls nothing. */
+/* Removes all proposals of a disconnected client. Calls no callback. */
 void proposals_drop_client(struct proposals *proposals, const struct client *client);
 
-/* All whose newest offer has this number or a higher one are to be offered again, in order. */
+/* Marks the proposals whose latest offer number is >= `offer` to be offered again, in order. */
 void proposals_unsend(struct proposals *proposals, uint64_t offer);
 
-/* Calls each() in order of admission for those that were not offered since `again_ms` ago, until
- * it returns false; the ones it took are marked as offered now. */
+/* Calls each(), in order of admission, for the proposals not offered in the last `again_ms`, until it returns false.
+ * Marks the accepted proposals as offered now. */
 void proposals_offer(struct proposals *proposals, uint64_t now_ms, uint64_t again_ms,
                      bool (*each)(void *arg, const struct proposal *proposal), void *arg);
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Run-time state of the sessions. Handed touches by client.c, and opens and closes by leases.c;
- * hands on nothing.
+ * Run-time state of the sessions.
  *
  * Invariants:
  *   1. The table holds exactly the sessions of the tree at the applied index.
@@ -168,7 +167,8 @@ size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
         row = row->hh.next;
     }
     CHECK_OP(count, ==, wanted);
-    /* Busy clients are touched again at once: if they always came first, those behind them would expire. */
+    /* Round robin: busy clients are touched again at once, and if they always came first, later sessions would
+     * expire. */
     sessions->next_row = row;
     *batch = (struct batch){.number = number, .count = count, .touched = touched};
     *out_batch = number;
@@ -191,7 +191,7 @@ void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct s
             left_out++;
         }
     }
-    /* Whoever names others has not understood the batch: nothing of it is confirmed. */
+    /* If `except` does not match the batch, the reply is invalid and confirms nothing. */
     for (size_t i = 0; i < batch->count && left_out == except.count; i++) {
         struct session *session = sessions_find(sessions, batch->touched[i].id);
         if (session != NULL && session->client != NULL &&

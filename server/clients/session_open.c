@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handed wishes by the protocols; hands on commands, and binds session and client to each other when these are
+ * Proposes the commands that open or attach to a session, and binds client and session together when they are
  * applied.
  */
 #include "server/clients/session_open.h"
@@ -21,7 +21,7 @@ uint32_t session_clamp(uint32_t wanted_ms, const struct session_limits *limits)
     return wanted_ms > limits->max_ms ? limits->max_ms : wanted_ms;
 }
 
-/* NULL: replicas of before do not know it. */
+/* Returns NULL while the ensemble may have replicas that do not understand client names. */
 static Wire__ClientName *name_of(const struct replica *replica, const struct client *client,
                                  Wire__ClientName *room)
 {
@@ -83,8 +83,8 @@ enum err session_begin(struct replica *replica, struct client *client,
                               : attach(replica, client, &with_nonce);
 }
 
-/* An open or attach that was sent again on another connection leaves the epoch as it is, so the
- * connection before it is not parted by it. */
+/* Disconnects the session's previous client. An open or attach that was resent on another connection keeps the
+ * epoch, so no epoch change disconnects that client. */
 static void detach(struct replica *replica, struct session *session, const struct client *newer)
 {
     struct client *old = session->client;

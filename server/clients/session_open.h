@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How a client of any protocol gets its session: a new one, or the one that it had, maybe on another replica.
- * Thread of the loop.
+ * Opens a new session for a client of any protocol, or attaches the client to its existing session, which it may
+ * have used on another replica. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_CLIENTS_SESSION_OPEN_H
 #define QUORUMFS_SERVER_CLIENTS_SESSION_OPEN_H
@@ -18,29 +18,29 @@ struct tree_result;
 
 #define NONCE_BYTES 16u
 
-/* What a session may have as its timeout. */
+/* The allowed range of session timeouts. */
 struct session_limits {
     uint32_t min_ms;
     uint32_t max_ms;
-    uint32_t default_ms; /* where none is asked for */
+    uint32_t default_ms; /* used if the client requests no timeout */
 };
 
 uint32_t session_clamp(uint32_t wanted_ms, const struct session_limits *limits);
 
 struct session_wish {
-    uint64_t session;             /* 0: a new one */
-    ProtobufCBinaryData password; /* of the old one; PASSWORD_BYTES */
-    /* NONCE_BYTES by which a client asks for the same again on another connection. Empty: it never does. */
+    uint64_t session;             /* 0: open a new session */
+    ProtobufCBinaryData password; /* of the existing session; PASSWORD_BYTES */
+    /* NONCE_BYTES that identify this request if the client repeats it on another connection. Empty: it never does. */
     ProtobufCBinaryData nonce;
-    uint32_t timeout_ms; /* clamped; 0: the old one keeps its own */
-    bool is_zookeeper;   /* its commands are numbered by replicas, and applied in their order */
+    uint32_t timeout_ms; /* clamped; 0: the existing session keeps its timeout */
+    bool is_zookeeper;   /* replicas number the commands, which are applied in that order */
 };
 
-/* client_protocol.opened tells the outcome. ERR_LIMIT: there are too many sessions. ERR_UNSUPPORTED,
- * ERR_MEMORY. */
+/* Proposes the open or attach; client_protocol.opened reports the outcome. ERR_LIMIT: too many sessions.
+ * ERR_UNSUPPORTED, ERR_MEMORY. */
 enum err session_begin(struct replica *replica, struct client *client,
                        const struct session_wish *wish);
-/* The open or attach of the client is applied (command.c). */
+/* Handles the applied open or attach of the client. */
 void session_opened(struct replica *replica, struct client *client,
                     const struct tree_result *result);
 

@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handed waits by the protocols and read indexes by replica.c; asks the core for these, and tells the
- * protocol when a wait is over.
+ * Queues the waits of clients, requests read indexes from Raft, and calls the protocol back when a wait is over.
  *
- * Clients can queue hundreds of thousands of waits. So none is searched for, and a turn looks only at those that may be
- * over:
- *   1. One read index serves all that came before it was asked for. They stand in that order.
- *   2. Those that know their zxid are ordered by it.
- *   3. Of those whose rows are on the disk only the first ones are looked at: the store fetches no more at a time, and
- *      brings another turn with each row.
- *   4. Of a client without room only the first one is looked at.
+ * Clients can queue hundreds of thousands of waits. So no wait is ever searched for, and a turn visits only the
+ * waits that may be over:
+ *   1. One read index serves all waits that arrived before it was requested. They are queued in order of arrival.
+ *   2. Waits that know their zxid are sorted by it.
+ *   3. Only the first few waits for rows on disk (`far`) are visited: the store fetches no more at a time, and each
+ *      fetched row triggers another turn.
+ *   4. Only the first wait of a client with a full send queue (`crowded`) is visited.
  */
 #include "server/clients/wait.h"
 
@@ -26,10 +25,10 @@ struct waits {
     struct wait_list asking;
     struct wait_tree applying;
     struct wait_list far;
-    TAILQ_HEAD(, client) crowded; /* clients that have some */
-    size_t count;                 /* for the ensemble: asking, or applying behind that */
-    uint64_t last;                /* number */
-    uint64_t asked;               /* the newest number for which the core was asked; 0: none */
+    TAILQ_HEAD(, client) crowded; /* clients with waits in WAIT_CROWDED */
+    size_t count;                 /* sync waits, in any place */
+    uint64_t last;                /* the last wait number assigned */
+    uint64_t asked;               /* the newest wait number with a read index request; 0: none */
     uint64_t asked_ms;
 };
 
@@ -149,7 +148,7 @@ void wait_drop(struct replica *replica, struct wait *wait)
     }
 }
 
-/* Its state is reached. False: it has an obstacle, and waits for that now. */
+/* Completes a wait whose entry is applied. False: there is an obstacle, and the wait is now queued for it. */
 static bool end(struct replica *replica, struct wait *wait)
 {
     struct client *client = wait->client;
@@ -175,7 +174,7 @@ void waits_confirmed(struct replica *replica, uint64_t number, uint64_t index, e
     struct waits *waits = replica->waits;
     struct wait *wait = NULL;
     if (err != ERR_OK) {
-        waits->asked = 0; /* Given up: ask again. */
+        waits->asked = 0; /* The request failed: ask again. */
         return;
     }
     while ((wait = TAILQ_FIRST(&waits->asking)) != NULL && wait->number <= number) {
@@ -189,7 +188,7 @@ size_t waits_count(const struct replica *replica)
     return replica->waits->count;
 }
 
-/* Asks for the read index of those that came since, or of all if the answer takes too long. */
+/* Requests a read index if waits have arrived since the last request, or if its answer is overdue. */
 static void ask(struct replica *replica)
 {
     struct waits *waits = replica->waits;

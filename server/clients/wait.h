@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Waits of clients for a state of this replica: an entry that it is to apply, or all that the ensemble had
- * committed when it was asked. Thread of the loop.
+ * Lets a client wait until this replica has applied a given entry, or everything that the ensemble had committed at
+ * the time of the request. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_CLIENTS_WAIT_H
 #define QUORUMFS_SERVER_CLIENTS_WAIT_H
@@ -30,22 +30,22 @@ enum wait_place {
     WAIT_CROWDED,
 };
 
-/* What is in the way of an answer when the state is reached. */
+/* The obstacles that can delay a reply after the awaited entry is applied. */
 enum wait_obstacle {
-    WAIT_READY,   /* nothing */
-    WAIT_ON_DISK, /* rows that the store was asked to fetch */
-    WAIT_NO_ROOM, /* the client does not take its answers */
+    WAIT_READY,   /* none */
+    WAIT_ON_DISK, /* the store is still fetching rows; the wait moves to WAIT_FAR */
+    WAIT_NO_ROOM, /* the client is not reading its replies; the wait moves to WAIT_CROWDED */
 };
 
-/* Lives in what waits; zeroed at first. */
+/* Embedded in the waiting request; must start zeroed. */
 struct wait {
     TAILQ_ENTRY(wait) link;
     RB_ENTRY(wait) by_zxid;
-    struct client *client; /* NULL: it does not wait */
+    struct client *client; /* NULL: not waiting */
     enum wait_place place;
-    bool is_sync;    /* it waits for the ensemble */
-    uint64_t number; /* ascending in the order in which they came */
-    uint64_t zxid;   /* it is over when this is applied */
+    bool is_sync;    /* started by wait_for_ensemble */
+    uint64_t number; /* ascending in order of arrival */
+    uint64_t zxid;   /* the entry to wait for */
     /* NULL: always WAIT_READY. */
     enum wait_obstacle (*check)(struct replica *replica, struct client *client, struct wait *wait);
     void (*over)(struct replica *replica, struct client *client, struct wait *wait);
@@ -56,23 +56,23 @@ TAILQ_HEAD(wait_list, wait);
 struct waits;
 
 struct waits *waits_new(void);        /* NULL: no memory */
-void waits_free(struct waits *waits); /* NULL is fine; all clients have gone */
+void waits_free(struct waits *waits); /* accepts NULL; all clients must be closed */
 
-/* over() is called in a turn that has applied the entry `zxid`. The client has it to wait for. */
+/* Calls over() in a turn in which the entry `zxid` is applied. The wait counts as pending for the client. */
 void wait_for_zxid(struct replica *replica, struct client *client, uint64_t zxid,
                    struct wait *wait);
-/* The same for all that is committed now anywhere. */
+/* Like wait_for_zxid, for everything that is committed now on any replica. */
 void wait_for_ensemble(struct replica *replica, struct client *client, struct wait *wait);
-/* The client of the wait has gone. Nothing happens if it does not wait. */
+/* Cancels the wait because its client has disconnected. Does nothing if it is not waiting. */
 void wait_drop(struct replica *replica, struct wait *wait);
 
-/* The core has an answer for that number: what is committed up to `index`, or an error. */
+/* Handles Raft's answer to the read request `number`: the read index `index`, or an error. */
 void waits_confirmed(struct replica *replica, uint64_t number, uint64_t index, enum err err);
-/* How many wait for the ensemble. */
+/* The number of pending wait_for_ensemble calls. */
 size_t waits_count(const struct replica *replica);
-/* Once a round: ends those that the applied index allows. */
+/* Call once per round. Completes the waits whose entry is applied. */
 void waits_turn(struct replica *replica);
-/* Once a turn: looks again at those that had an obstacle. */
+/* Call once per turn. Retries the waits that had an obstacle. */
 void waits_look_again(struct replica *replica);
 
 #endif

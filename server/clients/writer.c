@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See writer.h. Asked by command.c for each change, so it does little.
+ * Builds and filters the writer text of a node (see writer.h). It runs for every change, so it must be cheap.
  */
 #include "server/clients/writer.h"
 
@@ -18,7 +18,8 @@ static bool changes_data(const Wire__Op *op)
            (op->body_case == WIRE__OP__BODY_CREATE && op->create->kind <= WIRE__KIND__KIND_FILE);
 }
 
-/* Appends it. In a line nothing else may end it, or move the cursor of a terminal. A blank ends the host. */
+/* Appends `word` with '?' for characters that could end the line or move a terminal's cursor. The host must not
+ * contain a space either, because a space ends that field. */
 static size_t add_word(char *text, size_t len, const void *word, size_t word_len,
                        char first_allowed)
 {
@@ -45,7 +46,7 @@ static size_t add_number(char *text, size_t len, uint32_t number)
     return len + count;
 }
 
-/* Only who may speak for all users is believed who the user is. */
+/* A client's claim about the user is believed only if the client may act for all users. */
 static size_t add_user(const struct client *client, const struct change *change, char *text,
                        size_t len)
 {
@@ -62,7 +63,7 @@ static size_t add_user(const struct client *client, const struct change *change,
 ProtobufCBinaryData writer_of(const struct replica *replica, const struct client *client,
                               const struct change *change, char text[static WRITER_BYTES_MAX])
 {
-    /* Older mounts do not say what their host is called. */
+    /* Older mounts do not send their host name. */
     const char *host = client->name.host[0] != '\0' ? client->name.host : client->origin.address;
     const char *own = client->name.program;
     ProtobufCBinaryData program = change->program;
@@ -96,7 +97,7 @@ size_t writer_mark(uint64_t key, char *text, size_t len)
 ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *kept)
 {
     static const char hidden[] = "- - -";
-    /* No text has a zero byte, but the key may have some. */
+    /* The first zero byte is the mark: the text has none, but the key may contain some. */
     const uint8_t *mark = kept->len == 0 ? NULL : memchr(kept->data, '\0', kept->len);
     size_t len = mark == NULL ? kept->len : (size_t)(mark - kept->data);
     bool has_key = mark != NULL && kept->len == len + KEY_MARK_BYTES;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who writes the data of a node, as user.znode.writer tells it: `host user program`. It is kept with the data, so that
- * all replicas say the same, whoever is connected to them by then.
+ * The writer of a node's data, as user.znode.writer shows it: `host user program`. The text is stored with the data,
+ * so all replicas report the same, even after the writer has disconnected.
  *
- * A client whose key is bound to a directory is told of others only if they have the same key. So texts about clients
- * that are kept with a node (user.znode.holder is one, too) end with a zero byte and the key, if there was one.
+ * A client whose key is bound to a directory may only see clients that have the same key. So a text about a client
+ * that is stored with a node (also user.znode.holder) ends with a zero byte and the client's key, if it had one.
  */
 #ifndef QUORUMFS_SERVER_CLIENTS_WRITER_H
 #define QUORUMFS_SERVER_CLIENTS_WRITER_H
@@ -14,8 +14,8 @@
 #include "server/clients/client.h"
 #include "server/clients/command.h"
 
-/* For the identity of the change, in `text`; empty if it changes no data, or if others of the ensemble do not know this
- * yet. What clients say of themselves stays text of one line. */
+/* Builds in `text` the writer for the identity of the change. The result is empty if the change writes no data, or
+ * if the feature level is too low. Names that clients supply are sanitized to one line of text. */
 ProtobufCBinaryData writer_of(const struct replica *replica, const struct client *client,
                               const struct change *change, char text[static WRITER_BYTES_MAX]);
 
@@ -25,7 +25,7 @@ ProtobufCBinaryData writer_of(const struct replica *replica, const struct client
  * length. */
 size_t writer_mark(uint64_t key, char *text, size_t len);
 
-/* What of a kept text `asker` may see. Points into it, or to a constant. */
+/* Returns the part of the stored text `kept` that `asker` may see. Points into `kept` or to a constant. */
 ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *kept);
 
 #endif
