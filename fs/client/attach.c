@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which replica we are on and as whom: tries the servers in turn, says hello, opens the session or
- * attaches to it, pings, keeps the lease. Handed messages by link.c and time by client.c; hands
- * answers to call.c and events to events.c.
+ * The connection to a replica and the session on it: tries the servers in turn, sends the hello,
+ * opens or attaches the session, pings and renews the lease.
  *
  * Invariants:
  *   1. `link` is NULL exactly in PHASE_IDLE.
- *   2. A client belongs to one ensemble. One that has another id holds another history under the same
- *      numbers of nodes and changes (quorumd --recover-alone): what we know, and what the kernel
- *      has cached, is not to be mixed with it.
+ *   2. A client belongs to one ensemble. An ensemble with another id has a different history under
+ *      the same inode numbers and zxids (quorumd --recover-alone), which must not be mixed with our
+ *      state or the kernel's cache.
  *   3. The lease runs from the send time of a ping that a quorum round confirmed, or of the
  *      OpenSession that was answered (docs/consensus.md, "Leases").
  */
@@ -25,9 +24,9 @@
 #include "fs/client/client_internal.h"
 
 #define NONCE_BYTES  16u
-#define PATIENCE_MAX 3u /* doublings */
-#define SLOW_PONGS   4u /* an answer may take as long as so many of before */
-#define DOUBTS       4u /* so many times as long until a replica is left without a better one */
+#define PATIENCE_MAX 3u /* doublings of a timeout */
+#define SLOW_PONGS   4u /* a pong may take this many times as long as recent pongs */
+#define DOUBTS       4u /* after this many pong limits a replica is left even if no other answers */
 
 static bool phase_may_follow(enum phase from, enum phase to)
 {
@@ -65,9 +64,9 @@ static const char *server_text(const struct client *client)
 
 /* ---- sending ---- */
 
-/* A replica to which thousands come at once needs longer for each. If all gave up too early and came anew, none would
- * ever get in, and they would drive each other from one replica to the next. So the patience grows with the number of
- * clients, as the replicas tell it, and doubles with each failure until a connection has been good for a while. */
+/* Stretches a timeout: it grows with the number of clients, as the replicas report it, and doubles with each failure
+ * until a connection has been good for a while. A replica is slow when thousands connect at once. If all gave up early
+ * and retried, none would get in, and the load would move from one replica to the next. */
 static uint64_t patient_ms(const struct client *client, uint64_t ms)
 {
     uint64_t crowded_ms = ms * client->asked_ping_ms / client->timers.ping_ms;
@@ -76,8 +75,8 @@ static uint64_t patient_ms(const struct client *client, uint64_t ms)
     return crowded_ms > failed_ms ? crowded_ms : failed_ms;
 }
 
-/* How long an answer to a ping may take. A replica that has become slow is not left for that: the others would become
- * slower still. */
+/* How long a pong may take. The limit grows when the replica gets slow: leaving it would only slow
+ * down the others. */
 static uint64_t pong_limit_ms(const struct client *client)
 {
     uint64_t limit_ms = patient_ms(client, client->timers.pong_limit_ms);
@@ -129,7 +128,7 @@ static void send_open(struct client *client)
 
 static uint64_t ping_interval_ms(const struct client *client)
 {
-    /* Replicas tell of a new leader by themselves; those of before feature level 7 do not. */
+    /* Replicas announce a new leader unasked, except those older than feature level 7. */
     bool is_busy = client->leader == 0 || client->sent_reads != NULL || client->sent_writes != NULL;
     uint64_t interval = is_busy ? client->timers.ping_busy_ms : client->timers.ping_ms;
 
@@ -140,7 +139,7 @@ static uint64_t ping_interval_ms(const struct client *client)
     return interval > 0 ? interval : 1;
 }
 
-/* While one is unanswered, another one would tell nothing more and only be more work for the replica. */
+/* No ping is due while one is unanswered: a second would only add work for the replica. */
 static uint64_t ping_due_ms(const struct client *client)
 {
     return client->silent_since_ms != 0 ? UINT64_MAX
@@ -157,10 +156,10 @@ static void send_ping(struct client *client, uint64_t now_ms)
     client->silent_since_ms = now_ms;
 }
 
-/* ---- leaving and trying ---- */
+/* ---- disconnecting and connecting ---- */
 
-/* There is no pause in the first round over the servers, so that a dead one costs no time. Later ones differ, so that not
- * all clients come again at the same moment. */
+/* The first round over the servers has no pause, so that a dead server costs no time. Later pauses
+ * have random jitter, so that clients do not all retry at the same moment. */
 static uint64_t backoff_ms(const struct client *client)
 {
     size_t count = client->servers.count;
@@ -201,7 +200,7 @@ static void link_drop(struct client *client)
     stale_begins(client);
 }
 
-/* Tells calls, events, watches and the owner that there is no link. */
+/* Notifies calls, events, watches and the owner that the link is gone. */
 static void tell_detached(struct client *client)
 {
     calls_detached(client);
@@ -291,9 +290,9 @@ static void attach_try(struct client *client, uint64_t now_ms)
     client->good_ms = UINT64_MAX;
 }
 
-/* ---- what the replica says ---- */
+/* ---- messages from the replica ---- */
 
-/* The replica knows a leader: calls that waited for one go on. */
+/* The replica knows a leader: waiting calls can proceed. */
 static void leader_seen(struct client *client)
 {
     client->no_leader_failed = false;
@@ -323,7 +322,7 @@ static void set_leader(struct client *client, uint64_t leader)
     stale_begins(client);
     if (client->leaderless_ms == 0) {
         client->leaderless_ms = now_ms;
-        /* A client that is not attached looks for another replica sooner, but an election is quicker still. */
+        /* An unattached client probes other replicas sooner, but not before an election can finish. */
         client->probe_next_ms = now_ms + patient_ms(client, client->phase == PHASE_OPENED
                                                                 ? client->timers.probe_after_ms
                                                                 : client->timers.probe_ms);
@@ -384,7 +383,7 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
                        ? strndup((const char *)welcome->root.data, welcome->root.len)
                        : NULL;
     client->watches_known = welcome->watches;
-    client->ping_last_ms = 0; /* at once */
+    client->ping_last_ms = 0; /* ping at once */
     if (!client->options.session) {
         client->good_ms = uv_now(client->loop) + client->timers.good_ms;
         client_tell_state(client, CLIENT_READY);
@@ -402,7 +401,7 @@ static bool opened_is_sound(const struct client *client, const Wire__Opened *ope
            (is_new ? opened->password.len == PASSWORD_BYTES : opened->session == client->session);
 }
 
-/* The mark of an entry; 0: the replica does not know of marks. */
+/* Records the mark of the entry `zxid`. Mark 0: the replica does not support marks. */
 static void mark_take(struct client *client, uint64_t zxid, uint64_t mark)
 {
     if (mark != 0 && zxid >= client->marked_zxid) {
@@ -423,7 +422,7 @@ static void state_restored(struct client *client, const Wire__Opened *opened)
     client->marked_zxid = 0;
     client->is_parted = client->options.promises;
     if (client->is_parted) {
-        calls_expired(client); /* also those that waited for a session */
+        calls_expired(client); /* including writes that waited for a session */
     }
     watches_restored(client);
 }
@@ -461,7 +460,7 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     if (client->phase != PHASE_OPENING) {
         attach_lost(client, "unexpected answer to an open", false);
     } else if (err == ERR_SESSION_EXPIRED || err == ERR_BAD_PASSWORD) {
-        /* We know the password of our session, so this number belongs to the session of another
+        /* Our password is right, so a bad password means that the session id now belongs to another
          * client. */
         attach_expired(client);
     } else if (err == ERR_NO_LEADER) {
@@ -483,7 +482,7 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     }
 }
 
-/* False: the lease had already ended. Only an attach renews it then. */
+/* Returns false if the lease had already ended. Only an attach can renew it then. */
 static bool lease_renew(struct client *client, uint64_t confirmed_ping)
 {
     if (confirmed_ping <= client->confirmed_ping || client->phase != PHASE_OPENED) {
@@ -525,10 +524,10 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
     }
     client->replica_zxid = pong->applied_zxid;
     if (client->phase == PHASE_OPENED) {
-        /* Before, it may be of another history than what we know: the attach is to tell. */
+        /* Until the attach has checked it, the replica may have a different history. */
         mark_take(client, pong->applied_zxid, pong->mark);
     }
-    if (pong->file_bytes_max != 0) { /* An older replica does not say. */
+    if (pong->file_bytes_max != 0) { /* An older replica does not send it. */
         client->file_bytes_max = pong->file_bytes_max;
     }
     if (!lease_renew(client, pong->confirmed_ping)) {
@@ -663,21 +662,21 @@ const struct link_events attach_link_events = {
 
 /* ---- time ---- */
 
-/* When something follows from the silence of our replica. */
+/* The time at which a silent replica is doubted or, if it already is, left. */
 static uint64_t silence_due_ms(const struct client *client)
 {
     uint64_t limit_ms = pong_limit_ms(client);
 
     if (client->is_doubted) {
-        /* The other half is for an attach elsewhere: behind the whole timeout the session is gone. */
+        /* Half the session timeout is reserved for attaching elsewhere before the session expires. */
         uint64_t longest_ms = client->timeout_ms == 0 ? UINT64_MAX : client->timeout_ms / 2;
         limit_ms = DOUBTS * limit_ms < longest_ms ? DOUBTS * limit_ms : longest_ms;
     }
     return client->silent_since_ms + limit_ms;
 }
 
-/* The replica has not answered in time. It may have too much to do, and others be no better: it is left when another one
- * has answered (probe.c), and only later without that. False: now, as no other one can be asked. */
+/* Marks the replica as doubted after a late pong. All replicas may be overloaded, so the client stays until another one
+ * answers (probe.c) or a longer limit passes. False: the limit has passed or no probe is possible; leave now. */
 static bool doubt(struct client *client, uint64_t now_ms)
 {
     uint64_t spread_ms = pong_limit_ms(client);
@@ -687,7 +686,7 @@ static bool doubt(struct client *client, uint64_t now_ms)
     }
     spread_ms = client->asked_ping_ms < spread_ms ? client->asked_ping_ms : spread_ms;
     client->is_doubted = true;
-    if (client->probe == NULL) { /* Else it has its time for an answer. */
+    if (client->probe == NULL) { /* A running probe keeps its deadline. */
         client->probe_next_ms = now_ms + chance_below(spread_ms + 1);
     }
     log_info("client", "replica_silent", "server=%s replica=%llu action=\"asks others\"",
@@ -716,7 +715,7 @@ static void welcomed_tick(struct client *client, uint64_t now_ms)
 
 static void connecting_tick(struct client *client, uint64_t now_ms)
 {
-    /* Only for a replica whose host has answered: others may be better than one that is gone. */
+    /* Extend the deadline only if the host has answered. A dead host is not worth waiting for. */
     if (now_ms >= client->deadline_ms && !client->is_patient && link_is_reached(client->link)) {
         client->is_patient = true;
         client->deadline_ms +=
@@ -779,7 +778,7 @@ void attach_shift(struct client *client, uint64_t gap_ms)
     if (client->silent_since_ms != 0) {
         client->silent_since_ms += gap_ms;
     }
-    if (client->probe != NULL) { /* Its answer may have come meanwhile. */
+    if (client->probe != NULL) { /* The probe's answer may have arrived during the stall. */
         client->probe_next_ms += gap_ms;
     }
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of calls in flight: numbers, window, resend, answers. Handed requests by the owner of
- * the client, answers by attach.c; hands frames on to link.c, and what is given up to giveup.c.
+ * The table of calls in flight: assigns sequence numbers, limits writes to the window, resends
+ * after a reconnect and matches answers to calls.
  *
  * Invariants: see struct client.
  */
@@ -73,8 +73,6 @@ static struct call **call_list(struct client *client, const struct call *call)
     return &client->ending;
 }
 
-/* Takes a call out of its list and the table. `done` is called in the next turn; a call without
- * one is freed. */
 void call_end(struct client *client, struct call *call, enum err err)
 {
     struct call **list = call_list(client, call);
@@ -91,7 +89,6 @@ void call_end(struct client *client, struct call *call, enum err err)
     DL_APPEND(client->ending, call);
 }
 
-/* Ends a call with its answer: `done` is called now. */
 void call_finish(struct client *client, struct call *call, enum err err, const Wire__Answer *answer)
 {
     struct call **list = call_list(client, call);
@@ -132,8 +129,8 @@ bool calls_reads_flow(const struct client *client)
     if (client->phase < PHASE_WELCOMED || client->closing || link_is_full(client->link)) {
         return false;
     }
-    /* A read gets no promise before the session is attached, so it waits for that. Without a
-     * leader the attach can take for ever: then reads go without a promise. */
+    /* Reads wait for the attach, because they get no promise before it. Without a leader the attach
+     * can take for ever, so reads then go out without a promise. */
     return !client->options.session || client->phase == PHASE_OPENED || client->leader == 0;
 }
 
@@ -143,7 +140,6 @@ bool calls_writes_flow(const struct client *client)
            !link_is_full(client->link) && call_window_is_open(client);
 }
 
-/* Packs the request with the numbers that it has now. ERR_MEMORY, ERR_TOO_BIG: no frame. */
 enum err call_pack(struct client *client, struct call *call, Wire__Request *request)
 {
     request->call = call->id;
@@ -154,8 +150,8 @@ enum err call_pack(struct client *client, struct call *call, Wire__Request *requ
     return wire_frame(&TO_REPLICA(REQUEST, request, request)->base, NULL, 0, &call->frame);
 }
 
-/* Packs the request of a frame that was packed before anew, for the replica that we have now. ERR_MEMORY,
- * ERR_OLD_REPLICAS: the frame is as it was. */
+/* Repacks the call's frame for the current replica. ERR_MEMORY, ERR_OLD_REPLICAS: the frame is
+ * unchanged. */
 static enum err call_repack(struct client *client, struct call *call)
 {
     struct frame frame = {0};
@@ -190,8 +186,8 @@ static enum err call_repack(struct client *client, struct call *call)
     return err;
 }
 
-/* Gives a waiting call its numbers and moves it to those that are sent. ERR_OLD_REPLICAS: it has ended with that.
- * ERR_MEMORY: it waits on. */
+/* Numbers a waiting call and moves it to its list of sent calls. ERR_OLD_REPLICAS: the call has
+ * ended with this error. ERR_MEMORY: the call keeps waiting. */
 static enum err call_number(struct client *client, struct call *call)
 {
     struct call **list = call_list(client, call);
@@ -222,7 +218,7 @@ static enum err call_number(struct client *client, struct call *call)
     return ERR_OK;
 }
 
-/* False: the others wait, too. */
+/* Returns false if memory ran out: this call and the later ones keep waiting. */
 static bool call_send_waiting(struct client *client, struct call *call)
 {
     enum err err = call_number(client, call);
@@ -247,7 +243,7 @@ void calls_pump(struct client *client)
     }
 }
 
-/* This replica is older than the one that writes were sent to: it gets them as it understands them, or their cancels. */
+/* Downgrades the sent writes after a move to an older replica. Cancels writes that cannot be downgraded. */
 static void make_older(struct client *client)
 {
     struct call *call = NULL;
@@ -268,11 +264,11 @@ void calls_resend(struct client *client)
     if (client->is_older) {
         make_older(client);
     }
-    /* A write whose cancel is sent now is not sent again, so it may never be applied. */
+    /* Number the waiting cancels first: their writes are not resent, so they may never be applied. */
     while (client->waiting_writes != NULL && client->waiting_writes->target != NULL &&
            call_window_is_open(client) && call_number(client, client->waiting_writes) == ERR_OK) {
     }
-    /* All of them are sent, even if the link is full then: new writes must come behind them. */
+    /* Resend even if this fills the link: new writes must come after these. */
     DL_FOREACH(client->sent_writes, call)
     {
         if (call->cancel == NULL || call->cancel->state != CALL_SENT) {
@@ -289,7 +285,7 @@ void calls_detached(struct client *client)
     {
         call->state = CALL_WAITING;
     }
-    /* They go in front of the waiting reads, because they are older. */
+    /* Sent reads go in front of the waiting reads, because they are older. */
     DL_CONCAT(client->sent_reads, client->waiting_reads);
     client->waiting_reads = client->sent_reads;
     client->sent_reads = NULL;
@@ -326,16 +322,16 @@ static enum err call_is_allowed(const struct client *client, const Wire__Request
     return ERR_OK;
 }
 
-/* Why a call fails at once, or ERR_OK. */
+/* Returns the error with which a new call fails at once, or ERR_OK. */
 static enum err call_is_vain(const struct client *client, bool write, uint32_t timeout_ms)
 {
     if (write && client->is_parted) {
-        return ERR_SESSION_EXPIRED; /* It may be about a node whose number is that of another one now. */
+        return ERR_SESSION_EXPIRED; /* Its inode number may now belong to another node. */
     }
     return write && client->no_leader_failed && timeout_ms != 0 ? ERR_NO_LEADER : ERR_OK;
 }
 
-/* Sends a packed call, lets it wait, or ends it (`vain`). */
+/* Sends or queues a packed call. If `vain` is an error, ends the call with it instead. */
 static void call_start(struct client *client, struct call *call, bool send_now, enum err vain)
 {
     client->calls++;
@@ -390,7 +386,8 @@ struct call *client_call(struct client *client, Wire__Request *request,
 
 /* ---- answers ---- */
 
-/* True: the error is about the session, not about this write. The write is sent again. */
+/* Handles errors that concern the session or the replica rather than this write. True for such an error: the write is
+ * resent, unless the session has expired. */
 static bool write_is_refused(struct client *client, enum err err)
 {
     if (err == ERR_SESSION_EXPIRED) {
@@ -419,7 +416,7 @@ void calls_answer(struct client *client, Wire__Answer *answer)
     }
     struct call *call = call_find(client, answer->call);
     if (call == NULL || call->state != CALL_SENT) {
-        return; /* Given up before. */
+        return; /* The call was already given up. */
     }
     if (client->phase != PHASE_OPENED) {
         answer->grant = 0;
@@ -442,7 +439,7 @@ void calls_answer(struct client *client, Wire__Answer *answer)
     }
 }
 
-/* ---- ends ---- */
+/* ---- ending calls ---- */
 
 static void list_end(struct client *client, struct call *list, enum err err)
 {

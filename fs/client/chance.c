@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Random numbers of the kernel. Asked by attach.c and servers.c.
+ * Random numbers from getrandom(2).
  */
 #include "fs/client/chance.h"
 
@@ -10,7 +10,7 @@ uint64_t chance_below(uint64_t limit)
 {
     uint64_t number = 0;
 
-    /* Without any, which the kernel has soon after its start, all do the same for once. */
+    /* getrandom can fail shortly after boot. There is no jitter then. */
     return getrandom(&number, sizeof number, GRND_NONBLOCK) == (ssize_t)sizeof number
                ? number % limit
                : 0;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Chance, which keeps thousands of clients from doing the same at the same moment. Not for secrets.
+ * Random numbers for jitter, so that thousands of clients do not act at the same moment. Not for secrets.
  */
 #ifndef QUORUMFS_CLIENT_CHANCE_H
 #define QUORUMFS_CLIENT_CHANCE_H
 
 #include <stdint.h>
 
-/* A number from 0 to limit - 1; the limit is not 0. */
+/* Returns a number from 0 to limit - 1. `limit` must not be 0. */
 uint64_t chance_below(uint64_t limit);
 
 #endif

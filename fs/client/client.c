@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The life of a client: made, turned by the loop, closed. Joins attach.c, call.c and events.c, as
- * they do not know when a turn ends.
+ * Creates and closes a client, and drives attach.c, call.c and events.c from the event loop.
  *
- * A turn: the loop gives time (timer) or frames (link.c), which change state and give answers; then
- * client_turn ends what ended without an answer, sends what may be sent and sets the timer. It runs
- * before the loop waits (prepare) and after (check), so that calls made anywhere leave in time.
+ * A turn is one iteration of the loop. The timer and incoming frames change state and deliver
+ * answers. Then client_turn completes the calls that ended without an answer, sends pending
+ * messages and sets the timer. It runs before the loop waits (prepare) and after (check), so that
+ * calls made from any callback are sent promptly.
  *
  * Invariant: done and state callbacks come from the loop only, never from client_call.
  */
@@ -17,7 +17,7 @@
 #include "common/clock.h"
 #include "fs/client/client_internal.h"
 
-/* A timer that is so late means that this process stood still. */
+/* A timer that fires this late means that the process was stalled. */
 #define STALL_MS 100u
 
 static const struct client_timers timers_default = {
@@ -144,7 +144,7 @@ static void on_timer(uv_timer_t *timer)
     }
 }
 
-/* ---- life ---- */
+/* ---- creating and closing ---- */
 
 static void client_free(struct client *client)
 {
@@ -186,7 +186,7 @@ void client_tear_down(struct client *client)
 }
 
 /* libuv writes without MSG_NOSIGNAL, so a replica that closes the connection would kill this
- * process. A handler of the program stays. */
+ * process. A handler that the program has installed is kept. */
 static void ignore_sigpipe(void)
 {
     struct sigaction action;
@@ -258,7 +258,7 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
     return ERR_OK;
 }
 
-/* Asks for the end of the session. The request has no sequence: it is no command of the session. */
+/* Requests the end of the session. The request has no sequence number: it is not a command within the session. */
 static void send_close(struct client *client)
 {
     Wire__Request *request = REQUEST_SESSION_CLOSE(client->session, .epoch = client->epoch);

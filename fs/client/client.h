@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The session of a program with the ensemble: finds a replica, opens a session (or none, for pure
- * reads), numbers writes, resends them after a reconnect with the same numbers, keeps deadlines,
+ * reads), numbers writes, resends them after a reconnect with the same numbers, enforces deadlines,
  * renews the lease, delivers events in commit order.
  *
- * A client belongs to the ensemble of the first replica that it meets; those of another one are
- * passed over, and logged once.
+ * A client belongs to the ensemble of the first replica that it reaches. Replicas of another
+ * ensemble are skipped, which is logged once.
  *
- * Everything on the thread of the loop given to client_new. Callbacks come from the loop, never
- * from within client_call.
+ * All functions run on the thread of the loop given to client_new. Callbacks come from the loop,
+ * never from within client_call.
  */
 #ifndef QUORUMFS_CLIENT_H
 #define QUORUMFS_CLIENT_H
@@ -42,46 +42,46 @@ struct client_key {
 };
 
 struct client_options {
-    /* "unix:/path,host:port,...", tried in this order, then again; by a mount as servers_spread puts them */
+    /* "unix:/path,host:port,...", tried round-robin in this order. A mount reorders them (servers_spread). */
     const char *servers;
     const char *program; /* for the replica's status */
-    const char
-        *host; /* what this host is called there; NULL: its name. Valid as long as the client */
-    const struct tls_psk
-        *key;     /* not NULL: connections are encrypted with it, and both sides prove it. Copied */
-    bool session; /* false: reads only */
-    bool promises;       /* a mount: changes are pushed, and it learns the other replicas */
+    /* this host's name in that status; NULL: the host name. Must outlive the client */
+    const char *host;
+    /* pre-shared key for encryption and mutual authentication, or NULL. Copied */
+    const struct tls_psk *key;
+    bool session;        /* false: reads only */
+    bool promises;       /* for mounts: receive pushed changes and discover the other replicas */
     uint32_t timeout_ms; /* of the session; 0: default */
     /* Not NULL: attach to this session of a process that has ended, instead of opening one. The
      * session can be closed, but not used for writes, because the numbers of its writes are
      * unknown. CLIENT_LOST: it has expired. Copied. */
     const struct client_key *resume;
-    uint64_t zxid_seen; /* of an earlier client, behind which this one is not to read */
+    uint64_t zxid_seen; /* from an earlier client: this client never reads an older state */
     /* All may be NULL. `event`: a change, in commit order; valid during the callback. `state`: a
      * change of enum client_state or of the replica (after a reconnect the mount must reclaim its
      * promises: client_reclaim). */
     void (*event)(void *arg, const Wire__Event *event);
     void (*state)(void *arg, enum client_state state);
-    /* A replica runs but does not serve, and says why; valid during the callback. */
+    /* A replica is running but not serving, and reports why. Valid during the callback. */
     void (*health)(void *arg, const Wire__Health *health);
     void *arg;
 };
 
-/* ERR_INVALID (servers: `error` gets a sentence), ERR_MEMORY. Connecting starts when the loop
+/* ERR_INVALID (bad `servers`; `error` gets a message), ERR_MEMORY. Connecting starts when the loop
  * runs. */
 enum err client_new(uv_loop_t *loop, const struct client_options *options, struct client **out,
                     struct buffer *error);
 
-/* Closes the session politely (close entry, waits at most 1 s), ends all calls with ERR_CLOSED,
- * then calls `done` and frees. */
+/* Closes the session with a log entry (waits at most 1 s), ends all calls with ERR_CLOSED, frees
+ * the client and calls `done`. */
 void client_close(struct client *client, void (*done)(void *arg), void *arg);
 
 /* The one answer of a call. err: ERR_OK or the precise cause, from the replica or from here:
- *   ERR_NO_LEADER  no leader for the whole deadline and surely not applied (never sent, or the
+ *   ERR_NO_LEADER  no leader for the whole deadline and certainly not applied (never sent, or the
  *                  cancel that followed it was applied first)
  *   ERR_TIMEOUT    the outcome is unknown (the session itself could not be asked)
- *   ERR_CANCELED   client_cancel, surely not applied
- *   ERR_SESSION_EXPIRED (also behind a restore: writes before client_reclaim has ended), ERR_CLOSED
+ *   ERR_CANCELED   client_cancel, certainly not applied
+ *   ERR_SESSION_EXPIRED (also for writes after a restore, until client_reclaim has ended), ERR_CLOSED
  * answer: NULL unless err came with an answer; valid during the callback. */
 typedef void client_answer_fn(void *arg, enum err err, const Wire__Answer *answer);
 
@@ -101,16 +101,16 @@ struct call_options {
 struct call *client_call(struct client *client, Wire__Request *request,
                          const struct call_options *options, enum err *out_err);
 
-/* Gives up: unsent = done(ERR_CANCELED) on the next turn; sent write = a cancel command follows and
- * the call ends with its outcome (ERR_CANCELED or the stored answer); sent read = ERR_CANCELED. */
+/* Cancels a call. An unsent call or a sent read ends with ERR_CANCELED on the next turn. For a sent write a cancel
+ * command follows, and the call ends with its outcome: ERR_CANCELED or the write's stored answer. */
 void client_cancel(struct client *client, struct call *call);
 
 /* Tells the replica that the kernel dropped nodes. Batched: sent at the end of the loop turn. */
 void client_forget(struct client *client, uint64_t ino, uint64_t grant);
 
-/* Reclaims promises after a reconnect: (ino, newest zxid known) pairs; `done` when the replica has
- * answered all (its RESYNC events came before). err ERR_CLOSED: the connection broke again; the
- * state callback will tell, reclaim anew then. */
+/* Reclaims promises after a reconnect, given as (ino, newest known zxid) pairs. `done` is called
+ * when the replica has answered all of them, after its RESYNC events. ERR_CLOSED: the connection
+ * broke again; reclaim again after the next state callback. */
 struct client_promise {
     uint64_t ino;
     uint64_t zxid;
@@ -125,7 +125,7 @@ struct client_status {
     uint64_t replica;
     uint64_t leader;       /* 0: the replica knows none */
     uint64_t zxid_seen;    /* newest state that was answered or pushed */
-    uint64_t replica_zxid; /* what the replica has applied, from its last Pong */
+    uint64_t replica_zxid; /* the replica's applied index, from its last Pong */
     uint64_t calls;        /* requests to the replica, heartbeats not counted */
     uint64_t reconnects;
     /* How often the ensemble was restored from an older copy. Everything cached before may be
@@ -135,26 +135,26 @@ struct client_status {
     bool quotas;             /* the newest answer says that there are quotas */
     bool lease_valid;        /* no other session has our locks; checked now */
     uint64_t lease_until_ms; /* CLOCK_BOOTTIME; 0: no session */
-    uint32_t timeout_ms;     /* of the session, as granted; the ensemble ends the session not
-                                before lease_until_ms + a quarter of this */
+    /* session timeout as granted; the session lasts at least until lease_until_ms plus a quarter of
+     * this */
+    uint32_t timeout_ms;
     uint64_t stale_since_ms; /* CLOCK_BOOTTIME; 0: connected and a leader is known */
     const char *server;      /* the address in use, "" if none; valid until the next turn */
     bool trusted;
-    bool read_only; /* the key may only read */
-    bool no_root;   /* nor speak for root: requests must say who asks (Request.identity) */
-    const char *
-        root; /* the directory that the key is for: nothing else can be reached; "/": the whole tree */
+    bool read_only;   /* the key may only read */
+    bool no_root;     /* the key may not act as root: requests must set Request.identity */
+    const char *root; /* the directory to which the key is confined; "/": the whole tree */
 };
 void client_status(const struct client *client, struct client_status *out);
 
 /* The newest state that was answered or pushed. */
 uint64_t client_zxid_seen(const struct client *client);
 
-/* Appends why each of the servers is of no use: "db1: connection refused; db2: unknown host". For a client that
- * is connected to none. */
+/* Appends why each server is unusable: "db1: connection refused; db2: unknown host". For a client
+ * that is not connected. */
 void client_explain(const struct client *client, struct buffer *out);
 
-/* The key of the session, for another process that ends it if this one cannot. */
+/* Gets the session's key, with which another process can close the session if this one cannot. */
 void client_get_key(const struct client *client, struct client_key *out);
 
 #endif

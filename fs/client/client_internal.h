@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of fs/client share: client.c (life, timer, turn), attach.c (connection, session,
- * pings, lease), probe.c (search for a leader), learn.c (other replicas), call.c, giveup.c and
- * older.c (requests), events.c (events, forgets, reclaims), watch.c (streams of changes), message.c
- * (messages), link.c (frames), servers.c (addresses). Nobody else includes this, but for the tests.
+ * State and functions shared by the files of fs/client: client.c (lifetime, timer, turn), attach.c (connection,
+ * session, pings, lease), probe.c (search for a leader), learn.c (other replicas), call.c, giveup.c and older.c
+ * (requests), events.c (events, forgets, reclaims), watch.c (streams of changes), message.c (messages), link.c
+ * (frames), servers.c (addresses). Outside this folder only tests include it.
  */
 #ifndef QUORUMFS_CLIENT_INTERNAL_H
 #define QUORUMFS_CLIENT_INTERNAL_H
@@ -17,27 +17,27 @@
 #define PROTOCOL_VERSION   1u
 #define ENSEMBLE_ID_BYTES  16u
 #define CALLS_MAX          16384u      /* calls that have not ended; above: ERR_LIMIT */
-#define CALLS_BYTES_MAX    (64u * MIB) /* and the bytes of their requests */
+#define CALLS_BYTES_MAX    (64u * MIB) /* total size of their requests */
 #define CALL_BUCKETS       4096u       /* of the table by call number */
-#define FORGETS_MAX        65536u      /* unsent; of more the replica keeps the promises */
+#define FORGETS_MAX        65536u      /* unsent; any more are dropped, so their promises stay */
 #define NODES_PER_MESSAGE  1024u       /* nodes in one Forget or Reclaim */
 #define RECLAIMS_IN_FLIGHT 4u          /* unanswered Reclaim messages */
 #define PING_TIMES         64u         /* remembered send times of pings */
 
-/* All waits of a client, in milliseconds. */
+/* All timeouts and intervals of a client, in milliseconds. */
 struct client_timers {
     uint32_t connect_ms;     /* from connect to Welcome */
     uint32_t open_ms;        /* from OpenSession to Opened, while a leader is known */
-    uint32_t good_ms;        /* after which failures before it are forgotten */
+    uint32_t good_ms;        /* a connection that lasts this long resets `failures` */
     uint32_t ping_ms;        /* between pings; also at most a sixth of the timeout */
     uint32_t ping_busy_ms;   /* while calls are unanswered, to notice a frozen replica sooner */
-    uint32_t pong_limit_ms;  /* silence after a ping: the replica is left */
+    uint32_t pong_limit_ms;  /* how long the replica may be silent after a ping */
     uint32_t backoff_min_ms; /* between two attempts, after all servers were tried once */
     uint32_t backoff_max_ms;
     uint32_t refused_min_ms; /* the same while all servers refuse us */
     uint32_t refused_max_ms;
-    uint32_t probe_after_ms; /* without a leader for so long, the other servers are asked */
-    uint32_t probe_ms;       /* between two of these questions */
+    uint32_t probe_after_ms; /* time without a leader before other servers are probed */
+    uint32_t probe_ms;       /* between two probes */
     uint32_t cancel_ms;      /* for the outcome of a cancel */
     uint32_t close_ms;       /* for the close of the session */
 };
@@ -52,7 +52,7 @@ enum give_up {
     GIVE_UP_NOT,
     GIVE_UP_DEADLINE,
     GIVE_UP_CANCEL,
-    GIVE_UP_OLDER, /* the replica is of an older version now */
+    GIVE_UP_OLDER, /* the client has moved to an older replica */
 };
 
 /* One request. */
@@ -61,7 +61,7 @@ struct call {
     struct call *next;
     struct call *bucket_next;
     uint64_t id;
-    uint64_t sequence;    /* writes: from the first send on */
+    uint64_t sequence;    /* writes only: assigned at the first send */
     uint64_t deadline_ms; /* of the loop's clock; UINT64_MAX: none */
     enum call_state state;
     enum give_up give_up; /* sent writes: `cancel` follows or has been answered */
@@ -74,7 +74,7 @@ struct call {
     void *arg;
 };
 
-/* How far the connection is.
+/* The state of the connection.
  *
  *      +------> IDLE ---> CONNECTING ---> WELCOMED ---> OPENING ---> OPENED
  *      |         ^            |            | ^             |            |
@@ -105,19 +105,19 @@ struct reclaim {
 };
 
 /* Invariants:
- *   1. sent_writes is ordered by sequence, without gaps up to next_sequence except for what was
- *      answered; so its head gives answered_below.
- *   2. next_sequence <= answered_below + SESSION_WINDOW: the slot of a new write is free. No more
- *      than WRITES_IN_FLIGHT_MAX of them are no cancels, so a cancel can always be sent.
- *   3. A sequence is given out at the first send only, so that a held write that fails leaves no
- *      gap; it ends with an answer only, even if its caller was told ERR_TIMEOUT long before.
+ *   1. sent_writes is ordered by sequence. Its only gaps up to next_sequence are answered writes,
+ *      so its head gives answered_below.
+ *   2. next_sequence <= answered_below + SESSION_WINDOW: the slot of a new write is free. Writes
+ *      other than cancels use at most WRITES_IN_FLIGHT_MAX slots, so a cancel can always be sent.
+ *   3. A sequence number is assigned at the first send, so that a waiting write that fails leaves
+ *      no gap. Only an answer releases it, even if the caller got ERR_TIMEOUT long before.
  *   4. lease_until_ms grows only while it lies in the future, except by an attach
  *      (docs/consensus.md, "Leases").
  */
 struct client {
     uv_loop_t *loop;
     struct stream_hub hub;
-    struct client_options options; /* servers, resume: NULL; program: owned; key: that below */
+    struct client_options options; /* servers, resume: NULL; program: owned; key: see below */
     struct tls_psk key;
     struct servers servers;
     struct client_timers timers;
@@ -136,13 +136,13 @@ struct client {
     size_t failures;
     uint64_t retry_ms;
     uint64_t deadline_ms;
-    bool is_patient;    /* the deadline of the connection has been put off */
-    uint64_t good_ms;   /* from then on its replica counts as good; UINT64_MAX: not attached */
+    bool is_patient;    /* the connect deadline has been extended */
+    uint64_t good_ms;   /* when `failures` may be reset; UINT64_MAX: not attached */
     struct link *probe; /* asks another server for a leader while our replica knows none */
     size_t probe_server;
     uint64_t probe_next_ms;
-    uint64_t leaderless_ms; /* since when; 0: a leader is known */
-    uint64_t learn_ms;      /* then the replica is asked again who the others are */
+    uint64_t leaderless_ms; /* when the leader was lost; 0: a leader is known */
+    uint64_t learn_ms;      /* earliest time to ask for the members again */
     uint64_t replica;
     uint64_t leader;
     uint64_t replica_zxid;
@@ -156,17 +156,17 @@ struct client {
     bool trusted;
     bool read_only;
     bool no_root;
-    bool is_older; /* the replica is of before feature level 7 */
+    bool is_older; /* the replica is older than feature level 7 */
     char *root;    /* of the key, owned; NULL: the whole tree */
 
     /* Pings of this link. */
     uint64_t last_ping;
     uint64_t confirmed_ping;
     uint64_t ping_last_ms;
-    uint64_t silent_since_ms; /* nothing has come since a ping; 0: no ping is unanswered */
-    bool is_doubted;          /* for so long that others are asked (probe.c) */
-    uint64_t slow_ms;         /* that answers to pings took of late */
-    uint32_t asked_ping_ms;   /* by the newest replica: the pause between two pings */
+    uint64_t silent_since_ms; /* start of the silence since a ping; 0: no ping is unanswered */
+    bool is_doubted;          /* the pong is overdue, so other servers are probed (probe.c) */
+    uint64_t slow_ms;         /* recent round-trip time of pings (decaying maximum) */
+    uint32_t asked_ping_ms;   /* ping interval requested by the latest pong */
     uint64_t ping_boot_ms[PING_TIMES];
 
     /* Session. */
@@ -180,10 +180,10 @@ struct client {
     uint64_t marked_zxid; /* the newest entry whose mark is known; 0: none */
     uint64_t mark;
     uint64_t restores;
-    bool is_parted; /* restored, and nothing reclaimed since: numbers may be of other nodes */
+    bool is_parted; /* restored and not yet reclaimed: inode numbers may be stale */
 
     /* Calls. */
-    uint64_t calls; /* all that were made */
+    uint64_t calls; /* total number made */
     struct call *waiting_reads;
     struct call *waiting_writes;
     struct call *sent_reads;
@@ -207,12 +207,12 @@ struct client {
     /* Watches. */
     struct client_watch *watches;
     uint64_t last_watch;
-    bool watches_known; /* to the replica of this link */
+    bool watches_known; /* the replica of this link supports watches */
 
-    /* The end. */
+    /* Closing. */
     bool closing;
     bool torn_down;
-    uint64_t close_call; /* waits for the answer to SessionCloseOp; 0: for nothing */
+    uint64_t close_call; /* id of the unanswered SessionCloseOp; 0: none */
     uint64_t close_ms;
     void (*closed)(void *arg);
     void *closed_arg;
@@ -220,34 +220,34 @@ struct client {
 
 /* ---- client.c ---- */
 
-/* Replaces the waits; for tests, before the loop runs. */
+/* Replaces the timeouts; for tests, before the loop runs. */
 void client_set_timers(struct client *client, const struct client_timers *timers);
 
-/* Closes all handles; frees the client when they are closed. Called again for each. */
+/* Closes all handles. Called again as each one closes; the last call frees the client. */
 void client_tear_down(struct client *client);
 
-/* Tells the owner. The owner may call anything of client.h. */
+/* Sets the state and notifies the owner, whose callback may call any function of client.h. */
 void client_tell_state(struct client *client, enum client_state state);
 
 /* ---- attach.c ---- */
 extern const struct link_events attach_link_events;
 
-/* Does what is due. */
+/* Connects, pings, probes and handles timeouts when they are due. */
 void attach_tick(struct client *client, uint64_t now_ms);
 /* When attach_tick is due next. */
 uint64_t attach_due_ms(const struct client *client);
-/* This process stood still for so long: the replica was not silent. */
+/* Postpones the deadlines after this process was stalled for gap_ms: the replica is not to blame. */
 void attach_shift(struct client *client, uint64_t gap_ms);
 /* Leaves the replica; goes to the next server, or tries the same one again. */
 void attach_lost(struct client *client, const char *reason, bool same_server);
-/* Leaves the replica, which will not have us. */
+/* Leaves a replica that has refused this client. */
 void attach_refused(struct client *client, const char *reason);
 /* The ensemble says that the session is gone. */
 void attach_expired(struct client *client);
 void attach_stop(struct client *client);
-/* Whether the replica that sent it belongs to our ensemble, which is that of the first replica. */
+/* True if the sender of `welcome` belongs to our ensemble. The first replica decides which that is. */
 bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *welcome);
-/* Moves to a link on which `welcome` has just come. */
+/* Switches to a link on which `welcome` has just arrived. */
 void attach_adopt(struct client *client, struct link *link, size_t server,
                   const Wire__Welcome *welcome);
 
@@ -258,7 +258,7 @@ void probe_tick(struct client *client, uint64_t now_ms);
 void probe_close(struct client *client);
 
 /* ---- learn.c ---- */
-/* Asks the replica where the others take clients, but not again soon. */
+/* Asks the replica for the client addresses of all members. Rate-limited. */
 void learn_servers(struct client *client);
 
 /* ---- call.c ---- */
@@ -277,7 +277,7 @@ void calls_end_all(struct client *client, enum err err);
 void calls_drain(struct client *client);
 
 /* ---- giveup.c ---- */
-/* Looks at all deadlines. */
+/* Handles the calls whose deadline has passed. */
 void calls_expire(struct client *client, uint64_t now_ms);
 
 /* ---- events.c ---- */

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What concerns the promises of a mount: the stream of events, forgets, reclaims. Handed events by
- * attach.c; hands them to the owner in the order of the stream, which is commit order.
+ * The client side of a mount's promises: events, forgets and reclaims. The owner gets events in
+ * commit order.
  *
  * Invariants:
  *   1. Forgets are sent only on the connection on which their grants were given: grant numbers
  *      belong to a connection.
- *   2. A reclaim ends with done exactly once: all answered, or the connection has ended.
+ *   2. A reclaim calls `done` exactly once: when all is answered or when the connection ends.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How calls end without their answer: deadlines, cancels. Handed calls by call.c and by the owner,
- * time by client.c.
+ * Ends calls that have no answer yet: deadlines and cancels.
  *
- * A sent write is given up by a CancelOp with a sequence of its own (docs/consensus.md,
- * "Exactly once"). The cancel decides, once it has been sent: it may take back what the write made,
- * so the write's own answer must not be believed any more. Its outcome is ERR_CANCELED (the write
- * is not, and never will be) or the answer of the write. A write whose cancel is sent is not sent
- * again. While the cancel waits for a leader the write's own answer is as good, unless the caller
- * was told that it had failed: then only the cancel may end it.
+ * A sent write is given up with a CancelOp, which has its own sequence number
+ * (docs/consensus.md, "Exactly once"). Once the cancel is sent, the write is not resent and its own
+ * answer is ignored, because the cancel may undo it. The cancel's outcome is either ERR_CANCELED
+ * (the write has no effect and never will) or the write's answer. While the cancel still waits for
+ * a leader, the write's own answer ends the call. The exception is a successful write whose caller
+ * was already told of a failure: only the cancel may end it.
  */
 #include <stdlib.h>
 #include <utlist.h>
@@ -49,7 +48,7 @@ static void give_up(struct client *client, struct call *call, enum give_up why)
         call->give_up = why;
         call->deadline_ms = now_ms + client->timers.cancel_ms;
     } else {
-        /* There is no memory for a cancel: the deadline, which comes soon, tries again. */
+        /* No memory for the cancel: a short deadline retries it. */
         call->deadline_ms = now_ms + TRY_AGAIN_MS;
     }
     call_wake(client, call->deadline_ms);
@@ -74,7 +73,7 @@ void giveup_older(struct client *client, struct call *call)
     give_up(client, call, GIVE_UP_OLDER);
 }
 
-/* What the caller hears of a write that was never applied. */
+/* The error that the caller gets for a write that was never applied. */
 static enum err reason_of(const struct call *call)
 {
     switch (call->give_up) {
@@ -121,8 +120,8 @@ bool giveup_may_end(struct client *client, struct call *call, enum err err)
 
 /* ---- deadlines ---- */
 
-/* Tells the caller that the outcome is unknown. The sequence stays in use: a call without a
- * caller keeps it until the ensemble has answered the cancel. */
+/* Tells the caller that the outcome is unknown. A copy of the call without `done` keeps the
+ * sequence number in use until the ensemble has answered the cancel. */
 static void abandon(struct client *client, struct call *call)
 {
     struct call *rest = calloc(1, sizeof *rest);

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which other replicas there are: a mount that was told of one learns where the others take clients. Called by
- * attach.c with each attachment; the addresses go to servers.c.
+ * Discovery of replicas: after an attach, a mount asks its replica for the client addresses of all
+ * members and adds them to its list of servers.
  */
 #include <string.h>
 
 #include "fs/client/client_internal.h"
 
-#define LEARN_MS 10000u /* for the answer */
-#define LEARN_AGAIN_MS \
-    300000u /* not with each attachment: after a leader's death thousands attach at once */
+#define LEARN_MS 10000u /* timeout of the request */
+/* Minimum interval between requests: thousands of mounts attach at once when a leader dies. */
+#define LEARN_AGAIN_MS 300000u
 
 static void on_members(void *arg, enum err err, const Wire__Answer *answer)
 {
@@ -28,7 +28,7 @@ void learn_servers(struct client *client)
     bool is_local = strncmp(client->servers.list[client->server].address, "unix:", 5) == 0;
     enum err err = ERR_OK;
 
-    /* Through the socket the replica knows its users; to others they would be strangers, but for a key. */
+    /* A replica identifies users through its Unix socket. Without a key, other replicas would not trust them. */
     if (client->options.promises && uv_now(client->loop) >= client->learn_ms &&
         (!is_local || client->options.key != NULL)) {
         client->learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One connection to one replica. Called by attach.c, call.c and message.c; hands on to net/stream.c, and what
- * comes to attach.c.
+ * One connection to one replica, on top of net/stream.c.
  *
  * Invariant: the struct is freed by the last event of its stream, nowhere else.
  */
@@ -42,7 +41,7 @@ enum err link_check(const char *address, struct buffer *error)
                             address);
         return ERR_INVALID;
     }
-    /* libuv cuts a longer path in silence and would connect to another socket. */
+    /* libuv silently truncates a longer path and would connect to another socket. */
     if (is_path(host) && strlen(host) >= sizeof((struct sockaddr_un *)NULL)->sun_path) {
         (void)buffer_printf(error, "the path of the socket '%s' is too long", host);
         return ERR_INVALID;

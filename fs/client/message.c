@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Between the messages of the client and the frames of link.c. Called by attach.c, client.c, events.c
- * and watch.c; call.c keeps the frames of its calls itself, to send them again.
+ * Converts between messages and the frames of link.c. Calls bypass this module: call.c keeps their
+ * frames in order to resend them.
  */
 #include "fs/client/message.h"
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes for replicas of before feature level 7, as there are during an upgrade. Asked by call.c.
+ * Downgrades operations for replicas older than feature level 7, which a client meets during an upgrade.
  *
- * Such a replica passes on fields that it does not know. No replica can read the entry, so nobody answers, and the
- * caller would wait until the replica is upgraded. Newer ones refuse such a change by themselves.
+ * Such a replica forwards fields that it does not know. No replica can then read the entry, so nobody answers, and the
+ * caller would wait until the replica is upgraded. Newer replicas refuse such an operation themselves.
  */
 #include "fs/client/call.h"
 
-/* Whether an operation, or a part of a transaction, says more than old replicas understand. */
+/* True if an operation, or a part of a transaction, uses fields that old replicas do not know. */
 static bool is_new(const ProtobufCMessage *message)
 {
     if (message->descriptor == &wire__create_op__descriptor) {
@@ -30,7 +30,8 @@ enum err older_take(Wire__Op *op)
     if (op->body_case == WIRE__OP__BODY__NOT_SET) {
         return ERR_OK;
     }
-    if (op->body_case == WIRE__OP__BODY_CREATE) { /* Without these it is almost the same. */
+    if (op->body_case == WIRE__OP__BODY_CREATE) {
+        /* Dropping these fields hardly changes the result. */
         op->create->umasked = 0;
         op->create->null_data = false;
     } else if (op->body_case == WIRE__OP__BODY_WRITE) {

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A second connection that asks another server for a leader while our replica knows none, or does not
- * answer (docs/consensus.md, "Without a leader"). Handed messages and time by attach.c; hands it a link
- * that knows a leader. Until then, and if nobody knows one, we stay with our replica.
+ * The probe: a second connection that asks another server for a leader while our replica knows none or does not answer
+ * (docs/consensus.md, "Without a leader"). The client switches to the probe's link if that server knows a leader, and
+ * otherwise stays with its replica.
  *
- * Invariant: there is a probe only while our link is welcomed and its replica knows no leader or is doubted.
+ * Invariant: a probe exists only while our link is welcomed and its replica knows no leader or is doubted (its pong is
+ * overdue).
  */
 #include "fs/client/client_internal.h"
 
-#define LONGEST_PAUSE 10u /* times the first one */
+#define LONGEST_PAUSE 10u /* in multiples of probe_ms */
 
-/* The longer there is no leader, the less often others are asked: thousands may do so. */
+/* The pause between probes grows with the time without a leader: thousands of clients may be probing. */
 static uint64_t pause_ms(const struct client *client)
 {
     uint64_t part =

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The requests of client_call, as expressions: one for each kind. First comes what the request is
- * about, then the fields of its message in wire.proto that are set:
+ * The requests of client_call, as expressions: one macro for each kind. The first argument is the
+ * target; the others set fields of the request's message in wire.proto:
  *
  *     client_call(client, REQUEST_LOOKUP(AT_NAME(directory, name, len)), &options, &err);
  *     client_call(client, REQUEST_REMOVE(AT_INO(ino), .owned = true), &options, &err);
@@ -13,14 +13,14 @@
 
 #include "common/wire.h"
 
-/* ---- Which node ---- */
+/* ---- Addresses of nodes ---- */
 
 #define AT_INO(number) WIRE(Address, address, .ino = (number))
 #define AT_NAME(directory, text, text_len) \
     WIRE(Address, address, .ino = (directory), .name = wire_bytes(text, text_len))
 #define AT_PATH(text, text_len) WIRE(Address, address, .path = wire_bytes(text, text_len))
 
-/* ---- Reads, and what changes no node ---- */
+/* ---- Reads and other requests that change no node ---- */
 
 #define REQUEST(kind, field, message) \
     WIRE(Request, request, .body_case = WIRE__REQUEST__BODY_##kind, .field = (message))

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The list of servers that a user gave. Called by client.c; the list is used by attach.c and
- * probe.c, which note why a server is of no use.
+ * Parses, orders and extends the list of servers.
  *
  * Invariant: a list that was parsed has 1..SERVERS_MAX servers.
  */
@@ -20,7 +19,7 @@
 #include "fs/client/chance.h"
 #include "fs/client/link.h"
 
-/* ERR_INVALID: no address, with a sentence in `error`. ERR_MEMORY. */
+/* ERR_INVALID: not an address, with a message in `error`. ERR_MEMORY. */
 static enum err add(struct servers *servers, const char *address, size_t len, struct buffer *error)
 {
     char *copy = strndup(address, len);
@@ -68,7 +67,7 @@ void servers_done(struct servers *servers)
 
 /* ---- order ---- */
 
-/* Whether a host, as parse_address gives it, is the name of this one, or an address that it has. */
+/* True if `host`, as parse_address returns it, is this host's name or one of its IP addresses. */
 static bool is_own(const char *host)
 {
     char name[HOST_NAME_MAX + 1] = "";
@@ -122,7 +121,7 @@ void servers_spread(struct servers *servers)
     }
 }
 
-/* Also if only one of them names the port. */
+/* True if the addresses are equal, even if one omits the default port. */
 static bool is_same(const char *a, const char *b)
 {
     char hosts[2][LINK_HOST_BYTES];
@@ -163,7 +162,7 @@ bool servers_all_refuse(const struct servers *servers)
 
 void server_note(struct server *server, const char *reason)
 {
-    /* What the C library and libuv say of these means little to who has mistyped an address. */
+    /* These messages of libc and libuv mean little to a user who has mistyped an address. */
     static const struct {
         const char *said;
         const char *meant;

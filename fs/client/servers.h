@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The servers of a client: those that its user named, then those that these have told of, and why each could not
- * be used.
+ * A client's list of servers: first those that the user named, then those learned from replicas.
+ * Each entry records why the server could not be used.
  */
 #ifndef QUORUMFS_CLIENT_SERVERS_H
 #define QUORUMFS_CLIENT_SERVERS_H
@@ -12,17 +12,17 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-#define SERVERS_NAMED_MAX   16u /* as many as members of an ensemble (MEMBERS_MAX), */
-#define SERVERS_MAX         32u /* which may have other names */
+#define SERVERS_NAMED_MAX   16u /* named by the user: as many as MEMBERS_MAX */
+#define SERVERS_MAX         32u /* including learned addresses, which may be aliases */
 #define SERVER_REASON_BYTES 128u
 #define SERVER_HEALTH_BYTES 400u
 
 struct server {
     char *address;                    /* as it was given, for link_open; owned */
-    bool is_refusing;                 /* it would not have us when it was tried last; why: */
-    char reason[SERVER_REASON_BYTES]; /* it could not be used then; "": unknown */
-    char health
-        [SERVER_HEALTH_BYTES]; /* it runs, and has said why it does not serve; "": it has not */
+    bool is_refusing;                 /* the server refused this client at the last attempt */
+    char reason[SERVER_REASON_BYTES]; /* why the last attempt failed; "": unknown */
+    /* the server's own report of why it is not serving; "": none */
+    char health[SERVER_HEALTH_BYTES];
 };
 
 struct servers {
@@ -30,23 +30,23 @@ struct servers {
     size_t count;
 };
 
-/* "unix:/path,host:port,..."; ERR_INVALID (`error` gets a sentence), ERR_MEMORY. */
+/* Parses "unix:/path,host:port,...". ERR_INVALID (`error` gets a message), ERR_MEMORY. */
 enum err servers_parse(const char *text, struct servers *out, struct buffer *error);
 void servers_done(struct servers *servers);
 
-/* Puts them into the order in which they are tried: first those on this host, as they were given, then the others by
- * chance, so that clients with the same list do not all choose the same replica. */
+/* Moves the servers on this host to the front, in their given order, and shuffles the rest, so that
+ * clients with the same list do not all choose the same replica. */
 void servers_spread(struct servers *servers);
 
-/* Keeps why the server cannot be used, as a part of a sentence. */
+/* Records why the server cannot be used. `reason` is a phrase for a message. */
 void server_note(struct server *server, const char *reason);
 
-/* Adds an address that is not there yet; without room, or if it is none, it is not learned. */
+/* Adds an address, unless it is already listed or invalid, or the list is full. */
 void servers_learn(struct servers *servers, const char *address, size_t len);
 
 bool servers_all_refuse(const struct servers *servers);
 
-/* Appends "ADDRESS: REASON; ADDRESS: REASON" of all. */
+/* Appends "ADDRESS: REASON; ADDRESS: REASON" for all servers. */
 void servers_explain(const struct servers *servers, struct buffer *out);
 
 #endif

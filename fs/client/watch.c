@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Watches. Handed WatchChanges by attach.c and turns by client.c; hands changes to the owners.
+ * Watches: registers them with the replica and delivers their changes to the owners.
  *
- * A watch is known to a replica under its number as long as the link lasts; on the next link it is
- * asked for again, from where it stands.
+ * A replica knows a watch by its number for as long as the link lasts. On the next link the watch
+ * is registered again from its current position.
  *
  * Invariants:
- *   1. (zxid, skip) is behind the last change that was handed over, and before all others that
- *      match: every change up to zxid, and the first `skip` of zxid + 1.
- *   2. `asked` exactly if the replica of this link was sent the Watch.
- *   3. A batch is handed over only after client_watch_more: the replica sends none before.
+ *   1. The position (zxid, skip) is after the last delivered change and before all other matching
+ *      changes. It covers every change up to zxid and the first `skip` of zxid + 1.
+ *   2. `asked` is true exactly if the Watch was sent on this link.
+ *   3. A batch is delivered only after client_watch_more: the replica sends none before.
  */
 #include "fs/client/watch.h"
 
@@ -30,7 +30,7 @@ struct client_watch {
     bool has_position;
     bool asked;
     bool wants_more;
-    bool more_sent; /* on this link, and no batch since */
+    bool more_sent; /* WatchMore was sent on this link, and no batch has come since */
     bool failed;
     size_t path_len;
     char path[];
@@ -123,8 +123,8 @@ static void fail(struct client_watch *watch, enum err err)
     }
 }
 
-/* The first watch that the replica does not support. Searched anew after each `failed`, in which
- * the owner may end any watch. */
+/* The first live watch if the replica does not support watches, else NULL. The search restarts
+ * after each `failed` callback, in which the owner may end any watch. */
 static struct client_watch *find_unsupported(struct client *client)
 {
     struct client_watch *watch = client->watches;
@@ -173,7 +173,7 @@ void watches_restored(struct client *client)
     }
 }
 
-/* ---- what comes ---- */
+/* ---- receiving ---- */
 
 static struct client_watch *find(struct client *client, uint64_t number)
 {
@@ -185,7 +185,7 @@ static struct client_watch *find(struct client *client, uint64_t number)
     return watch;
 }
 
-/* Sets the position of the watch behind this message. */
+/* Advances the position of the watch past this message. */
 static void move(struct client_watch *watch, const Wire__WatchChanges *message)
 {
     struct client *client = watch->client;
@@ -221,7 +221,7 @@ static bool is_sound(const struct client_watch *watch, const Wire__WatchChanges 
            (!is_batch || watch->more_sent) && (message->n_changes == 0 || !message->gap);
 }
 
-/* Calls the owner. If it ends the watch in the first callback, the second one does not come. */
+/* Calls the owner. `told` is skipped if the first callback ends the watch. */
 static void hand_over(struct client *client, uint64_t number, const Wire__WatchChanges *message)
 {
     struct client_watch *watch = find(client, number);

@@ -31,7 +31,7 @@ const char *watch_text_event(const Wire__Change *change)
     return "unknown";
 }
 
-/* A path as it is seen from a directory; NULL: it lies outside. */
+/* Returns the path relative to the directory `root`, or NULL if it lies outside. */
 static const uint8_t *path_inside(const ProtobufCBinaryData *path, const char *root,
                                   size_t *out_len)
 {

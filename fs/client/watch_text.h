@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes as lines: `ZXID EVENT PATH VERSION [NEW-PATH]`, and `ZXID gap FROM-TO` for what nobody knows
- * any more. Paths are one word each (text_escape). For quorumctl watch and `.quorumfs/events`.
+ * Formats changes as lines for quorumctl watch and `.quorumfs/events`: `ZXID EVENT PATH VERSION [NEW-PATH]`, or `ZXID
+ * gap FROM-TO` for changes that are no longer known. Each path is one word (text_escape).
  */
 #ifndef QUORUMFS_CLIENT_WATCH_TEXT_H
 #define QUORUMFS_CLIENT_WATCH_TEXT_H
@@ -12,8 +12,8 @@
 /* created, data, attr, removed, renamed, exchanged. */
 const char *watch_text_event(const Wire__Change *change);
 
-/* Appends a line, with paths as they are seen from the directory `root`: "/" is the directory itself. Of
- * what is outside nothing is told: what is renamed from or to there is created or removed. ERR_MEMORY. */
+/* Appends a line with paths relative to the directory `root`, which appears as "/". Changes outside
+ * `root` are omitted; a rename into or out of it appears as created or removed. ERR_MEMORY. */
 enum err watch_text_change(const Wire__Change *change, const char *root, struct buffer *out);
 enum err watch_text_gap(uint64_t from, uint64_t to, struct buffer *out);
 
