@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Clients of a replica: their streams on one side, the conductor on the other.
+ * Connects the streams of clients to the replica.
  *
  * Invariants:
- *   1. conn->client is not NULL from the accepting until client_closed, which is called
- *      once, never from within a call of the conductor.
- *   2. The struct is freed by the last event of its stream, nowhere else.
- *   3. One that has not said anything yet, so that nobody knows what it speaks and whose limits bind it,
- *      holds no place against others: when all are taken the oldest of these goes.
+ *   1. conn->client is not NULL from the accept until client_closed, which is called once, and never from within a
+ *      call into the replica.
+ *   2. Only the last event of its stream frees the struct.
+ *   3. A connection that has sent no message yet never keeps another one out, because its protocol and limits are
+ *      unknown. At the connection limit, the oldest such connection is closed.
  */
 #include "server/net/client_conn.h"
 
@@ -30,39 +30,37 @@
 #include "server/zk/zk.h"
 
 #define SILENT_MS       10000u     /* a connection that has sent nothing is closed after this */
-#define END_MS          2000u      /* what was sent must be taken within this */
-#define STALLED_MS      30000u     /* and some of it within this */
-#define LEFT_MS         10000u     /* the end of a session whose client did not wait for it */
-#define PLAIN_BYTES_MAX 1024u      /* of a client that is refused as it is not encrypted */
-#define LARGE_BYTES     (1u * MIB) /* only an answer that was asked for has as many */
+#define END_MS          2000u      /* time for a closing connection to drain its output */
+#define STALLED_MS      30000u     /* a client that reads nothing for this long is closed */
+#define LEFT_MS         10000u     /* time to close a session whose client has already left */
+#define PLAIN_BYTES_MAX 1024u      /* read at most this from a client refused as unencrypted */
+#define LARGE_BYTES     (1u * MIB) /* only a requested reply can be this large */
 
-/* What the other side speaks. */
 enum protocol {
-    PROTOCOL_UNKNOWN, /* it has sent nothing yet */
+    PROTOCOL_UNKNOWN, /* nothing received yet */
     PROTOCOL_NATIVE,
-    PROTOCOL_ZOOKEEPER, /* packets behind their be32 length */
+    PROTOCOL_ZOOKEEPER, /* packets with a be32 length prefix */
     PROTOCOL_WORD,      /* a four-letter word */
 };
 
 struct client_conn {
     LIST_ENTRY(client_conn) link;
     TAILQ_ENTRY(client_conn) in_silent;
-    bool
-        is_refused; /* from another host and not encrypted, which the configuration does not allow */
-    bool is_silent; /* in conns->silent: no whole message came yet */
+    bool is_refused; /* unencrypted and from another host, which the configuration forbids */
+    bool is_silent;  /* in conns->silent: no complete message received yet */
     struct client_conns *conns;
     struct stream *stream;
     struct client *client;
     struct client_origin origin;
     struct tls_server tls;
-    uint64_t key; /* id of the key that it has begun to prove */
+    uint64_t key; /* id of the key with which the client began the TLS handshake */
     enum protocol protocol;
     struct set_watches set_watches;
     struct large_request large;
-    bool has_left;      /* the other side has, and its session is being closed */
-    uint32_t too_large; /* length of a packet that was refused for it; 0: none */
-    uint64_t limit_ms;  /* close it then; 0: never */
-    uint64_t moved_ms;  /* it took of what was sent, or there was nothing; 0: not known yet */
+    bool has_left;      /* the client has disconnected, and its session is being closed */
+    uint32_t too_large; /* length of a packet refused as too large; 0: none */
+    uint64_t limit_ms;  /* deadline for closing the connection; 0: none */
+    uint64_t moved_ms;  /* when output last progressed or was empty; 0: not known yet */
 };
 
 struct client_conns {
@@ -84,9 +82,9 @@ static void not_silent(struct client_conn *conn)
     }
 }
 
-/* ---- ends ---- */
+/* ---- closing ---- */
 
-/* The conductor forgets it, once. */
+/* Removes the client from the replica. Later calls do nothing. */
 static void let_go(struct client_conn *conn)
 {
     struct client *client = conn->client;
@@ -115,7 +113,7 @@ static void refuse_too_large(struct client_conn *conn)
 {
     unsigned max = zk_packet_bytes_max(conn->conns->replica);
 
-    /* Below that it was too large without its long data. */
+    /* A packet within `max` was refused because it is too large even without its long data. */
     refusal_log("net", "client_refused", "client", conn->origin.address, "a packet is too large",
                 "bytes=%u bytes_max=%u action=closed", (unsigned)conn->too_large,
                 conn->too_large > max ? max : ZK_PACKET_BYTES_MAX);
@@ -123,7 +121,7 @@ static void refuse_too_large(struct client_conn *conn)
     drop(conn);
 }
 
-/* Tells the client why, if its protocol has words for it. */
+/* Refuses an unencrypted client, and tells it why if its protocol allows that. */
 static void refuse_plain(struct client_conn *conn)
 {
     const char *reason = err_text(ERR_PLAIN);
@@ -156,8 +154,8 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
         return;
     }
     log_debug("net", "client_left", "client=%s reason=\"%s\"", conn->origin.address, reason);
-    /* ZooKeeper's C client does not wait for the end of its session, which would last until its timeout if it were
-     * forgotten here. The conductor ends the connection when that is done. */
+    /* ZooKeeper's C client disconnects without waiting for its session to close. If we dropped the client now, the
+     * session would last until its timeout. The replica ends the connection once the close is applied. */
     conn->has_left = conn->client != NULL && conn->client->is_closing;
     if (conn->has_left) {
         conn->limit_ms = clock_monotonic_ms() + LEFT_MS;
@@ -180,7 +178,7 @@ static void on_closed(void *arg)
 
 /* ---- messages ---- */
 
-/* A packet that is too large to be handed over as a whole: at its start, or behind a piece. */
+/* Cuts the first or next piece of a packet that is too large to pass on whole. */
 static enum frame_state cut_large(struct client_conn *conn, const uint8_t *bytes, size_t len,
                                   struct frame *out)
 {
@@ -229,7 +227,7 @@ static enum frame_state cut_packet(struct client_conn *conn, const uint8_t *byte
     return FRAME_WHOLE;
 }
 
-/* What stands behind a word (mostly a line end) is nothing. */
+/* Ignores the bytes after a word, usually a newline. */
 static enum frame_state cut_word(const uint8_t *bytes, size_t len, struct frame *out)
 {
     if (len < 4) {
@@ -327,8 +325,8 @@ static void on_frame(void *arg, const struct frame *frame)
     if (err != ERR_OK) {
         refuse(conn, err_text(err));
     } else if (conn->protocol == PROTOCOL_WORD || client_is_full(replica, conn->client)) {
-        /* Behind a word nothing is read, nor the end of the other side: many tools close theirs at once,
-         * and the answer may take several turns. */
+        /* After a word, stop reading so that EOF goes unnoticed: many tools close their side at once, and the reply
+         * may take several turns. */
         stream_pause(conn->stream);
     }
 }
@@ -365,7 +363,7 @@ void client_conn_end(struct client_conn *conn, const char *reason)
 {
     log_debug("net", "client_ended", "client=%s reason=\"%s\"", conn->origin.address, reason);
     if (conn->has_left) {
-        stream_close(conn->stream); /* on_closed lets it go */
+        stream_close(conn->stream); /* on_closed releases the client */
         return;
     }
     conn->limit_ms = clock_monotonic_ms() + END_MS;
@@ -379,7 +377,7 @@ void client_conn_resume(struct client_conn *conn)
 
 /* ---- accepting ---- */
 
-/* Who is there, as far as the kernel knows. */
+/* Fills in the client's address and, for a unix socket, its credentials. */
 static void find_origin(struct client_conn *conn)
 {
     struct client_origin *origin = &conn->origin;
@@ -397,7 +395,7 @@ static void find_origin(struct client_conn *conn)
     }
 }
 
-/* The client runs on this host and has dialed one of its addresses. */
+/* True if the client runs on this host and connected to one of the host's own addresses. */
 static bool is_from_here(const struct client_conn *conn)
 {
     struct sockaddr_storage own = {0};
@@ -444,7 +442,7 @@ static bool find_key(void *arg, const char *name, struct tls_psk *out)
     return client_secret_of_key(conn->conns->replica, name, out->secret);
 }
 
-/* A certificate gives rights by ACLs of the scheme x509, and no others. */
+/* Records the subject of the client's certificate. A certificate grants rights only through x509 ACLs. */
 static bool take_subject(struct client_conn *conn)
 {
     struct buffer subject = {.max = sizeof(conn->origin.subject) - 1};
@@ -458,8 +456,8 @@ static bool take_subject(struct client_conn *conn)
     return err == ERR_OK;
 }
 
-/* Both sides have proved a key, or the client has shown a certificate. From now on it is whom that says, whatever the
- * kernel knows of it. */
+/* Both sides have proved a key, or the client has presented a certificate. That identity now replaces the
+ * credentials from the kernel. */
 static void on_secured(void *arg, const char *key_name)
 {
     struct client_conn *conn = arg;
@@ -468,7 +466,7 @@ static void on_secured(void *arg, const char *key_name)
         refuse(conn, "the name in its certificate is too long");
     } else if (key_name[0] != '\0' &&
                (!client_origin_of_key(conn->conns->replica, key_name, &conn->origin) ||
-                conn->origin.key != conn->key)) { /* another one of the same name meanwhile */
+                conn->origin.key != conn->key)) { /* the key was replaced meanwhile */
         refuse(conn, err_text(ERR_KEY_REMOVED));
     } else if (conn->client != NULL) {
         conn->is_refused = false;
@@ -527,9 +525,9 @@ void client_conns_accept(void *arg, int fd)
     TAILQ_INSERT_TAIL(&conns->silent, conn, in_silent);
 }
 
-/* ---- all ---- */
+/* ---- the set of connections ---- */
 
-/* How many there may be, so that the replica itself can still open what it needs. */
+/* The connection limit that leaves the replica enough descriptors for its own use. */
 static size_t find_count_max(void)
 {
     struct rlimit files = {0};
@@ -572,7 +570,8 @@ void client_conns_sweep(struct client_conns *conns, uint64_t now_ms)
             conn->moved_ms = now_ms;
         }
         if (is_slow && conn->client != NULL) {
-            client_touch(conns->replica, conn->client); /* Its pings wait behind what it reads. */
+            client_touch(conns->replica,
+                         conn->client); /* Its pings are stuck behind the replies it is reading. */
         }
         if ((conn->limit_ms == 0 || now_ms < conn->limit_ms) &&
             now_ms - conn->moved_ms < STALLED_MS) {

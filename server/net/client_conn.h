@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The connections of clients, of one replica. The first byte of one tells what it speaks: our own
- * protocol, ZooKeeper's, or a four-letter word. Hands their messages to the conductor; gives the
- * conductor's answers to their streams. Thread: that of the loop.
+ * The client connections of one replica. The first byte of a connection selects its protocol: native, ZooKeeper, or
+ * a four-letter word. This module passes incoming messages to the replica and writes the replies to the streams.
+ * Event loop thread only.
  */
 #ifndef QUORUMFS_NET_CLIENT_CONN_H
 #define QUORUMFS_NET_CLIENT_CONN_H
@@ -16,29 +16,30 @@
 
 struct client_conns;
 
-/* `plain_everywhere`: clients on other hosts need no encryption. NULL: no memory. Both outlive it. */
+/* `plain_everywhere`: clients on other hosts need no encryption. NULL: no memory. The pointer arguments must outlive
+ * the result. */
 struct client_conns *client_conns_new(struct stream_hub *hub, struct replica *replica,
                                       bool plain_everywhere,
                                       const struct tls_certificates *certificates);
 
-/* Closes all. They are gone, and this may be freed, when client_conns_count is 0. */
+/* Starts to close all connections. `conns` may be freed once client_conns_count is 0. */
 void client_conns_close(struct client_conns *conns);
 size_t client_conns_count(const struct client_conns *conns);
 void client_conns_free(struct client_conns *conns);
 
-/* Takes over the descriptor of a new connection; `arg` is the struct client_conns (for
- * listener_start). */
+/* Callback for listener_start. Takes ownership of the descriptor of a new connection; `arg` is the struct
+ * client_conns. */
 void client_conns_accept(void *arg, int fd);
 
-/* To be called about once a second: closes those that are silent from the start, and those that do
- * not take what was sent. */
+/* Call about once a second. Closes connections that have never sent a message or do not read their replies. */
 void client_conns_sweep(struct client_conns *conns, uint64_t now_ms);
 
 /* ---- struct replica_env ---- */
 
 void client_conn_send(struct client_conn *conn, const Wire__ToClient *message);
 void client_conn_send_bytes(struct client_conn *conn, const void *bytes, size_t len);
-/* Whether little is unsent to it; and `for_large`: whether little of large answers is to all. */
+/* True if the connection's send queue is short. With `for_large`, the unsent large replies of all connections must
+ * also be within their limit. */
 bool client_conn_has_room(const struct client_conn *conn, bool for_large);
 void client_conn_end(struct client_conn *conn, const char *reason);
 void client_conn_resume(struct client_conn *conn);

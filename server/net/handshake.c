@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who is at the other end of a connection between replicas. Used by peer_conn.c.
+ * Mutual authentication of replicas; handshake.h describes the protocol.
  */
 #include "server/net/handshake.h"
 
@@ -12,8 +12,8 @@
 
 #include "common/wire.h"
 
-#define PEER_VERSION     1u /* the lowest that is understood */
-#define PEER_VERSION_TLS 2u /* TLS follows the proofs, which are made with all keys */
+#define PEER_VERSION     1u /* the lowest supported version */
+#define PEER_VERSION_TLS 2u /* TLS follows the proofs; there is one proof per key */
 #define NONCE_BYTES      32u
 #define PROOF_BYTES      32u
 
@@ -55,7 +55,7 @@ enum err handshake_begin(struct handshake *handshake, const struct replica_hello
     return err == ERR_OK ? wire_frame(&message.base, NULL, 0, out) : err;
 }
 
-/* For what an HMAC of both hellos is made. */
+/* The role byte of an HMAC over both hellos. */
 enum purpose {
     PROOF_OF_DIALER = 'D',
     PROOF_OF_ACCEPTOR = 'A',
@@ -81,7 +81,7 @@ static enum err prove(const struct handshake *handshake, const struct handshake_
     return err;
 }
 
-/* Appends our proofs: one for each key, the newest first. A replica that takes only one is of an older release,
+/* Appends one proof for each of our keys, the newest first. A replica of an older release accepts only one proof,
  * and knows the older key. */
 static enum err append_proofs(const struct handshake *handshake, const struct handshake_self *self,
                               struct buffer *out)
@@ -151,7 +151,7 @@ static enum err take_hello(struct handshake *handshake, const struct handshake_s
     return err;
 }
 
-/* Whether a proof of the other side is made with this key. */
+/* Sets *out to true if the peer's proof was made with this key. */
 static enum err is_proof(const struct handshake *handshake, const struct handshake_key *key,
                          const uint8_t *proof, bool *out)
 {
@@ -163,7 +163,7 @@ static enum err is_proof(const struct handshake *handshake, const struct handsha
     return err;
 }
 
-/* Finds the newest key of the dialer that both know: each side goes through the dialer's keys first. */
+/* Finds the dialer's newest key that both sides know. Both sides search in the dialer's order, so they agree. */
 static enum err take_proofs(struct handshake *handshake, const struct handshake_self *self,
                             const Wire__PeerProof *proof)
 {

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The first two messages of a connection between replicas, the same in both directions: a hello
- * (who, with a nonce), then the proof of the shared key:
+ * The first two messages of a connection between replicas, the same in both directions: a hello (identity and
+ * nonce), then the proof of the shared key:
  *
  *     HMAC-SHA256(key, role byte of the sender, hello of the dialer, hello of the acceptor)
  *
- * with the hellos as packed. The nonces keep an old proof from being of use, the role byte keeps
- * one from being sent back. As the proofs cover both hellos, nobody on the way can change what they say, such as
- * that both sides encrypt: then TLS follows, with a secret made in the same way with a byte of its own.
+ * with the hellos in packed form. The nonces prevent replay, and the role byte prevents reflection. The proofs cover
+ * both hellos, so an intermediary cannot alter them, for example to turn off encryption. If both sides encrypt, TLS
+ * follows, with a secret derived in the same way from a role byte of its own.
  *
- * A replica may know a second, older key, so that the key can be replaced on one host after the other. It sends a
- * proof for each, and the newest one of the dialer that both know is used. Not thread safe.
+ * A replica may know a second, older key, so that the key can be rotated host by host. It sends a proof for each
+ * key, and both sides use the dialer's newest key that they share. Not thread safe.
  */
 #ifndef QUORUMFS_NET_HANDSHAKE_H
 #define QUORUMFS_NET_HANDSHAKE_H
@@ -26,14 +26,14 @@
 #include "server/replica.h"
 
 #define HANDSHAKE_KEYS_MAX 2u
-#define HANDSHAKE_TLS_NAME "peer" /* of the key in TLS */
+#define HANDSHAKE_TLS_NAME "peer" /* the key's name in TLS */
 
 struct handshake_key {
     const uint8_t *bytes;
     size_t len;
 };
 
-/* What is the same for all connections of a replica. */
+/* The keys of this replica, shared by all its connections. */
 struct handshake_self {
     struct handshake_key key[HANDSHAKE_KEYS_MAX]; /* the newest first */
     size_t key_count;
@@ -41,13 +41,13 @@ struct handshake_self {
 
 struct handshake {
     bool is_dialer;
-    struct buffer own;   /* hellos as packed */
-    struct buffer other; /* empty: not yet here */
-    /* From the hello of the other side; believed only when handshake_take says done. */
+    struct buffer own;   /* our hello, packed */
+    struct buffer other; /* the peer's hello, packed; empty: not received yet */
+    /* From the peer's hello. Trust it only after handshake_take reports done. */
     struct replica_hello said;
     bool is_bulk;
-    bool is_encrypting; /* both sides do: TLS follows the proofs */
-    size_t key;         /* that both use: its place among our own */
+    bool is_encrypting; /* both sides encrypt: TLS follows the proofs */
+    size_t key;         /* index of the agreed key among our keys */
 };
 
 void handshake_done(struct handshake *handshake);
@@ -56,7 +56,7 @@ void handshake_done(struct handshake *handshake);
 enum err handshake_begin(struct handshake *handshake, const struct replica_hello *own,
                          bool is_dialer, bool is_bulk, struct buffer *out);
 
-/* Takes a frame of the other side; appends our proof behind its hello. *out_done: it has proved
+/* Handles a frame from the peer. In reply to its hello, appends our proof to `out`. *out_done: the peer has proved
  * the key. ERR_MALFORMED, ERR_PROTOCOL_VERSION, ERR_STRANGER (wrong proof), ERR_MEMORY. */
 enum err handshake_take(struct handshake *handshake, const struct handshake_self *self,
                         const struct frame *frame, struct buffer *out, bool *out_done);

@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Cuts long data out of large requests. Called by client_conn.c with the bytes as they come; the pieces and the rest
- * go on to the conductor (server/zk/zk_pieces.c).
+ * Cuts long data out of large requests as their bytes arrive. server/zk/zk_pieces.c handles the pieces.
  *
- * The fields of a request are written as letters:
+ * A string of letters describes the fields of a request:
  *
  *     s  text: be32 length and bytes
- *     d  data: the same; if it is long, ZK_CUT_MARK, its number and its length come into its place
- *     a  an ACL: be32 count, and as many lines of a number and two texts
- *     4  a number of so many bytes, and 8
- *     h  the header of a part of a multi: its type, a byte that is not 0 at the end, a code
+ *     d  data: like s; long data is replaced by ZK_CUT_MARK, its number and its length
+ *     a  an ACL: be32 count, then that many entries of one number and two texts
+ *     4  a number of 4 bytes; likewise 8
+ *     h  the header of a part of a multi: its type, a byte that is nonzero in the final header, a code
  */
 #include "server/net/large_request.h"
 
@@ -21,10 +20,10 @@
 #define PART_HEADER     9u
 #define IDS             8u /* xid and type, with which each packet begins */
 #define TYPE_AT         4u
-/* A packet of a transaction keeps its data up to this length: to write it apart costs more. */
+/* Shorter data stays in its transaction's packet: writing it separately costs more. */
 #define CUT_BYTES_MIN (64u * KIB)
 
-/* Of the types of requests that may have long data, or stand in a multi beside them; NULL: it is none. */
+/* The fields of a request type that may have long data, or appear in a multi with such types. NULL: other type. */
 static const char *fields_of(uint32_t type)
 {
     static const char *const fields[] = {
@@ -80,14 +79,14 @@ void large_request_done(struct large_request *request)
 
 /* ---- fields ---- */
 
-/* The bytes at hand: the first request->seen of them are done. */
+/* The input received so far. Its first request->seen bytes are already parsed. */
 struct cutting {
     struct large_request *request;
     const uint8_t *bytes;
     size_t len;
 };
 
-/* Whether so many bytes more are there. */
+/* Checks that `len` more bytes have arrived. */
 static enum frame_state wait_for(const struct cutting *cutting, size_t len)
 {
     const struct large_request *request = cutting->request;
@@ -98,7 +97,7 @@ static enum frame_state wait_for(const struct cutting *cutting, size_t len)
     return cutting->len - request->seen < len ? FRAME_PARTIAL : FRAME_WHOLE;
 }
 
-/* Moves bytes to the rest. Those that have no room there are not waited for. */
+/* Copies `len` bytes to the rest. Fails at once, without waiting for them, if they would not fit. */
 static enum frame_state copy(const struct cutting *cutting, size_t len)
 {
     struct large_request *request = cutting->request;
@@ -114,7 +113,7 @@ static enum frame_state copy(const struct cutting *cutting, size_t len)
     return state;
 }
 
-/* The number that comes next. */
+/* Peeks at the next be32. */
 static enum frame_state look(const struct cutting *cutting, uint32_t *out)
 {
     enum frame_state state = wait_for(cutting, 4);
@@ -167,7 +166,7 @@ static enum frame_state take_acl(const struct cutting *cutting)
     return state;
 }
 
-/* Of a part, whose fields are then the next ones; none behind the last. */
+/* Parses the header of a part and selects that part's fields. The final header has none. */
 static enum frame_state take_header(const struct cutting *cutting)
 {
     struct large_request *request = cutting->request;
@@ -214,7 +213,7 @@ static enum frame_state take_field(const struct cutting *cutting)
 
 /* ---- pieces, and the rest ---- */
 
-/* Gives back what was seen, and these bytes behind it. */
+/* Yields `bytes` as a frame that consumes the parsed input and `behind` more bytes. */
 static void hand_on(struct large_request *request, const uint8_t *bytes, size_t len, size_t behind,
                     struct frame *out)
 {
@@ -239,7 +238,7 @@ static enum frame_state cut_piece(const struct cutting *cutting, struct frame *o
     return state;
 }
 
-/* Hands on what is in `rest`. */
+/* Yields the content of `rest` as a frame. */
 static void leave(struct large_request *request, bool goes_on, struct frame *out)
 {
     if (request->is_in_packets) {
@@ -250,7 +249,7 @@ static void leave(struct large_request *request, bool goes_on, struct frame *out
     hand_on(request, request->rest.data, request->rest.len, /* behind */ 0, out);
 }
 
-/* Whether the parts that came are enough for a packet. */
+/* True if the parts parsed so far fill a packet. */
 static bool is_full(const struct large_request *request)
 {
     return request->is_in_packets && request->rest.len >= LARGE_REQUEST_PARTS &&
@@ -261,7 +260,7 @@ enum frame_state large_request_cut(struct large_request *request, const uint8_t 
                                    struct frame *out)
 {
     struct cutting cutting = {.request = request, .bytes = bytes, .len = len};
-    bool has_head = request->rest.len >= IDS; /* else there is no memory */
+    bool has_head = request->rest.len >= IDS; /* false if memory ran out */
     enum frame_state state = has_head ? FRAME_WHOLE : FRAME_MALFORMED;
 
     if (request->has_left) {
@@ -283,7 +282,7 @@ enum frame_state large_request_cut(struct large_request *request, const uint8_t 
         leave(request, /* goes_on */ true, out);
         return FRAME_WHOLE;
     }
-    /* Whatever stands behind the last field. */
+    /* Copy any bytes after the last field. */
     state = state == FRAME_WHOLE ? copy(&cutting, request->left - request->seen) : state;
     if (state == FRAME_WHOLE) {
         leave(request, /* goes_on */ false, out);

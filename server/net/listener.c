@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Listening sockets. Opened by daemon.c; connections go to client_conn.c and peer_conn.c.
+ * Listening sockets.
  *
- * Connections are accepted here, not by libuv, which stops for good when one was not taken, and spins when
- * there is no descriptor for it.
+ * This module calls accept itself. libuv stops accepting for good if one connection is not taken, and spins when no
+ * descriptor is available.
  */
 #include "server/net/listener.h"
 
@@ -21,16 +21,16 @@
 
 #include "common/logging.h"
 
-#define BACKLOG              4096 /* as many as Linux allows: all mounts of a dead replica come at once */
-#define WHAT_BYTES           300u /* of an address */
+#define BACKLOG              4096 /* the Linux maximum: all mounts of a dead replica connect at once */
+#define WHAT_BYTES           300u /* for an address in a message */
 #define PAUSE_MS             100u
-#define ACCEPTS_PER_TURN_MAX 64u /* then others have their turn */
+#define ACCEPTS_PER_TURN_MAX 64u /* then the loop does other work */
 
 struct listener {
     int fd;
     uv_poll_t poll;
-    uv_timer_t pause;  /* active: no descriptor or memory was left for a connection */
-    bool is_failing;   /* told once, until a connection is accepted */
+    uv_timer_t pause;  /* active: accept ran out of descriptors or memory */
+    bool is_failing;   /* suppresses further warnings until an accept succeeds */
     size_t open_count; /* handles that are not closed yet */
     void (*ready)(void *arg, int fd);
     void *arg;
@@ -55,7 +55,7 @@ void listener_close(struct listener *listener)
     if (listener->path[0] != '\0') {
         (void)unlink(listener->path);
     }
-    (void)uv_poll_stop(&listener->poll); /* before its descriptor goes */
+    (void)uv_poll_stop(&listener->poll); /* before closing its descriptor */
     (void)close(listener->fd);
     uv_close((uv_handle_t *)&listener->poll, on_closed);
     uv_close((uv_handle_t *)&listener->pause, on_closed);
@@ -72,7 +72,7 @@ static void on_pause_over(uv_timer_t *timer)
     (void)uv_poll_start(&listener->poll, UV_READABLE, on_ready);
 }
 
-/* Looks away from what waits, or the loop would spin. */
+/* Stops polling for a while; otherwise the pending connections would make the loop spin. */
 static void pause_accepting(struct listener *listener, int errno_value)
 {
     if (!listener->is_failing) {
@@ -84,7 +84,7 @@ static void pause_accepting(struct listener *listener, int errno_value)
     (void)uv_timer_start(&listener->pause, on_pause_over, PAUSE_MS, 0);
 }
 
-/* Whether only the connection at hand has failed; the others are none of its business (accept(2)). */
+/* True if the error concerns only one connection, not the listener (accept(2)). */
 static bool is_of_connection(int errno_value)
 {
     static const int errors[] = {ECONNABORTED, EINTR,  EPROTO,       ENETDOWN,   ENOPROTOOPT,
@@ -102,7 +102,7 @@ static void on_ready(uv_poll_t *poll, int status, int events)
 {
     struct listener *listener = poll->data;
 
-    (void)status; /* accept4 tells it better */
+    (void)status; /* accept4 gives a more precise error */
     (void)events;
     for (unsigned i = 0; i < ACCEPTS_PER_TURN_MAX; i++) {
         int fd = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
@@ -130,7 +130,7 @@ enum err listener_start(struct listener *listener, void (*ready)(void *arg, int 
 
 /* ---- opening ---- */
 
-/* Takes over a listening descriptor; `path` is "" for TCP. */
+/* Takes ownership of a listening descriptor; `path` is "" for TCP. */
 static enum err listener_new(uv_loop_t *loop, int fd, const char *path, struct listener **out)
 {
     struct listener *listener = calloc(1, sizeof(*listener));
@@ -177,7 +177,7 @@ static int bind_tcp(const struct addrinfo *address)
     return fd;
 }
 
-/* A bound and listening descriptor; what[] is the address for messages. */
+/* Creates a bound and listening descriptor. Writes the address to what[], for messages. */
 static enum err open_tcp(const char *host, uint16_t port, char what[WHAT_BYTES], int *out_fd,
                          struct buffer *error)
 {
@@ -227,7 +227,7 @@ enum err listener_open_tcp(uv_loop_t *loop, const char *host, uint16_t port, str
 
 /* ---- unix ---- */
 
-/* A socket file is there: 0 if nobody answers, so that it may be replaced. */
+/* Probes an existing socket file. Returns 0 if nothing listens, so that it may be replaced; else an errno. */
 static int is_taken(const struct sockaddr_un *address, long *out_pid)
 {
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -249,7 +249,7 @@ static int is_taken(const struct sockaddr_un *address, long *out_pid)
     return result;
 }
 
-/* What is at the path of a socket: 0 if one may be made there. */
+/* Returns 0 if a socket may be created at the path; else an errno. */
 static int look_at(const struct sockaddr_un *address, long *out_pid)
 {
     struct stat attr = {0};
@@ -260,7 +260,7 @@ static int look_at(const struct sockaddr_un *address, long *out_pid)
     return S_ISSOCK(attr.st_mode) ? is_taken(address, out_pid) : EEXIST;
 }
 
-/* Cuts a path down to its folder. False: that is the working directory, or the root. */
+/* Truncates a path to its folder. False: the folder is the working directory or the root. */
 static bool to_folder(char *path)
 {
     char *slash = strrchr(path, '/');
@@ -278,7 +278,7 @@ static void make_folder_of(const char *path)
 
     (void)snprintf(folder, sizeof(folder), "%s", path);
     if (to_folder(folder)) {
-        (void)mkdir(folder, 0755); /* the bind tells what is wrong */
+        (void)mkdir(folder, 0755); /* bind reports any problem */
     }
 }
 
@@ -309,7 +309,8 @@ static int bind_unix(const struct sockaddr_un *address)
     return fd;
 }
 
-/* Whether a file could be made in the folder of `path`, which may be missing if its parent is there. */
+/* Returns 0 if a file could be created in the folder of `path`; else an errno. The folder may be missing if its
+ * parent exists. */
 static int try_folder_of(const char *path)
 {
     char folder[sizeof(((struct sockaddr_un *)0)->sun_path)];

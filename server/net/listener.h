@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A listening socket, TCP or unix. Thread: that of the loop.
+ * A listening socket, TCP or unix. Event loop thread only.
  */
 #ifndef QUORUMFS_NET_LISTENER_H
 #define QUORUMFS_NET_LISTENER_H
@@ -13,26 +13,26 @@
 
 struct listener;
 
-/* Binds and listens, but tells of no connection before listener_start. `host` is an address or a
- * name. ERR_BUSY: in use; ERR_IO; `error` gets one sentence. */
+/* Binds and listens, but reports no connection before listener_start. `host` is an address or a name. ERR_BUSY: in
+ * use; ERR_IO; `error` gets one sentence. */
 enum err listener_open_tcp(uv_loop_t *loop, const char *host, uint16_t port, struct listener **out,
                            struct buffer *error);
 
-/* The same at a path, for everybody on this host (mode 0666). A socket that a dead process left
- * there is replaced; one that answers is ERR_BUSY. Its folder is made if its parent exists. */
+/* Like listener_open_tcp, for a unix socket that all local users may use (mode 0666). Replaces a stale socket file;
+ * a live one gives ERR_BUSY. Creates the socket's folder if its parent exists. */
 enum err listener_open_unix(uv_loop_t *loop, const char *path, struct listener **out,
                             struct buffer *error);
 
-/* Whether these would be refused; what is there stays as it is. ERR_BUSY: a process listens there; *out_pid
- * is that of a unix socket. */
+/* Check whether the open would fail, without changing anything. ERR_BUSY: a process listens there; for a unix
+ * socket, *out_pid is its pid. */
 enum err listener_try_tcp(const char *host, uint16_t port, struct buffer *error);
 enum err listener_try_unix(const char *path, long *out_pid, struct buffer *error);
 
-/* `ready` gets the descriptor of each new connection, and closes it if it has no use for it. When there is no
- * descriptor or no memory for another one, connections wait and are tried again. */
+/* `ready` takes ownership of the descriptor of each new connection. When descriptors or memory run out, connections
+ * wait and the accept is retried. */
 enum err listener_start(struct listener *listener, void (*ready)(void *arg, int fd), void *arg);
 
-/* Stops and frees (in a later turn); the socket file is removed. NULL is fine. */
+/* Stops listening, removes the socket file, and frees the listener in a later turn. Accepts NULL. */
 void listener_close(struct listener *listener);
 
 #endif

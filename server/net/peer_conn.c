@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replicas to each other: streams on one side, the conductor on the other.
+ * Connects the streams to and from other replicas to this replica. "Introducing" is the handshake.
  *
  * Invariants:
- *   1. Nothing of a connection reaches the conductor before the other side has proved the key and
- *      the conductor has accepted its hello.
- *   2. At most one dialed connection a peer, at most one accepted one that is known.
- *   3. The struct is freed by the last event of its stream, nowhere else.
- *   4. A bulk connection carries snapshots and nothing else, and they nothing but offers and ends
- *      on the usual connections.
+ *   1. No message reaches the replica before the peer has proved the key and the replica has accepted its hello.
+ *   2. Each peer has at most one dialed connection and at most one authenticated accepted connection.
+ *   3. Only the last event of its stream frees the struct.
+ *   4. A bulk connection carries only snapshots. Snapshots use the regular connections only for offers and ends.
  */
 #include "server/net/peer_conn.h"
 
@@ -29,12 +27,12 @@
 #include "common/text.h"
 #include "server/net/peer_wire.h"
 
-#define DIAL_MS_MIN         50u /* between two attempts; doubles up to the other */
+#define DIAL_MS_MIN         50u /* delay between attempts; doubles up to DIAL_MS_MAX */
 #define DIAL_MS_MAX         1000u
 #define STRANGERS_MAX       64u
 #define INTRODUCE_BYTES_MAX 16384u
-#define INTRODUCE_MS        3000u /* for connecting and introducing itself */
-#define PEER_SILENT_MS      3000u /* sent bytes that nobody confirms */
+#define INTRODUCE_MS        3000u /* timeout for connect and handshake */
+#define PEER_SILENT_MS      3000u /* timeout for unacknowledged data */
 #define NOT_ENCRYPTED       "it does not encrypt what it sends"
 #define THEY_REFUSE         "it refuses this replica: see refused_by_peer in the log"
 #define NO_ANSWER           "no answer"
@@ -43,15 +41,15 @@ struct peer_conn {
     LIST_ENTRY(peer_conn) link;
     struct peer_conns *conns;
     struct stream *stream;
-    struct dialed *dialed; /* NULL: it was accepted, or it was given up */
+    struct dialed *dialed; /* NULL: accepted, or given up */
     struct handshake handshake;
-    struct tls_server tls; /* of a connection that was accepted */
+    struct tls_server tls; /* for an accepted connection */
     char address[128];
-    uint64_t limit_ms; /* for the handshake; 0: done */
+    uint64_t limit_ms; /* handshake deadline; 0: done */
     uint64_t id;       /* 0: not known yet */
-    bool is_plain;     /* refused for that */
+    bool is_plain;     /* refused because it does not encrypt */
     bool is_bulk;
-    struct dialed *bulk_to; /* a bulk connection that we dialed; NULL: the other side did */
+    struct dialed *bulk_to; /* the target of a bulk connection that we dialed; else NULL */
 };
 
 /* One replica that we dial. */
@@ -60,11 +58,11 @@ struct dialed {
     char host[ADDRESS_BYTES_MAX + 1];
     uint16_t port;
     struct peer_conn *conn; /* NULL: none */
-    bool is_up;             /* it has introduced itself: messages can be sent */
+    bool is_up;             /* the handshake is done: messages can be sent */
     uint64_t next_ms;
     uint64_t pause_ms;
-    bool is_refused;   /* by the other side, and the log says so; until that one comes itself */
-    size_t attempt;    /* its name may have several addresses */
+    bool is_refused;   /* the peer refused us, and we logged it; cleared when it dials us */
+    size_t attempt;    /* selects among the addresses of the host name */
     char trouble[160]; /* why the last attempt failed */
 };
 
@@ -89,16 +87,16 @@ static struct dialed *find_dialed(struct peer_conns *conns, uint64_t id)
     return NULL;
 }
 
-/* A replica that is refused comes again and again. */
+/* A refused replica redials endlessly, so those events are logged at debug level. */
 static enum log_level level_of(const struct dialed *dialed)
 {
     return dialed->is_refused ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO;
 }
 
-/* ---- ends ---- */
+/* ---- closing ---- */
 
-/* The side that finds a wrong key first closes the connection, perhaps before its own proof is sent. So an end in
- * the middle of the introduction does not replace that reason. */
+/* Records why a dial failed. The side that first detects a wrong key closes the connection, perhaps before it has
+ * sent its own proof. So a close in mid-handshake does not overwrite "wrong key". */
 static void note_trouble(const struct peer_conn *conn, const char *reason)
 {
     struct dialed *dialed = conn->dialed;
@@ -120,7 +118,7 @@ static void dial_later(struct dialed *dialed)
                            : DIAL_MS_MAX;
 }
 
-/* Nothing more is expected of it; the conductor learns of it if it knew the peer. */
+/* Closes the connection, and notifies the replica if it knew the peer. */
 static void give_up(struct peer_conn *conn)
 {
     uint64_t id = conn->id;
@@ -209,7 +207,7 @@ static void on_connected(void *arg)
     send_hello(conn);
 }
 
-/* A newer connection from the same peer replaces an older one, which may have been swallowed. */
+/* A new connection from a peer replaces its older one, which may have died silently. */
 static void replace_older(struct peer_conn *conn)
 {
     struct peer_conn *older = NULL;
@@ -224,7 +222,7 @@ static void replace_older(struct peer_conn *conn)
     }
 }
 
-/* The conductor has said why in our log, once; a dialer is told for its own. */
+/* Refuses a peer. The replica has logged the reason here, once; a peer that dialed is sent it for its own log. */
 static void turn_away(struct peer_conn *conn, const char *why)
 {
     Wire__PeerRefused refused = WIRE__PEER_REFUSED__INIT;
@@ -240,10 +238,10 @@ static void turn_away(struct peer_conn *conn, const char *why)
     message.body_case = WIRE__PEER_MESSAGE__BODY_REFUSED;
     message.refused = &refused;
     stream_send_end(conn->stream, wire_frame(&message.base, NULL, 0, out));
-    stream_end(conn->stream); /* the limit of the introduction still counts */
+    stream_end(conn->stream); /* the handshake deadline still applies */
 }
 
-/* The other side is known, and nobody else hears what is said from here on. */
+/* The peer is authenticated, and the connection is private from here on. */
 static void introduced(struct peer_conn *conn)
 {
     struct peer_conns *conns = conn->conns;
@@ -273,7 +271,7 @@ static void introduced(struct peer_conn *conn)
     if (conn->dialed == NULL) {
         replace_older(conn);
         if (dialed != NULL && dialed->conn == NULL) {
-            dialed->next_ms = 0; /* it is there: dial it at once */
+            dialed->next_ms = 0; /* the peer is up: dial it at once */
             dialed->is_refused = false;
         }
         return;
@@ -285,7 +283,7 @@ static void introduced(struct peer_conn *conn)
     replica_peer_connected(conns->replica, conn->id);
 }
 
-/* The only key that the other side may use now. */
+/* Provides the only TLS key that the peer may use now. */
 static bool find_tls_key(void *arg, const char *name, struct tls_psk *out)
 {
     struct peer_conn *conn = arg;
@@ -294,8 +292,7 @@ static bool find_tls_key(void *arg, const char *name, struct tls_psk *out)
            handshake_tls_key(&conn->handshake, conn->conns->self, out) == ERR_OK;
 }
 
-/* Both sides have proved the key: from here on they encrypt. Replicas of releases that cannot are
- * heard until all members have a newer one. */
+/* Both sides have proved the key: start TLS. Old releases without TLS are accepted until all members are upgraded. */
 static void proved(struct peer_conn *conn)
 {
     struct tls_psk key;
@@ -306,7 +303,7 @@ static void proved(struct peer_conn *conn)
         } else if (is_dialer(conn)) {
             refuse(conn, NOT_ENCRYPTED);
         } else {
-            /* Closed when its time is over: it takes itself for connected, and would come again at once. */
+            /* Close only at the deadline: the peer believes it is connected, and would redial at once. */
             conn->is_plain = true;
             stream_pause(conn->stream);
         }
@@ -355,7 +352,7 @@ static void take_introduction(struct peer_conn *conn, const struct frame *frame)
 
 /* ---- messages ---- */
 
-/* A frame whose body is for the snapshots. ERR_UNSUPPORTED: it is not. */
+/* Handles a snapshot message. ERR_UNSUPPORTED: it is another kind of message. */
 static enum err take_bulk(struct peer_conn *conn, const Wire__PeerMessage *message,
                           const struct frame *frame)
 {
@@ -417,7 +414,7 @@ static enum err take_message(struct peer_conn *conn, const struct frame *frame)
     return err;
 }
 
-/* All that the other side says on a connection that we have opened: it does not want us. */
+/* Handles a refusal, the only message that a peer sends on a connection that we dialed. */
 static enum err take_refusal(struct peer_conn *conn, const struct frame *frame)
 {
     ProtobufCMessage *unpacked = NULL;
@@ -515,7 +512,7 @@ size_t peer_conns_unsent_bytes(struct peer_conns *conns, uint64_t replica)
 
 /* ---- opening ---- */
 
-/* Who has not proved the key gets no memory for a large frame. */
+/* Rejects large frames before the peer has proved the key, so that a stranger cannot use up memory. */
 static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, struct frame *out)
 {
     const struct peer_conn *conn = arg;
@@ -533,7 +530,7 @@ static const struct stream_events events = {.is_urgent = true,
                                             .broken = on_broken,
                                             .closed = on_closed};
 
-/* Enters a connection whose stream is there. */
+/* Registers a connection that already has its stream. */
 static void enter(struct peer_conns *conns, struct peer_conn *conn)
 {
     conn->conns = conns;
@@ -542,7 +539,7 @@ static void enter(struct peer_conns *conns, struct peer_conn *conn)
     conns->count++;
 }
 
-/* Of those that came and have not proved the key, only the newest may wait for it. */
+/* Keeps only the newest STRANGERS_MAX accepted connections that have not proved the key. */
 static void drop_strangers(struct peer_conns *conns)
 {
     struct peer_conn *conn = NULL;
@@ -564,7 +561,7 @@ void peer_conns_accept(void *arg, int fd)
     struct peer_conn *conn = calloc(1, sizeof(*conn));
 
     if (conn == NULL) {
-        (void)close(fd); /* the replica dials again */
+        (void)close(fd); /* the peer dials again */
         return;
     }
     conn->stream = stream_accept(conns->hub, fd, &events, conn);
@@ -578,7 +575,7 @@ void peer_conns_accept(void *arg, int fd)
     drop_strangers(conns);
 }
 
-/* A connection to that replica; NULL: no memory. */
+/* Opens a connection to the replica. NULL: no memory. */
 static struct peer_conn *dial(struct peer_conns *conns, const struct dialed *to)
 {
     const struct stream_target target = {
@@ -683,7 +680,7 @@ uint64_t peer_conns_turn(struct peer_conns *conns, uint64_t now_ms)
     return deadline;
 }
 
-/* ---- all ---- */
+/* ---- the set of connections ---- */
 
 struct peer_conns *peer_conns_new(struct stream_hub *hub, struct replica *replica,
                                   const struct handshake_self *self, const struct bulk_events *bulk)
@@ -701,7 +698,7 @@ struct peer_conns *peer_conns_new(struct stream_hub *hub, struct replica *replic
     return conns;
 }
 
-/* It is dialed no more. Its slot is free at once: no connection points at it any more. */
+/* Stops dialing a peer. Its slot is free at once, because no connection points to it afterwards. */
 static void drop_dialed(struct peer_conns *conns, struct dialed *dialed)
 {
     struct peer_conn *conn = NULL;
@@ -717,7 +714,7 @@ static void drop_dialed(struct peer_conns *conns, struct dialed *dialed)
     *dialed = (struct dialed){.id = 0};
 }
 
-/* It is no member any more. So it comes again, and hears that from our hello. */
+/* Closes the connections from a removed member. It then redials and learns of its removal from our hello. */
 static void drop_accepted(struct peer_conns *conns, uint64_t id)
 {
     struct peer_conn *conn = NULL;
@@ -730,7 +727,7 @@ static void drop_accepted(struct peer_conns *conns, uint64_t id)
     }
 }
 
-/* Dials it from now on, or goes on doing so. */
+/* Starts or continues to dial a member. */
 static void keep_dialed(struct peer_conns *conns, const struct raft_member *member)
 {
     struct dialed *dialed = find_dialed(conns, member->id);
@@ -738,7 +735,7 @@ static void keep_dialed(struct peer_conns *conns, const struct raft_member *memb
     uint16_t port = 0;
 
     if (parse_address(member->address, 0, host, sizeof(host), &port) != ERR_OK) {
-        return; /* addresses were checked where they came in: only itself may have none */
+        return; /* addresses were validated on input; only this replica may have none */
     }
     if (dialed != NULL && (dialed->port != port || strcmp(dialed->host, host) != 0)) {
         drop_dialed(conns, dialed);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The connections between replicas. Each replica dials every other one and only sends on that
- * connection; it only receives on those that others dialed. A connection that the network has
- * swallowed is given up after PEER_SILENT_MS. Thread: that of the loop.
+ * The connections between replicas. Each replica dials every other one and only sends on that connection; it only
+ * receives on the connections that others dialed. A connection whose data goes unacknowledged is closed after
+ * PEER_SILENT_MS. Event loop thread only.
  */
 #ifndef QUORUMFS_NET_PEER_CONN_H
 #define QUORUMFS_NET_PEER_CONN_H
@@ -20,49 +20,49 @@
 struct peer_conns;
 struct peer_conn;
 
-/* What concerns snapshots; none may be NULL. Messages are valid during the call. A bulk connection
- * is one of its own, so that votes and heartbeats never stand behind chunks. */
+/* Callbacks for snapshot transfer; none may be NULL. Messages are valid during the call. Chunks use a separate
+ * "bulk" connection, so that they never delay votes and heartbeats. */
 struct bulk_events {
     void *arg;
-    /* On the usual connections. */
+    /* Messages on the regular connections. */
     enum err (*offer)(void *arg, uint64_t from, const Wire__SnapshotOffer *offer);
     enum err (*end)(void *arg, uint64_t from, const Wire__SnapshotEnd *end);
-    /* On bulk connections: the one that peer_conns_dial_bulk gave is open; ... */
+    /* The bulk connection from peer_conns_dial_bulk is open. */
     void (*opened)(void *arg, struct peer_conn *conn);
-    /* ... the other side asks, or answers; an error closes the connection; ... */
+    /* A request or a reply arrived on a bulk connection. An error closes the connection. */
     enum err (*read)(void *arg, struct peer_conn *conn, const Wire__SnapshotRead *read);
     enum err (*chunk)(void *arg, struct peer_conn *conn, const Wire__SnapshotChunk *chunk,
                       const uint8_t *bytes, size_t len);
-    /* ... it is gone (not after peer_conn_close_bulk). */
+    /* A bulk connection has closed. Not called after peer_conn_close_bulk. */
     void (*closed)(void *arg, struct peer_conn *conn);
 };
 
-/* Everything given outlives it. NULL: no memory. */
+/* The arguments must outlive the result. NULL: no memory. */
 struct peer_conns *peer_conns_new(struct stream_hub *hub, struct replica *replica,
                                   const struct handshake_self *self,
                                   const struct bulk_events *bulk);
 
-/* Dials all of `members` but itself, and nobody else, from now on. */
+/* From now on, dials exactly the other replicas in `members`. */
 void peer_conns_set_members(struct peer_conns *conns, const struct raft_members *members);
 
-/* Closes all. They are gone, and this may be freed, when peer_conns_count is 0. */
+/* Starts to close all connections. `conns` may be freed once peer_conns_count is 0. */
 void peer_conns_close(struct peer_conns *conns);
 size_t peer_conns_count(const struct peer_conns *conns);
 void peer_conns_free(struct peer_conns *conns);
 
-/* Takes over the descriptor of a new connection; `arg` is the struct peer_conns (for
- * listener_start). */
+/* Callback for listener_start. Takes ownership of the descriptor of a new connection; `arg` is the struct
+ * peer_conns. */
 void peer_conns_accept(void *arg, int fd);
 
-/* Dials what is due, closes what did not introduce itself in time. Returns when it wants to be
- * called again. */
+/* Dials the peers that are due, and closes connections whose handshake has timed out. Returns the time at which to
+ * call it again. */
 uint64_t peer_conns_turn(struct peer_conns *conns, uint64_t now_ms);
 
-/* Opens a bulk connection to a replica that we dial; its fate comes as event. NULL: none such, or
- * no memory. */
+/* Opens a bulk connection to a replica that we dial; bulk_events reports the outcome. NULL: no such replica, or no
+ * memory. */
 struct peer_conn *peer_conns_dial_bulk(struct peer_conns *conns, uint64_t replica);
 void peer_conn_close_bulk(struct peer_conn *conn);
-/* Sends a message and raw bytes; dropped if the connection is of no use any more. */
+/* Sends a message and raw bytes. Drops them if the connection is no longer usable. */
 void peer_conn_send_bulk(struct peer_conn *conn, const Wire__PeerMessage *message, const void *raw,
                          size_t raw_len);
 uint64_t peer_conn_replica(const struct peer_conn *conn);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Raft messages to frames and back. Handed messages by peers.c, which sends and receives them.
+ * Converts Raft messages to frames and back.
  */
 #include "server/net/peer_wire.h"
 
@@ -66,7 +66,7 @@ enum err peer_wire_pack(const struct raft_message *message, struct buffer *out)
 
 /* ---- unpacking ---- */
 
-/* The entry at the start of the bytes; NULL: malformed or no memory. */
+/* Parses the entry at the start of `raw`. NULL: malformed or no memory. */
 static struct raft_entry *take_entry(const uint8_t *raw, size_t raw_len, size_t *out_taken,
                                      enum err *out_err)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Messages of the Raft core to frames and back: the message is a wire.PeerMessage, the entries
- * stand behind it as raw bytes, unchanged from replica to replica.
+ * Converts Raft messages to frames and back. The message is a wire.PeerMessage. The entries follow it as raw bytes,
+ * unchanged from replica to replica:
  *
  *     per entry: be64 index, be64 term, be64 time in ns, u8 type, be32 length, data
  *
@@ -21,9 +21,8 @@
 /* Appends one frame. ERR_MEMORY; ERR_TOO_BIG cannot happen within APPEND_BYTES_MAX. */
 enum err peer_wire_pack(const struct raft_message *message, struct buffer *out);
 
-/* The message of a frame whose body is `raft` and whose raw bytes are given. The entries are new,
- * with one reference each, in an array of their own: free both with peer_wire_free.
- * ERR_MALFORMED, ERR_MEMORY (then there is nothing to free). */
+/* Builds the message of a frame from its body `raft` and its raw bytes. Allocates the entries, with one reference
+ * each, and their array; peer_wire_free frees both. ERR_MALFORMED, ERR_MEMORY (then there is nothing to free). */
 enum err peer_wire_unpack(const Wire__Raft *raft, const uint8_t *raw, size_t raw_len,
                           struct raft_message *out);
 void peer_wire_free(struct raft_message *message);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Cuts a long SetWatches into short ones. Called by client_conn.c with the bytes as they come; the parts go on to
- * the conductor, to which the events of one before the next are nothing new.
+ * Splits a long SetWatches into short ones as its bytes arrive. The replica may send the events of one part before
+ * it gets the next, as it does for separate requests.
  *
  *     be32 length | xid, type, zxid | lists: three, or five in a SetWatches2
  *     a list: be32 count | paths, each as be32 length and bytes
@@ -39,13 +39,13 @@ void set_watches_done(struct set_watches *all)
 
 /* ---- a part ---- */
 
-/* Where a part ends so far. */
+/* The progress of the part being built. */
 struct cutting {
     struct set_watches *all;
     const uint8_t *bytes;
     size_t len;
-    size_t at;       /* bytes that are in the part */
-    size_t count_at; /* in all->part: the count of its last list */
+    size_t at;       /* input bytes consumed by this part */
+    size_t count_at; /* offset in all->part of the current list's count */
 };
 
 static enum err open_list(struct cutting *cutting)
@@ -54,7 +54,7 @@ static enum err open_list(struct cutting *cutting)
     return buffer_append_be32(&cutting->all->part, 0);
 }
 
-/* The lists before the one at hand are empty in this part. */
+/* Starts a part. The lists before the current one are empty in it. */
 static enum err begin_part(struct cutting *cutting)
 {
     struct set_watches *all = cutting->all;
@@ -68,7 +68,7 @@ static enum err begin_part(struct cutting *cutting)
     return err;
 }
 
-/* So are those behind it. */
+/* Finishes a part. The lists after the current one are empty in it. */
 static enum err end_part(struct cutting *cutting, bool is_last)
 {
     struct set_watches *all = cutting->all;
@@ -82,7 +82,7 @@ static enum err end_part(struct cutting *cutting, bool is_last)
     return err;
 }
 
-/* A field of four bytes and what it counts. FRAME_WHOLE: it is there. */
+/* Peeks at the next be32. FRAME_WHOLE: it has arrived. */
 static enum frame_state look(const struct cutting *cutting, uint32_t *out)
 {
     size_t here = cutting->len - cutting->at;
@@ -103,7 +103,7 @@ static enum frame_state take_count(struct cutting *cutting)
     if (state != FRAME_WHOLE) {
         return state;
     }
-    count = count == UINT32_MAX ? 0 : count; /* a list that is null */
+    count = count == UINT32_MAX ? 0 : count; /* a null list */
     if (count > (all->left - cutting->at - 4) / PATH_LEAST || open_list(cutting) != ERR_OK) {
         return FRAME_MALFORMED;
     }
@@ -174,7 +174,7 @@ enum frame_state set_watches_begin(struct set_watches *all, const uint8_t *bytes
     if (state == FRAME_WHOLE) {
         out->total_len += SET_WATCHES_HEAD_BYTES;
     } else {
-        all->left = 0; /* the head comes again */
+        all->left = 0; /* the next call parses the head again */
     }
     return state;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A SetWatches of a ZooKeeper client, which comes back with all of its watches: the C client puts them into one
- * packet of any length. It is handed on as packets of bounded length as its bytes come, so that neither
- * memory nor a turn of the loop grows with it. Pure.
+ * Splits the SetWatches request with which a reconnecting ZooKeeper client restores its watches. The C client puts
+ * all of them into one packet of any length. This module passes it on in packets of bounded length as it arrives, so
+ * that neither memory use nor the length of a loop turn grows with it. Pure.
  */
 #ifndef QUORUMFS_NET_SET_WATCHES_H
 #define QUORUMFS_NET_SET_WATCHES_H
@@ -15,24 +15,24 @@
 #include "common/frame.h"
 #include "common/limits.h"
 
-#define SET_WATCHES_PART_BYTES (8u * KIB) /* of paths, about; a longer path is a part of its own */
+#define SET_WATCHES_PART_BYTES (8u * KIB) /* approximate; a longer path gets a part of its own */
 
 struct set_watches {
-    size_t left; /* bytes of the request that were not cut yet; 0: there is none */
+    size_t left; /* bytes of the request not cut yet; 0: no request in progress */
     uint8_t head[16];
-    unsigned lists; /* that it has */
-    unsigned list;  /* how many of them have begun */
-    size_t paths;   /* of the last one that are still to come */
+    unsigned lists; /* number of lists in the request */
+    unsigned list;  /* number of lists begun */
+    size_t paths;   /* paths still to come in the current list */
     struct buffer part;
 };
 
-/* Whether a request begins here that is to be cut; `bytes` with its length in front, at least
+/* True if the packet is a SetWatches that must be split. `bytes` starts with the packet's length and holds at least
  * SET_WATCHES_HEAD_BYTES. */
 #define SET_WATCHES_HEAD_BYTES 20u
 bool set_watches_is_next(const uint8_t *bytes);
 
-/* Cuts the first part of such a request off, and while all->left is not 0 the next one, as a SetWatches whose
- * type has ZK_GOES_ON until it is the last. Valid until the next call. */
+/* set_watches_begin cuts the first part; set_watches_cut cuts the next while all->left is not 0. Each part is a
+ * SetWatches, with ZK_GOES_ON in the type of all but the last. *out is valid until the next call. */
 enum frame_state set_watches_begin(struct set_watches *all, const uint8_t *bytes, size_t len,
                                    struct frame *out);
 enum frame_state set_watches_cut(struct set_watches *all, const uint8_t *bytes, size_t len,

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The giving side of snapshots. Handed wishes and reads by daemon.c and peer_conn.c; the files are
- * those of a checkpoint of the store.
+ * The sending side of snapshots. The files come from a checkpoint of the store.
  *
  * Invariants:
- *   1. While a taker is served, the checkpoint stays and the log behind it is pinned: else the
- *      taker would need a snapshot again when it has one.
- *   2. At most one read of a connection is under way: a taker cannot make us hold more than one
- *      chunk for it beyond what its stream holds.
+ *   1. While a taker is served, the checkpoint stays and the log after it is pinned. Otherwise the taker would need
+ *      another snapshot as soon as it has this one.
+ *   2. Each connection has at most one read in progress, so a taker cannot make us hold more than one chunk beyond
+ *      its stream's buffer.
  */
 #include "server/net/snapshot_send.h"
 
@@ -25,15 +24,15 @@
 #include "common/logging.h"
 #include "server/store/snapshot.h"
 
-#define TAKER_SILENT_MS 30000u /* a taker that does not read is given up */
+#define TAKER_SILENT_MS 30000u /* timeout for a taker that does not read */
 #define OFFER_AGAIN_MS  500u   /* the offer was lost, or the taker was not ready for it */
 #define PATH_BYTES      700u
-#define READS_MAX       4u /* reads of one connection that wait */
+#define READS_MAX       4u /* queued reads per connection */
 
-/* A replica that takes, or waits for the checkpoint. */
+/* A replica that is fetching the snapshot, or waiting for the checkpoint. */
 struct taker {
     uint64_t replica;    /* 0: free */
-    bool reads;          /* it has begun */
+    bool reads;          /* the taker has begun to read */
     uint64_t offered_ms; /* 0: not yet */
     uint64_t heard_ms;
 };
@@ -43,15 +42,15 @@ struct reader {
     LIST_ENTRY(reader) link;
     struct snapshot_sender *sender;
     uint64_t replica;       /* the taker */
-    struct peer_conn *conn; /* NULL: closed; freed when no request is under way */
+    struct peer_conn *conn; /* NULL: closed; the reader is freed once it is not busy */
     Wire__SnapshotRead wanted[READS_MAX];
     size_t wanted_count;
-    bool is_busy; /* reading, or waiting for its rate */
+    bool is_busy; /* reading, or waiting because of the rate limit */
     uv_fs_t request;
     uv_timer_t timer;
     uv_file fd;
-    uint32_t fd_file; /* what is open: the position among the files; UINT32_MAX: nothing */
-    uint64_t due_ms;  /* the next chunk may go then */
+    uint32_t fd_file; /* index of the open file; UINT32_MAX: none */
+    uint64_t due_ms;  /* earliest time for the next chunk */
     uint8_t *bytes;   /* SNAPSHOT_CHUNK_BYTES */
 };
 
@@ -64,7 +63,7 @@ struct snapshot_sender {
     char folder[PATH_BYTES];
     struct snapshot snapshot; /* id 0: none */
     uv_work_t remove;
-    bool removing; /* an old checkpoint: the next one begins behind it */
+    bool removing; /* an old checkpoint is being removed; the next one starts afterwards */
     bool checkpointing;
     bool stopped;
     struct taker taker[MEMBERS_MAX];
@@ -102,7 +101,7 @@ static void remove_folder(uv_work_t *work)
 
 static void on_removed(uv_work_t *work, int status);
 
-/* On a thread of the pool: to free the files takes long. */
+/* Removes the checkpoint on the thread pool, because deleting files is slow. */
 static void start_removing(struct snapshot_sender *sender)
 {
     sender->remove.data = sender;
@@ -110,7 +109,7 @@ static void start_removing(struct snapshot_sender *sender)
     sender->removing = true;
 }
 
-/* The checkpoint is of no use any more. */
+/* Removes the checkpoint and unpins the log. */
 static void drop_snapshot(struct snapshot_sender *sender)
 {
     if (sender->snapshot.id != 0) {
@@ -222,7 +221,7 @@ void snapshot_sender_wanted(struct snapshot_sender *sender, uint64_t replica)
     if (sender->snapshot.id != 0) {
         offer(sender, taker);
     } else if (!sender->checkpointing && !sender->removing) {
-        start_removing(sender); /* what an earlier process has left */
+        start_removing(sender); /* leftovers of an earlier process */
     }
 }
 
@@ -243,7 +242,7 @@ void snapshot_sender_checkpointed(struct snapshot_sender *sender, enum err err)
     }
     sender->snapshot.id = sender->env.random(sender->env.context);
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        sender->taker[i].heard_ms = clock_monotonic_ms(); /* the checkpoint took its time */
+        sender->taker[i].heard_ms = clock_monotonic_ms(); /* do not count the checkpoint's time */
     }
     log_info("snapshot", "checkpoint", "index=%" PRIu64 " files=%zu", sender->snapshot.index,
              sender->snapshot.file_count);
@@ -299,7 +298,7 @@ static void on_timer_closed(uv_handle_t *handle)
     free(reader);
 }
 
-/* The connection has gone: the struct goes when nothing is under way. */
+/* Detaches the reader from its closed connection. The reader is freed once it is not busy. */
 static void let_go(struct reader *reader)
 {
     reader->conn = NULL;
@@ -310,7 +309,7 @@ static void let_go(struct reader *reader)
 
 static void serve(struct reader *reader);
 
-/* What was asked for cannot be given: the taker begins anew. */
+/* Closes the connection after a failed read. The taker then starts again. */
 static void fail(struct reader *reader, enum err err)
 {
     log_warn("snapshot", "read_failed", "peer=%" PRIu64 " err=%s", peer_conn_replica(reader->conn),
@@ -390,8 +389,8 @@ static void on_due(uv_timer_t *timer)
     }
 }
 
-/* Room for what is wanted, up to the size that was offered: a table that a compaction was writing has been
- * linked too, and grows on. Nobody needs it, but the taker counts the bytes. */
+/* The buffer for the wanted chunk, limited to the offered file size. The checkpoint may link a table that a
+ * compaction is still writing. That table is not needed, but the taker checks the byte count. */
 static uv_buf_t chunk_of(const struct reader *reader, const Wire__SnapshotRead *wanted)
 {
     uint64_t bytes = reader->sender->snapshot.files[wanted->file].bytes;
@@ -401,7 +400,7 @@ static uv_buf_t chunk_of(const struct reader *reader, const Wire__SnapshotRead *
                        (unsigned)(left < SNAPSHOT_CHUNK_BYTES ? left : SNAPSHOT_CHUNK_BYTES));
 }
 
-/* Begins the next read, or the waiting for its time. */
+/* Starts the next read, or the timer that delays it. */
 static void serve(struct reader *reader)
 {
     const struct snapshot *snapshot = &reader->sender->snapshot;
@@ -500,7 +499,7 @@ void snapshot_sender_closed(struct snapshot_sender *sender, struct peer_conn *co
     struct taker *taker = reader != NULL ? find_taker(sender, reader->replica) : NULL;
 
     if (taker != NULL) {
-        taker->reads = false; /* it may have died, and know nothing of the offer any more */
+        taker->reads = false; /* the taker may have restarted and forgotten the offer */
         taker->offered_ms = clock_monotonic_ms();
     }
     if (reader != NULL) {
@@ -508,7 +507,7 @@ void snapshot_sender_closed(struct snapshot_sender *sender, struct peer_conn *co
     }
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct snapshot_sender *snapshot_sender_new(uv_loop_t *loop, struct peer_conns *peers,
                                             const char *data, uint64_t bytes_per_s,

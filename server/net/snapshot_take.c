@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The taking side of snapshots. Handed offers and chunks by peer_conn.c; hands the complete folder
- * on to daemon.c.
+ * The receiving side of snapshots.
  *
  * Invariants:
- *   1. One chunk is under way: asked for, or being written. What is at (file, offset) is not yet
- *      asked for; all before it is written.
- *   2. A request of the pool is under way exactly while is_busy; nothing is freed then.
- *   3. `snapshot` is known from the offer until its files are gone or the process begins anew: the log
- *      behind it stays as long (snapshot_taker_index).
+ *   1. At most one chunk is in flight: requested, or being written. Everything before (file, offset) is written.
+ *   2. is_busy is true exactly while a thread pool request is in progress; nothing is freed then.
+ *   3. `snapshot` is set from the offer until its files are removed or the process restarts. The log after it is
+ *      kept for as long (snapshot_taker_index).
  */
 #include "server/net/snapshot_take.h"
 
@@ -26,7 +24,7 @@
 #include "server/store/snapshot.h"
 
 #define DIAL_AGAIN_MS   500u   /* after a lost connection */
-#define GIVER_SILENT_MS 30000u /* the giver does not answer any more: wait for another offer */
+#define GIVER_SILENT_MS 30000u /* after this silence, wait for another offer */
 #define PATH_BYTES      700u
 
 struct snapshot_taker {
@@ -35,13 +33,13 @@ struct snapshot_taker {
     const char *data;
     void (*complete)(void *arg);
     void *arg;
-    uint64_t from;            /* 0: nothing is being taken */
-    struct snapshot snapshot; /* what was offered */
+    uint64_t from;            /* the giver; 0: no transfer in progress */
+    struct snapshot snapshot; /* as offered */
     struct peer_conn *conn;
-    bool is_open; /* the connection is introduced */
+    bool is_open; /* the connection's handshake is done */
     uint64_t dial_ms;
     uint64_t heard_ms;
-    uint32_t file; /* position; file_count: all are there */
+    uint32_t file; /* index of the current file; file_count: all are complete */
     uint64_t offset;
     uv_file fd; /* of `file`; -1: not open */
     bool is_busy;
@@ -50,11 +48,11 @@ struct snapshot_taker {
     uv_fs_t request;
     uv_work_t work;
     enum err work_err;
-    uint8_t *bytes; /* SNAPSHOT_CHUNK_BYTES, while something is being taken */
+    uint8_t *bytes; /* SNAPSHOT_CHUNK_BYTES, allocated during a transfer */
     size_t len;
 };
 
-/* ---- ends ---- */
+/* ---- ending a transfer ---- */
 
 static void close_file(struct snapshot_taker *taker)
 {
@@ -84,7 +82,7 @@ static void forget(struct snapshot_taker *taker)
     taker->from = 0;
 }
 
-/* `installed`: this replica has, or will have, what is in the snapshot. */
+/* Tells the giver that the transfer is over. `installed`: this replica has, or will have, the snapshot's content. */
 static void tell_end(struct snapshot_taker *taker, uint64_t to, uint64_t snapshot, bool installed)
 {
     Wire__SnapshotEnd end = WIRE__SNAPSHOT_END__INIT;
@@ -116,8 +114,8 @@ static void on_removed(uv_work_t *work, int status)
     forget(taker);
 }
 
-/* Removes the files, on a thread of the pool as that takes long, and the mark that a failed sync may have
- * left: a later start would install a snapshot that the log does not reach back to any more. */
+/* Removes the files on the thread pool, because that is slow. Also removes the marker that a failed sync may have
+ * left; otherwise a later start would install a snapshot that the log no longer reaches back to. */
 static void discard(struct snapshot_taker *taker)
 {
     close_conn(taker);
@@ -135,7 +133,7 @@ static void give_up(struct snapshot_taker *taker, const char *why, enum err err)
     discard(taker);
 }
 
-/* ---- the end of the files ---- */
+/* ---- syncing the files ---- */
 
 static void sync_all(uv_work_t *work)
 {
@@ -186,7 +184,7 @@ static enum err open_file(struct snapshot_taker *taker)
     return taker->fd >= 0 ? ERR_OK : ERR_IO;
 }
 
-/* Goes behind what is there; true: everything is. Empty files are made on the way. */
+/* Skips the complete files, creating empty ones on the way. True: all files are complete. */
 static bool advance(struct snapshot_taker *taker, enum err *out_err)
 {
     *out_err = ERR_OK;
@@ -377,12 +375,11 @@ static enum err begin(struct snapshot_taker *taker, uint64_t from, const Wire__S
 enum err snapshot_taker_offer(struct snapshot_taker *taker, uint64_t from,
                               const Wire__SnapshotOffer *offer, uint64_t applied)
 {
-    /* Another giver, while the one of before cannot be reached: it has perhaps died. */
+    /* Switch to another giver if the current one is unreachable: it may have died. */
     bool is_other = taker->from != from && !taker->is_open;
     bool is_newer = taker->from == 0 || is_other || offer->index > taker->snapshot.index;
 
-    /* The same one again while it is taken, or one that comes while the pool works: it is offered
-     * again. */
+    /* Ignore a repeated offer, and any offer while the thread pool is busy: the giver offers again. */
     if (taker->stopped || taker->is_complete || taker->is_busy) {
         return ERR_OK;
     }
@@ -398,7 +395,7 @@ uint64_t snapshot_taker_index(const struct snapshot_taker *taker)
     return taker->from != 0 ? taker->snapshot.index : UINT64_MAX;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct snapshot_taker *snapshot_taker_new(uv_loop_t *loop, struct peer_conns *peers,
                                           const char *data, void (*complete)(void *arg), void *arg)
