@@ -1,31 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper's clients: their protocol (3.8), on the road of all other requests. What the conductor
- * sees of it.
+ * The ZooKeeper client protocol (3.8): the interface for the rest of the replica.
  *
- * A packet comes from net/client_conn.c by zk_packet. What changes the tree becomes a
- * Command of the log, encoded here, once, from the same operations as those of the mounts:
+ * A request that changes the tree is encoded here, once, as a Command of the log. It uses the same operations and takes
+ * the same path as a request of a mount:
  *
  *     create, create2, createContainer, createTTL    CreateOp, kind PLAIN, by path, with its ACL
  *     delete                                         RemoveOp
- *     setData                                        WriteOp: truncated, then appended
+ *     setData                                        WriteOp: truncate, then append
  *     setACL                                         SetattrOp with set_acl
  *     check (in a multi)                             CheckOp
  *     multi                                          MultiOp of these
- *     what is wrong already                          RefusedOp with the error, so that the client is
- *                                                    told in the order of its requests
+ *     an invalid request                             RefusedOp with the error, so that the client gets
+ *                                                    its answers in request order
  *
- * (and a reconfig, if it is allowed, a change of the members, which is none of the tree), with the
- * client's ids (ip, digest ...) in its identity: ACLs are judged when it is applied. Sessions, commands
- * and waits are those of server/clients, which is told by zk_protocol whom to give the outcomes.
+ * A reconfig, if allowed, changes the membership instead of the tree. Each command carries the client's ids (ip, digest
+ * ...) in its identity, and the tree checks ACLs when it applies the command. server/clients manages sessions, commands
+ * and waits, and reports their outcomes through zk_protocol.
  *
- * Requests of a session are answered in the order in which they came (docs/zookeeper.md, "Order"):
- * a read waits until all that was asked before it is answered; then it reads the tree of this
- * replica, which has applied them. A command goes on its way at once, unless a read before it would
- * show it. Watches are by path and of this replica: events of an entry leave before any answer that
- * shows it.
+ * The requests of a session are answered in arrival order (docs/zookeeper.md, "Order"). A read waits until all earlier
+ * requests are answered and then reads the local tree, which has applied them. A command is proposed at once, unless an
+ * earlier read could see its result. Watches are set by path and are local to this replica. The events of an entry are
+ * sent before any answer that shows the entry.
  *
- * Thread of the loop.
+ * All functions run on the event loop thread. A "turn" is one iteration of that loop.
  */
 #ifndef QUORUMFS_ZK_H
 #define QUORUMFS_ZK_H
@@ -46,61 +44,62 @@ struct tree_result;
 struct zk;
 struct zk_options;
 
-/* What all ZooKeeper clients of a replica share. `options` is copied. NULL: no memory. */
+/* Creates the state that all ZooKeeper clients of a replica share. Copies `options`. NULL: no memory. */
 struct zk *zk_new(const struct zk_options *options);
-void zk_free(struct zk *zk); /* NULL is fine; all clients have gone */
+void zk_free(struct zk *zk); /* accepts NULL; all clients must be closed */
 
-/* One packet of a client, without its length; all of a connection are. Not ERR_OK: close, as ZooKeeper
- * does. A SetWatches may come in parts (server/net/set_watches.h): the type of all but the last has
- * ZK_GOES_ON added, and these get no answer. */
+/* Handles one packet of a client, without its length prefix. On an error the caller closes the connection, as ZooKeeper
+ * does. A SetWatches may be split into several packets (server/net/set_watches.h): all but the last have ZK_GOES_ON
+ * added to their type and get no answer. */
 #define ZK_GOES_ON 0x40000000
 enum err zk_packet(struct replica *replica, struct client *client, const uint8_t *packet,
                    size_t len);
-/* So may a transaction, if the ensemble knows that: whole parts in each packet. */
+/* True if the feature level allows a transaction to be split too. Each packet then holds whole parts. */
 bool zk_takes_parts(const struct replica *replica);
-/* Long data of a request that is larger than ZK_PACKET_BYTES_MAX comes before the rest of it, in pieces. In its place
- * the rest has three be32: ZK_CUT_MARK (no length that a client can send), the number of the data, its length. */
+/* If a request exceeds ZK_PACKET_BYTES_MAX, its long data is cut out and arrives first, in pieces. In the rest of the
+ * request, three be32 replace the data: ZK_CUT_MARK (not a length that a client can send), the number of the data, and
+ * its length. */
 #define ZK_CUT_MARK        0x80000000u
 #define ZK_CUT_FIELD_BYTES 12u
-#define ZK_CUT_BYTES_MIN   1024u /* shorter data stays */
+#define ZK_CUT_BYTES_MIN   1024u /* shorter data is not cut out */
 #define ZK_PIECE_BYTES     (512u * KIB)
 
 struct zk_piece {
-    uint32_t data;   /* its number in the connection, from 1 */
+    uint32_t data;   /* number of the data in the connection, from 1 */
     uint32_t number; /* of the piece, from 0; all but the last have ZK_PIECE_BYTES */
     const uint8_t *bytes;
     size_t len;
 };
 
-/* The errors of zk_packet. */
+/* Handles one piece. Returns the same errors as zk_packet. */
 enum err zk_piece(struct replica *replica, struct client *client, const struct zk_piece *piece);
-/* Instead of all that: a four-letter word. It is answered, and the connection ends. ERR_MALFORMED:
- * there is no such word; ERR_MEMORY. */
+/* Answers a four-letter word, which a client sends instead of packets, and ends the connection. ERR_MALFORMED: unknown
+ * word; ERR_MEMORY. */
 enum err zk_word(struct replica *replica, struct client *client, const uint8_t name[static 4]);
-/* Appends what a word tells, without the question whether the configuration allows it. ERR_NO_NODE: there is no such
- * word, or its answer takes more than a turn. */
+/* Appends the answer to a word, even if the configuration does not allow the word. ERR_NO_NODE: the word is unknown, or
+ * its answer takes more than a turn. */
 enum err zk_word_text(struct replica *replica, const char *name, struct buffer *out);
-/* How large a packet may be: ZooKeeper's jute.maxbuffer. */
+/* The maximum packet size: ZooKeeper's jute.maxbuffer. */
 uint32_t zk_packet_bytes_max(const struct replica *replica);
-/* A packet was refused as it is larger. */
+/* Counts a packet that was refused for exceeding that size. */
 void zk_too_large(struct replica *replica);
 
-/* An entry is applied: its changes come next. */
+/* Call after an entry is applied, before its changes are reported. */
 void zk_events_begin(struct replica *replica, const struct tree_result *result);
-/* One of its changes, in their order, before anybody is told of it: listings know the names of now. */
+/* Updates the cached directory names. Call for each change, in order, before any client is notified of it. */
 void zk_names_told(struct replica *replica, const struct tree_change *change);
-/* Tells those who watch of the change of this record; NULL: there was no memory for it. */
+/* Notifies the clients that watch the change in `record`. `record` is NULL if there was no memory for it. */
 void zk_event(struct replica *replica, const struct tree_result *result,
               const struct history_record *record);
 
-/* This leader has applied a command of so many bytes. */
+/* Records the size of a command that this replica has applied as leader. */
 void zk_proposed(struct zk *zk, size_t bytes);
 
-/* Once a turn: clients leave when there is no leader for long, answers go on that waited for room
- * or are gathered. True: there is more to do at once. */
+/* Call once a turn. Disconnects clients after a long time without a leader, and continues answers that are being built
+ * or waited for send buffer space. Returns true if more work is ready. */
 bool zk_turn(struct replica *replica);
 
-/* A read of large data would begin anew for ever unless no entry is applied until it is done: some turns. */
+/* True if no entry may be applied for a few turns: a read of large data would otherwise restart forever. */
 bool zk_holds_tree(const struct zk *zk);
 
 #endif

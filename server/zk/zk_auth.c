@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who a ZooKeeper client is: its address, and what it has proved (scheme digest). And which ACLs it
- * may ask for. Called by zk_client.c and zk_write.c; judged are ACLs by the tree, at apply.
+ * The ids of a ZooKeeper client (its address and the identities it has proven, as by the scheme digest), and validation
+ * of the ACLs that it sets. The tree enforces ACLs when it applies a command.
  */
 #include <openssl/evp.h>
 #include <stdlib.h>
@@ -107,7 +107,7 @@ enum err zk_auth_add(const struct zk_options *options, struct zk_client *zk,
                      const struct jute_bytes *scheme, const struct jute_bytes *proof)
 {
     if (is_text(scheme, "ip")) {
-        return ERR_OK; /* it is known already */
+        return ERR_OK; /* the address is already an id */
     }
     return is_text(scheme, "digest") && !proof->is_null ? add_digest(options, zk, proof)
                                                         : ERR_ACCESS;
@@ -150,7 +150,7 @@ struct line {
     struct jute_bytes id;
 };
 
-/* `auth` stands for what the client has proved, which its address is not. */
+/* Expands `auth` to the ids that the client has proven. Its address is not one of them. */
 static enum err add_proved(struct buffer *out, uint32_t perms, const struct zk_client *zk)
 {
     enum err err = ERR_ACL_INVALID;
@@ -186,7 +186,7 @@ static enum err take_line(const struct line *line, const struct zk_client *zk, s
     acl.id_len = (uint16_t)line->id.len;
     if ((acl_is_scheme(&acl, "sasl") && !zk->knows_sasl) ||
         (acl_is_scheme(&acl, "x509") && !zk->knows_x509)) {
-        return ERR_ACL_INVALID; /* as ZooKeeper, where nobody could prove that */
+        return ERR_ACL_INVALID; /* as in ZooKeeper: no client could prove this id */
     }
     return acl_is_allowed(&acl) ? acl_append(out, &acl) : ERR_ACL_INVALID;
 }
@@ -208,7 +208,7 @@ static struct line read_line(struct jute_in *in)
     return line;
 }
 
-/* Whether one of the lines before this one is the same: ZooKeeper keeps the first. */
+/* True if an earlier line equals `line`. ZooKeeper keeps only the first. */
 static bool is_repeated(struct jute_in first, size_t before, const struct line *line)
 {
     for (size_t i = 0; i < before; i++) {

@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How many nodes lie below a path (getAllChildrenNumber). A tree of any size is counted some names at
- * a time: a small one at once by zk_read.c, others in turns by zk_list.c. What comes and goes while it
- * is counted may be counted or not.
+ * Counts the descendants of a path (getAllChildrenNumber), a page of names at a time, so the subtree may have any size.
+ * Nodes that are created or removed during the count may or may not be counted.
  *
- * Memory: of each directory on the way down, those of one page of its names that have children.
+ * Memory: for each level of the descent, the non-empty subdirectories found in one page of names.
  */
 #include <string.h>
 
 #include "server/zk/zk_internal.h"
 
-#define DIR_COST 8u /* to find a directory takes as long as to read so many names */
+#define DIR_COST 8u /* finding a directory costs as much as reading this many names */
 
-/* A directory that is to be counted, behind the name with this cookie. */
+/* A directory still to count, starting after the name with this cookie. */
 struct place {
     uint64_t ino;
     uint64_t cookie; /* UINT64_MAX: it is done */
@@ -76,7 +75,7 @@ enum err zk_below_begin(struct replica *replica, struct client *client, const ui
     return err;
 }
 
-/* Counts names of the last of the places; *left: how many more may be. */
+/* Counts names of the directory on top of the stack. *left is the remaining budget, in names. */
 static enum err count_page(struct tree *tree, struct zk_below *below, size_t *left)
 {
     static const struct tree_identity trusted = {.trusted = true};
@@ -95,7 +94,7 @@ static enum err count_page(struct tree *tree, struct zk_below *below, size_t *le
     }
     at = (struct tree_address){.ino = place.ino};
     err = tree_children(tree, &at, &trusted, place.cookie, count_child, &page, &attr, &is_end);
-    /* It may have gone meanwhile, or be a file now. */
+    /* The directory may have been removed meanwhile, or be a file now. */
     place.cookie = err != ERR_OK || is_end ? UINT64_MAX : page.cookie;
     memcpy(below->places.data + place_at, &place, sizeof place);
     below->total += page.count;

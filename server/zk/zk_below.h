@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How many nodes lie below a path, for getAllChildrenNumber: counted a page in a turn.
+ * Counts the descendants of a path for getAllChildrenNumber, one page per turn.
  */
 #ifndef QUORUMFS_ZK_BELOW_H
 #define QUORUMFS_ZK_BELOW_H
@@ -15,17 +15,17 @@ struct client;
 struct replica;
 struct tree;
 
-/* A count of what lies below a path. */
+/* A count in progress. */
 struct zk_below {
-    struct buffer places; /* directories on the way */
+    struct buffer places; /* stack of directories still to count */
     uint64_t total;
 };
 
-/* Begins what this getAllChildrenNumber asks for; zk_below_done has to come in any case. ERR_MEMORY, or
- * an error for the client. */
+/* Starts the count for a getAllChildrenNumber request. The caller must call zk_below_done even after an error. Returns
+ * ERR_MEMORY or an error for the client. */
 enum err zk_below_begin(struct replica *replica, struct client *client, const uint8_t *body,
                         size_t len, struct zk_below *out);
-/* Counts for a turn; *out_end: out->total is all. ERR_MEMORY. */
+/* Counts for one turn. Sets *out_end when below->total is final. ERR_MEMORY. */
 enum err zk_below_go_on(struct tree *tree, struct zk_below *below, bool *out_end);
 void zk_below_done(struct zk_below *below);
 

@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The order of a ZooKeeper client's requests. Handed requests by zk_client.c and outcomes by server/clients;
- * hands them on to zk_write.c, zk_read.c, zk_list.c and zk_reconfig.c.
+ * Orders the requests of a ZooKeeper client.
  *
  * Invariants:
- *   1. Answers leave in the order of the requests.
- *   2. No read shows a write that its session sent later: no command is on its way behind zk->barrier, the
- *      first call that may show it. The reads before that are made in the turn that applies the command
- *      before them, so each command finds its call at the head.
+ *   1. Answers are sent in request order.
+ *   2. No read sees a write that its session sent later. No command is proposed after zk->barrier, the first call that
+ *      could see it. Reads before the barrier run in the turn that applies the command before them, so each command
+ *      finds its call at the head of the queue.
  *   3. A call in zk->calls is counted in client->waiting, with its bytes.
- *   4. Commands are numbered without gaps from 1 in the epoch of the attachment.
+ *   4. Commands are numbered from 1, without gaps, in each epoch of the session.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -18,16 +17,16 @@
 #include "server/tree/tree_near.h"
 #include "server/zk/zk_internal.h"
 
-#define KEEP_BYTES (64u * KIB) /* of memory for the next answer */
+#define KEEP_BYTES (64u * KIB) /* buffer capacity kept for the next answer */
 
-/* Of the answers to all reads that commands are on their way behind: whether the client takes them is not
- * waited for. */
+/* Limit for the total answer size of quick reads. Later commands may already be proposed, so these reads cannot wait
+ * for the client to drain its send queue. */
 #define QUICK_BYTES_MAX (SEND_QUEUE_BYTES_MAX / 2)
 
-/* Of writes that were held and leave in one turn, about: 10 ms. */
+/* Approximate size of the held writes that are proposed in one turn: about 10 ms of work. */
 #define HELD_BYTES_TURN (256u * KIB)
 
-/* Whether no command may be on its way behind it. */
+/* True if no later command may be proposed while `call` is pending. */
 static bool is_barrier(const struct zk_call *call)
 {
     switch (call->state) {
@@ -92,7 +91,7 @@ static void call_answered(struct replica *replica, struct client *client, struct
 
 /* ---- reads ---- */
 
-/* What a native client would have asked for instead. */
+/* The equivalent request type of the native protocol. */
 static unsigned kind_of(int32_t type)
 {
     return type == ZK_EXISTS                                     ? WIRE__REQUEST__BODY_LOOKUP
@@ -101,7 +100,7 @@ static unsigned kind_of(int32_t type)
                                                                  : WIRE__REQUEST__BODY_DATA;
 }
 
-/* False: it takes more than a turn, and is not answered yet. */
+/* Returns false, without answering, if the read takes more than a turn. */
 static bool read_now(struct replica *replica, struct client *client, const struct zk_call *header,
                      const uint8_t *body, size_t len)
 {
@@ -120,7 +119,7 @@ static bool read_now(struct replica *replica, struct client *client, const struc
     return is_answered;
 }
 
-/* Whether the node that is asked for can be looked up without waiting for the disk, which would hold up all clients. */
+/* True if the requested node can be read without waiting for the disk, which would block all clients. */
 static bool is_near(struct replica *replica, int32_t type, const uint8_t *body, size_t len)
 {
     const struct tree_rest rest = {.bytes = type == ZK_GET_DATA ? DATA_CHUNK_BYTES : 0,
@@ -143,7 +142,8 @@ static bool is_near(struct replica *replica, int32_t type, const uint8_t *body, 
     return is_near;
 }
 
-/* The store fetches no more rows at a time, so of those that wait for some only the first ones are looked at. */
+/* Like is_near, but checks only the first stalled clients: the store fetches at most ROWS_FETCHED_MAX rows at a
+ * time. */
 static bool is_near_now(struct replica *replica, int32_t type, const uint8_t *body, size_t len)
 {
     struct zk *zk = replica->zk;
@@ -158,7 +158,8 @@ static bool is_near_now(struct replica *replica, int32_t type, const uint8_t *bo
     return false;
 }
 
-/* Who asks for much without reading it waits, and so does what many ask for at once. */
+/* True if the read may run now. It waits if its client has many unread answers, if its rows are not in memory, or if it
+ * is large and many clients ask for large answers at once. */
 static bool has_room(struct replica *replica, struct client *client, int32_t type,
                      const uint8_t *body, size_t len)
 {
@@ -186,7 +187,7 @@ static void unstall(struct zk *all, struct zk_client *zk)
     }
 }
 
-/* Whether commands may be on their way behind a read that has to wait. */
+/* Decides whether a queued read is quick, that is, whether later commands may be proposed before it runs. */
 static void judge_read(struct replica *replica, struct client *client, struct zk_call *header,
                        const uint8_t *body, size_t len)
 {
@@ -198,7 +199,7 @@ static void judge_read(struct replica *replica, struct client *client, struct zk
     header->quick_bytes = header->is_quick ? bytes : 0;
 }
 
-/* The first call is a read that takes its time after all. */
+/* Makes the first call the barrier: it is a read that cannot be answered at once after all. */
 static void hold_writes(struct zk_client *zk, struct zk_call *call)
 {
     CHECK_OP(zk->proposed, ==, 0u);
@@ -206,7 +207,7 @@ static void hold_writes(struct zk_client *zk, struct zk_call *call)
     zk->barrier = call;
 }
 
-/* The read whose turn it is. */
+/* Runs the read at the head of the queue. Returns false if it is not answered yet. */
 static bool read_in_turn(struct replica *replica, struct client *client, struct zk_call *call)
 {
     struct zk_client *zk = zk_of(client);
@@ -227,7 +228,7 @@ static bool read_in_turn(struct replica *replica, struct client *client, struct 
     return false;
 }
 
-/* ---- whose turn it is ---- */
+/* ---- the first call ---- */
 
 static void answer_sync(struct replica *replica, struct client *client, const struct zk_call *call)
 {
@@ -261,8 +262,8 @@ static void reconfigure(struct replica *replica, struct client *client, struct z
     }
 }
 
-/* Without a leader a client only reads. Its session, if the ensemble has one, ends by its timeout. False: this is
- * no change. */
+/* Refuses a change in a read-only session, which exists only without a leader. If the ensemble knows the session, it
+ * ends by its timeout. Returns false if the call is not a change. */
 static bool refuse_change(struct replica *replica, struct client *client,
                           const struct zk_call *call)
 {
@@ -281,7 +282,7 @@ static bool refuse_change(struct replica *replica, struct client *client,
     return true;
 }
 
-/* The first call. False: it is not answered yet. */
+/* Tries to answer the first call. Returns false if it is not answered yet. */
 static bool answer(struct replica *replica, struct client *client, struct zk_call *call)
 {
     if (call->state == CALL_SYNCED) {
@@ -329,8 +330,8 @@ static enum err propose(struct replica *replica, struct client *client, struct z
     return err;
 }
 
-/* A read that was a barrier when it came, as many were before it, may be none any more: if the client has
- * taken enough to be read again. The first call stays one: what it waits for is not a command. */
+/* A read that became a barrier because many reads preceded it is checked again once the client has drained enough of
+ * its send queue. The first call stays a barrier, because it is not waiting for a command. */
 static bool is_barrier_still(struct replica *replica, struct client *client, struct zk_call *call)
 {
     const struct replica_env *env = &replica->env;
@@ -346,7 +347,7 @@ static bool is_barrier_still(struct replica *replica, struct client *client, str
     return is_barrier(call);
 }
 
-/* Parts of a transaction leave, and only its end is answered. */
+/* Proposes early parts of a transaction. Only the last packet gets an answer. */
 static enum err propose_parts(struct replica *replica, struct client *client, struct zk_call *call)
 {
     enum err err = zk_write_part(replica, client, call->body, call->len);
@@ -356,7 +357,7 @@ static enum err propose_parts(struct replica *replica, struct client *client, st
     return err;
 }
 
-/* The barrier may have gone: commands leave up to the next, or as many as a turn has time for. */
+/* Proposes held writes up to the next barrier, or as many as fit into one turn. */
 static void propose_held(struct replica *replica, struct client *client)
 {
     struct zk_client *zk = zk_of(client);
@@ -386,7 +387,7 @@ static void propose_held(struct replica *replica, struct client *client)
 
 /* ---- all ---- */
 
-/* Nothing is begun any more for a client whose connection, or session, has its end on its way. */
+/* Runs the queued calls. Starts none once the client's connection or session is ending. */
 static void run_calls(struct replica *replica, struct client *client)
 {
     struct zk_client *zk = zk_of(client);
@@ -418,7 +419,7 @@ void zk_applied_call(struct replica *replica, struct client *client, uint64_t nu
     struct jute_out out;
 
     (void)tell_me;
-    /* Long data has no call, and those that the end of the session refuses have no order. */
+    /* Long data has no call, and commands refused because the session ended may finish in any order. */
     if (call != NULL && call->state == CALL_PROPOSED && call->number == number) {
         if (result->err == ERR_ACCESS) {
             zk_log_refusal(replica, client);
@@ -446,7 +447,7 @@ static void synced(struct replica *replica, struct client *client, struct wait *
     run_calls(replica, client);
 }
 
-/* Parts of a transaction: they have no answer, and no call if they leave at once. */
+/* Accepts early parts of a transaction. They get no answer, and need a call only if they are held. */
 static enum err take_parts(struct replica *replica, struct client *client, struct zk_call *header,
                            const uint8_t *body, size_t len)
 {
@@ -471,7 +472,8 @@ static enum err take_write(struct replica *replica, struct client *client, struc
 
     zk->written_bytes =
         TAILQ_EMPTY(&zk->calls) || bytes > zk->written_bytes ? bytes : zk->written_bytes;
-    /* The tree has room for little more than one request of that size (STAGED_BYTES_MAX): while it waits, few may come. */
+    /* Count the long data of a held write to throttle the client: the tree can stage little more than one request of
+     * that size (STAGED_BYTES_MAX). */
     header->held_bytes = is_held ? zk->pieces.bytes : 0;
     zk_pieces_name(zk, header);
     header->state = is_held ? CALL_HELD : CALL_PROPOSED;
@@ -507,7 +509,7 @@ enum err zk_take_ordered(struct replica *replica, struct client *client, struct 
         return take_write(replica, client, header, body, len);
     }
     if (header->goes_on && !is_read) {
-        return ERR_OK; /* The end of the transaction is refused. */
+        return ERR_OK; /* The last packet will get the refusal. */
     }
     if (is_first && is_read && has_room(replica, client, header->type, body, len) &&
         read_now(replica, client, header, body, len)) {
@@ -550,7 +552,7 @@ void zk_stalled_turn(struct replica *replica)
     all->has_held = false;
     all->far_count = 0;
     all->is_looking_again = true;
-    while (zk != NULL) { /* Those that stay come behind the last one. */
+    while (zk != NULL) { /* Clients that stall again are queued after `last`. */
         struct zk_client *next = zk != last ? TAILQ_NEXT(zk, in_stalled) : NULL;
         unstall(all, zk);
         run_calls(replica, zk->client);

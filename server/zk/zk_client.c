@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A ZooKeeper client's connection: the session at its start, then its packets, which the rim hands over,
- * and the headers of all answers. Requests go on to zk_calls.c.
+ * The connection of a ZooKeeper client: session setup, dispatch of its packets, and the headers of all answers.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,13 +12,14 @@
 #include "common/version.h"
 #include "server/zk/zk_internal.h"
 
-#define LEADERLESS_MS   1000u /* an election takes less; no session may expire before it moves */
-#define AUTH_ZXID       0     /* as ZooKeeper answers these: outside of the order of changes */
+/* Longer than an election; clients must move before their sessions expire. */
+#define LEADERLESS_MS   1000u
+#define AUTH_ZXID       0 /* as in ZooKeeper: auth answers are not ordered with changes */
 #define UNKNOWN_ZXID    UINT64_MAX
 #define CONNECT_VERSION 0
-/* Part of the ids of sessions that only read: those of others are the numbers of entries, far below. */
+/* Set in the ids of read-only sessions. Other session ids are log indexes, which are far smaller. */
 #define READ_ONLY_SESSION (1ull << 62)
-#define WATCHES_PAGE      4000u /* of clients that have gone: dropped in a turn */
+#define WATCHES_PAGE      4000u /* watches of closed clients dropped per turn */
 
 /* ---- all clients ---- */
 
@@ -55,7 +55,7 @@ struct zk *zk_new(const struct zk_options *options)
     return zk;
 }
 
-/* One of them may have had 400,000 watches. */
+/* Frees a closed client in steps, because it may have 400,000 watches. */
 static void forget_gone(struct zk *all, size_t watches_max)
 {
     struct zk_client *zk = LIST_FIRST(&all->gone);
@@ -196,7 +196,7 @@ bool zk_take_multi_header(struct jute_in *in, int32_t *out_type)
     return !in->bad && !is_end;
 }
 
-/* Fills in the length. False: out->err tells why there can be no such packet. */
+/* Fills in the length. Returns false, with the cause in out->err, if the packet cannot be sent. */
 static bool packet_end(struct jute_out *out)
 {
     if (out->err == ERR_OK && out->buffer->len - 4 > INT32_MAX) {
@@ -223,7 +223,7 @@ void zk_client_end(struct replica *replica, struct client *client, const char *r
     client_end(replica, client, reason);
 }
 
-/* There can be no answer. */
+/* Ends the connection because an answer could not be built. */
 static void give_up(struct replica *replica, struct client *client, enum err err)
 {
     if (err == ERR_TOO_BIG) {
@@ -287,8 +287,8 @@ static void refuse_session(struct replica *replica, struct client *client)
     client_end(replica, client, "no such session");
 }
 
-/* A session of this connection only. One that the client had goes on by its name: whether it is still there is
- * known to a majority, which the client meets later. */
+/* Opens a session that exists only on this connection. A client that already has a session keeps its id. Only a
+ * majority knows whether that session is still alive, so the client finds out later. */
 static void open_read_only(struct replica *replica, struct client *client, uint64_t session,
                            const struct jute_bytes *password)
 {
@@ -306,7 +306,7 @@ static void open_read_only(struct replica *replica, struct client *client, uint6
     answer_connect(replica, client, &result);
 }
 
-/* It does not tell who it is. */
+/* Names the client after its address: the protocol carries no client name. */
 static void set_name(struct client *client)
 {
     const char *address = client->origin.address;
@@ -317,8 +317,7 @@ static void set_name(struct client *client)
     (void)snprintf(client->name.program, sizeof client->name.program, "ZooKeeper client");
 }
 
-/* The first packet of a connection. Not ERR_OK: it is closed, so that the client tries another
- * replica. */
+/* Handles the first packet. An error closes the connection, so that the client tries another replica. */
 static enum err take_connect(struct replica *replica, struct client *client, const uint8_t *packet,
                              size_t len)
 {
@@ -328,10 +327,10 @@ static enum err take_connect(struct replica *replica, struct client *client, con
     int32_t timeout_ms = jute_int(&in);
     uint64_t session = (uint64_t)jute_long(&in);
     struct jute_bytes password = jute_bytes(&in);
-    bool knows_read_only = in.left > 0; /* Clients before 3.4 do not. */
+    bool knows_read_only = in.left > 0; /* Clients before 3.4 omit the flag. */
     bool is_read_only = replica->zk->serves_read_only && knows_read_only && jute_bool(&in);
 
-    /* As in ZooKeeper: any version will do, and so will whatever stands behind. */
+    /* As in ZooKeeper, any version and any trailing bytes are accepted. */
     (void)version;
     zk_of(client)->asked = true;
     zk_of(client)->knows_read_only = knows_read_only;
@@ -343,7 +342,7 @@ static enum err take_connect(struct replica *replica, struct client *client, con
         return ERR_NOT_READY;
     }
     if (zxid_seen > (int64_t)zk_applied(replica)) {
-        return ERR_NOT_READY; /* It has seen what this replica has not. */
+        return ERR_NOT_READY; /* The client has seen a newer state than this replica has. */
     }
     client->phase = CLIENT_GREETED;
     zk_of(client)->timeout_ms = clamp_timeout(&replica->zk->options, timeout_ms);
@@ -367,7 +366,7 @@ static enum err take_connect(struct replica *replica, struct client *client, con
 
 static void opened(struct replica *replica, struct client *client, const struct tree_result *result)
 {
-    if (result->err == ERR_LIMIT) { /* It may try again: no session would be final. */
+    if (result->err == ERR_LIMIT) { /* Let it retry: the answer "no session" would be final. */
         client_end(replica, client, "too many sessions");
         return;
     }
@@ -422,7 +421,7 @@ static enum err take_request(struct replica *replica, struct client *client, con
     }
     if (!zk_of(client)->is_read_only &&
         (client->phase != CLIENT_ATTACHED || client->session == 0)) {
-        /* It asks before it has a session, or the end of this connection is on its way. */
+        /* A request before the session exists is an error. While the connection closes, requests are ignored. */
         return client->phase == CLIENT_ATTACHED ? ERR_OK : ERR_MALFORMED;
     }
     if (zk_is_write(header.type) || zk_is_read(header.type) || header.type == ZK_SYNC ||
@@ -518,7 +517,7 @@ static void closed(struct replica *replica, struct client *client)
 }
 
 const struct client_protocol zk_protocol = {
-    .needs_session = true, /* what comes behind the first packet belongs to the session */
+    .needs_session = true, /* all packets after the first belong to the session */
     .opened = opened,
     .applied = zk_applied_call,
     .members_told = zk_reconfig_told,
@@ -527,7 +526,7 @@ const struct client_protocol zk_protocol = {
 
 /* ---- the turn ---- */
 
-/* Those who can do nothing here now. */
+/* True if this replica can no longer serve the client. */
 static bool is_useless(const struct replica *replica, const struct zk_client *client)
 {
     if (!client->is_read_only) {
@@ -569,7 +568,8 @@ static void follow_leader(struct replica *replica)
     if (replica->now_ms - zk->leaderless_ms < LEADERLESS_MS) {
         return;
     }
-    zk->leaderless_ms = replica->now_ms; /* Those that come meanwhile have their time, too. */
+    /* Clients that connect meanwhile get a grace period too. */
+    zk->leaderless_ms = replica->now_ms;
     zk->serves_read_only = zk->options.read_only;
     close_useless(replica, "no leader");
 }

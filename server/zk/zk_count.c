@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What is counted of ZooKeeper clients: packets, latencies, sizes, connections of an address. Told by
- * zk_client.c; asked by zk_words.c. Times are those of the turns, in milliseconds, as ZooKeeper
- * counts them.
+ * Statistics of ZooKeeper clients: packets, latencies, sizes and connections per address. Times are taken once a turn
+ * and are in milliseconds, as in ZooKeeper.
  *
- * Invariant: an address is in the table while clients of it are counted.
+ * Invariant: an address is in the table as long as it has counted connections.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,7 +14,7 @@
 #include "common/table.h"
 #include "server/zk/zk_internal.h"
 
-#define NONE UINT64_MAX /* of ZooKeeper's -1 as an xid or zxid */
+#define NONE UINT64_MAX /* ZooKeeper's -1 as an xid or zxid */
 
 /* ---- counts ---- */
 
@@ -162,7 +161,7 @@ struct zk_address {
     UT_hash_handle hh;
     size_t count;
     size_t len;
-    char text[]; /* the key, and the address without the port */
+    char text[]; /* the host's key and the address without its port */
 };
 
 static struct zk_address *address_add(struct zk *zk, const char *text, size_t len)
@@ -193,7 +192,7 @@ enum err zk_address_take(struct zk *zk, struct client *client)
     if (colon == NULL || max == 0) {
         return ERR_OK;
     }
-    /* Hosts behind one address have keys of their own. */
+    /* Hosts that share an address are told apart by their keys. */
     size_t len = (size_t)snprintf(text, sizeof text, "%" PRIu64 " %.*s", client->origin.key,
                                   (int)(colon - from), from);
     HASH_FIND(hh, zk->addresses, text, len, address);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What is counted of ZooKeeper clients. A part of zk_internal.h, which others include.
+ * Statistics of ZooKeeper clients. Include it through zk_internal.h.
  */
 #ifndef QUORUMFS_ZK_COUNT_H
 #define QUORUMFS_ZK_COUNT_H
@@ -25,18 +25,18 @@ struct zk_latency {
     uint64_t max;
 };
 
-/* What is counted of a connection, and of all since the start; crst and srst begin anew. */
+/* Counters of one connection, or of all connections since the start. crst and srst reset them. */
 struct zk_counts {
     uint64_t received; /* packets */
     uint64_t sent;
     struct zk_latency latency;
 };
 
-/* The rest of what `cons` shows of a connection. */
+/* The last answered request of a connection, as `cons` shows it. */
 struct zk_last {
     int32_t type;  /* of the request; 0: none yet */
     int64_t xid;   /* -1: none yet */
-    uint64_t zxid; /* the same */
+    uint64_t zxid; /* -1: none yet */
     uint64_t answered_ms;
     uint64_t latency_ms;
 };
@@ -54,17 +54,17 @@ struct zk_address;
 
 void zk_count_received(struct replica *replica, struct client *client, size_t bytes);
 void zk_count_sent(struct replica *replica, struct client *client, size_t bytes);
-/* A request of that type that came at `came_ms` is answered now. */
+/* Records the answer to a request that arrived at `came_ms`. */
 void zk_count_answer(struct replica *replica, struct client *client, int32_t xid, int32_t type,
                      uint64_t came_ms);
 void zk_count_reset_client(struct zk_client *zk);
 void zk_count_reset(struct zk *zk);
-/* As ZooKeeper shows it: four digits at most, one at least. */
+/* Appends the average latency in ZooKeeper's format: one to four decimal places. */
 enum err zk_put_average(struct buffer *out, const struct zk_latency *latency);
-/* In four letters; NA: none. */
+/* ZooKeeper's short name of the last operation; "NA" if there is none. */
 const char *zk_last_operation(const struct zk_last *last);
-/* Counts a new connection for its address, unless that is a unix socket. ERR_LIMIT: it has too many;
- * ERR_MEMORY. */
+/* Counts a new connection against its address; unix sockets are not counted. ERR_LIMIT: the address has too many
+ * connections; ERR_MEMORY. */
 enum err zk_address_take(struct zk *zk, struct client *client);
 void zk_address_release(struct zk *zk, struct zk_client *client);
 

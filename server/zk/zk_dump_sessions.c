@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The four-letter word dump: when sessions and connections end, and the ephemeral nodes. There may be 65,000
- * sessions with a million nodes, so it is made by steps of zk_report.c, which calls this. The texts are
- * ZooKeeper 3.8's.
+ * The four-letter word `dump`: expiry times of sessions and connections, and the ephemeral nodes. There may be 65,000
+ * sessions with a million nodes, so the answer is built in steps (zk_report.h). The texts are ZooKeeper 3.8's.
  *
  *     SESSIONS --(all gathered)--> SESSION_LINES --> NODES --> CONNECTIONS --(all gathered)--> CONNECTION_LINES
  */
@@ -15,7 +14,7 @@
 
 #define DATE_BYTES    64u
 #define SESSIONS_PAGE 200u /* gathered in one step */
-#define NODE_COST     4u   /* steps: to find its path takes some look-ups */
+#define NODE_COST     4u   /* in steps: finding a path takes several lookups */
 
 enum dump_step {
     SESSIONS,
@@ -25,23 +24,23 @@ enum dump_step {
     CONNECTION_LINES,
 };
 
-/* A session or connection and when it ends, in monotonic ms. */
+/* A session or connection and its expiry time, in monotonic ms. */
 struct ending {
     uint64_t at_ms; /* the end of its tick */
     uint64_t session;
-    size_t address; /* of a connection: where its text begins in zk_dump.addresses */
+    size_t address; /* for a connection: offset in zk_dump.addresses */
 };
 
 struct zk_dump {
     enum dump_step step;
     struct buffer endings; /* struct ending */
     struct buffer addresses;
-    size_t at;       /* the ending that comes next */
-    size_t left;     /* endings of the set that is being written */
-    uint64_t after;  /* NODES: the last one of the session that was looked at; 0: none */
-    bool has_head;   /* NODES: the number of the session is written */
+    size_t at;       /* index of the next ending */
+    size_t left;     /* endings left in the current set */
+    uint64_t after;  /* NODES: the session's last visited inode; 0: none */
+    bool has_head;   /* NODES: the session id has been written */
     size_t owners;   /* sessions with ephemeral nodes */
-    bool is_leading; /* when it began; followers know no ends of sessions */
+    bool is_leading; /* at the start of the dump; followers know no expiry times */
 };
 
 void zk_dump_free(struct zk_dump *dump)
@@ -59,9 +58,9 @@ static struct ending *endings_of(const struct zk_dump *dump, size_t *out_count)
     return (struct ending *)(void *)dump->endings.data;
 }
 
-/* ---- what is gathered ---- */
+/* ---- gathering ---- */
 
-/* Sessions that end within one tick stand together. */
+/* Sessions that expire in the same tick form one set. */
 static uint64_t end_of_tick(uint64_t ms)
 {
     return (ms / ZK_TICK_MS + 1) * ZK_TICK_MS;
@@ -85,13 +84,13 @@ static bool gather_session(void *arg, const struct tree_session *session)
         return false;
     }
     page->left--;
-    /* A follower's peer shows the timeouts, as it knows no ends. */
+    /* A follower knows no expiry times and shows the timeouts instead. */
     ending.at_ms = page->dump->is_leading ? ending.at_ms : session->timeout_ms;
     page->err = buffer_append(&page->dump->endings, &ending, sizeof ending);
     return page->err == ERR_OK;
 }
 
-/* *out_end: these were all. */
+/* Gathers one page of sessions. Sets *out_end after the last. */
 static enum err gather_sessions(struct replica *replica, struct zk_dump *dump, bool *out_end)
 {
     struct page page = {.replica = replica, .dump = dump, .left = SESSIONS_PAGE};
@@ -166,7 +165,7 @@ static size_t count_sets(const struct ending *endings, size_t count)
     return sets;
 }
 
-/* Begins the lines of what was gathered; `what` is Session or Connections. */
+/* Sorts the gathered endings and writes their heading. `what` is "Session" or "Connections". */
 static enum err put_sets(struct zk_dump *dump, const char *what, struct buffer *out)
 {
     size_t count = 0;
@@ -180,7 +179,7 @@ static enum err put_sets(struct zk_dump *dump, const char *what, struct buffer *
     return buffer_printf(out, "%s Sets (%zu)/(%zu):\n", what, count_sets(endings, count), count);
 }
 
-/* The line of the next ending, behind that of its set. */
+/* Writes the next ending, preceded by a heading if it starts a set. */
 static enum err put_ending(const struct replica *replica, struct zk_dump *dump, struct buffer *out)
 {
     size_t count = 0;
@@ -226,7 +225,7 @@ struct nodes {
     struct buffer *out;
     struct buffer path;
     uint64_t session;
-    size_t *left; /* steps of this turn */
+    size_t *left; /* steps left in this turn */
     enum err err;
 };
 
@@ -250,7 +249,7 @@ static bool put_node(void *arg, uint64_t ino)
     return true;
 }
 
-/* Those of the session that comes next, as many as this turn allows. */
+/* Writes as many ephemeral nodes of the current session as this turn allows. */
 static enum err put_nodes(struct replica *replica, struct zk_report *report, struct buffer *out)
 {
     struct zk_dump *dump = report->dump;

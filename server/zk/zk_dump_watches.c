@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Four-letter words about watches: wchs, wchc, wchp. Called by zk_words.c and zk_report.c; the texts are
- * ZooKeeper 3.8's.
+ * The four-letter words about watches: wchs, wchc, wchp. The texts are ZooKeeper 3.8's.
  */
 #include <inttypes.h>
 
 #include "server/zk/zk_internal.h"
 
-/* ---- watches: of data, as in ZooKeeper ---- */
+/* ---- data watches only, as in ZooKeeper ---- */
 
 enum err zk_dump_watches(struct replica *replica, struct buffer *out)
 {
@@ -17,7 +16,7 @@ enum err zk_dump_watches(struct replica *replica, struct buffer *out)
                          sums.watchers, sums.paths, sums.watches);
 }
 
-/* The watches of a session below its number. */
+/* Lists each session id, followed by the paths that it watches. */
 static enum err put_by_session(struct replica *replica, struct zk_report *report,
                                struct buffer *out, bool *out_end)
 {
@@ -44,7 +43,7 @@ static enum err put_by_session(struct replica *replica, struct zk_report *report
     return err;
 }
 
-/* The sessions that watch a path below it. */
+/* Lists each path, followed by the sessions that watch it. */
 static enum err put_by_path(struct replica *replica, struct zk_report *report, struct buffer *out,
                             bool *out_end)
 {

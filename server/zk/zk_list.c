@@ -1,28 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads that take longer than a turn: of large directories, of several nodes at once, of how many lie
- * below one. A million names take seconds to read: each turn reads a page of one of these, while the
- * tree moves on and others are served. zk_client.c begins one when zk_read() has said that a turn is not
- * enough.
+ * Reads that take more than one turn: large directories, large data, multiRead, getEphemerals and descendant counts. A
+ * million names take seconds to read. Each turn therefore reads one page of one such read, while the tree keeps
+ * changing and other clients are served.
  *
- * The answer to a getChildren is not gathered: it may be larger than our memory, and many may ask. A
- * packet begins with its length, so the names are counted first. The moment in which that ends is the
- * state that is answered: the head leaves, the watch is set, and the names of that moment are read and
- * leave by pages, as fast as the client takes them (zk_names.c).
+ * A getChildren answer is streamed, because it may exceed our memory and many clients may ask. A packet begins with its
+ * length, so the names are counted first. The answer shows the state at the end of the count. At that moment the header
+ * is sent and the watch is set. The names of that state follow in pages, as fast as the client reads them (zk_names.c).
  *
- * As a rule the names of such a directory are in memory, or come there now (zk_roll.c). Then they need not be counted,
- * and what is sent are the names of the moment in which the head leaves, whatever changes behind it.
+ * Usually the names of such a directory are cached, or are loaded now (zk_roll.c), and need no count. The answer then
+ * shows the state when the header is sent, regardless of later changes.
  *
- * A multiRead is gathered, as its length is known only then; each of its parts is a state of its own,
- * none older than the one before it. It may name one node any number of times, so its answer has a
- * maximum, only one is gathered at a time, and none is begun while LARGE_ANSWERS_BYTES_MAX are unsent.
+ * A multiRead answer is "gathered" (built whole in memory), because its length is not known earlier. Each part shows
+ * its own state, never older than that of the previous part. A multiRead may name one node any number of times. So its
+ * answer has a maximum size, only one answer is gathered at a time, and none starts while LARGE_ANSWERS_BYTES_MAX are
+ * unsent.
  *
- * The answers to a getEphemerals and to a getData of a large node are gathered in the same way. All of them leave by
- * pages: a million paths take longer than a turn to be copied. Large data is read anew if the node changes meanwhile,
- * and if that does not end, while no entry is applied (zk_holds_tree).
+ * Answers to getEphemerals and to getData of a large node are gathered too. Gathered answers are sent in pages, because
+ * copying a million paths takes more than a turn. A read of large data restarts if the node changes. After repeated
+ * restarts, no entry is applied until the read ends (zk_holds_tree).
  *
- * Invariant: between the moment of the state that is answered by pages and the end of the answer the client is sent
- * nothing else: what comes for it is held, and lost with the rest if the connection ends.
+ * Invariant: from the moment whose state a paged answer shows until the end of that answer, the client is sent nothing
+ * else. Other packets for it are held, and are lost with the rest of the answer if the connection ends.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -35,42 +34,41 @@
 struct zk_listing {
     TAILQ_ENTRY(zk_listing) link;
     struct client *client;
-    struct zk_call *
-        call; /* the first of the client's; NULL: it is to be answered in this turn, or not at all */
-    const uint8_t *body; /* of the call */
+    struct zk_call *call; /* the client's first call; NULL: answer in this turn or not at all */
+    const uint8_t *body;  /* of the call */
     size_t len;
     bool has_begun;
-    struct buffer path;   /* memory for the one that is meant */
-    struct buffer packet; /* the answer; is_leaving: what is to leave next of it */
-    size_t left;          /* so much may be read in this turn: names, nodes, KiB of data */
+    struct buffer path;   /* buffer for the unescaped path */
+    struct buffer packet; /* the answer; if is_leaving, the bytes to send next */
+    size_t left;          /* budget of this turn, in names, nodes or KiB of data */
     enum err err;
 
-    struct zk_names names;        /* of the directory that is read */
-    struct zk_packed_view packed; /* or those that were in memory, */
+    struct zk_names names;        /* names read from the tree */
+    struct zk_packed_view packed; /* names from the cache, if is_packed */
     bool is_packed;
-    uint64_t awaited;     /* or will be: their directory; 0: none */
-    bool counts;          /* the names: they do not come into memory */
-    bool is_leaving;      /* the head of the answer has left */
-    size_t unsent;        /* bytes up to the end of the names */
-    size_t leaving_bytes; /* of a gathered answer that leaves */
-    struct buffer held;   /* behind them: the Stat, and what came for the client */
+    uint64_t awaited;     /* directory whose names are being cached; 0: none */
+    bool counts;          /* the names cannot be cached and are counted */
+    bool is_leaving;      /* sending the answer has begun */
+    size_t unsent;        /* bytes left up to the end of the names */
+    size_t leaving_bytes; /* size of a gathered answer that is being sent */
+    struct buffer held;   /* sent after the names: the Stat and held packets */
 
-    size_t part_at;        /* of a multiRead: where the next part is in the body, or this one */
-    size_t data_part_at;   /* and where it is in the packet, if it is long data */
+    size_t part_at;        /* multiRead: offset in `body` of the current or next part */
+    size_t data_part_at;   /* multiRead: offset in `packet` of a part with long data */
     struct zk_below below; /* of a getAllChildrenNumber */
     struct zk_owned owned; /* of a getEphemerals */
-    struct node_attr node; /* whose data is read: as it was when that was begun */
-    unsigned begun;        /* so often; 0: no data is being read */
+    struct node_attr node; /* the node being read, as it was when the read began */
+    unsigned begun;        /* attempts to read its data; 0: no data is being read */
 };
 
-/* The whole answer is in memory before it leaves. */
+/* True if the whole answer is built in memory before it is sent. */
 static bool is_gathered(const struct zk_listing *listing)
 {
     return listing->call->type == ZK_MULTI_READ || listing->call->type == ZK_GET_EPHEMERALS ||
            listing->call->type == ZK_GET_DATA;
 }
 
-/* The directory at a path, whose names the client may read. */
+/* Looks up the directory at `path` and checks that the client may list it. */
 static enum err find_dir(struct replica *replica, const struct client *client,
                          const struct jute_bytes *path, struct node_attr *out)
 {
@@ -78,7 +76,8 @@ static enum err find_dir(struct replica *replica, const struct client *client,
     struct tree_address at = zk_address_of(path);
     bool is_end = false;
 
-    return tree_children(replica->tree, &at, &who, /* behind all */ UINT64_MAX, /* each */ NULL,
+    return tree_children(replica->tree, &at, &who, /* after all names */ UINT64_MAX,
+                         /* each */ NULL,
                          /* arg */ NULL, out, &is_end);
 }
 
@@ -97,13 +96,13 @@ static void send_names(struct replica *replica, struct zk_listing *listing)
     }
 }
 
-/* Behind the names */
+/* The size of the Stat after the names, if the answer has one. */
 static size_t stat_bytes(const struct zk_listing *listing)
 {
     return listing->call->type == ZK_GET_CHILDREN2 ? STAT_BYTES : 0;
 }
 
-/* The answer is the state of now: makes what stands before and behind the names, and sets the watch. */
+/* Fixes the answer at the current state: builds the bytes before and after the names, and sets the watch. */
 static enum err begin_answer(struct replica *replica, struct zk_listing *listing,
                              const struct node_attr *dir, const struct jute_bytes *watched)
 {
@@ -124,7 +123,7 @@ static enum err begin_answer(struct replica *replica, struct zk_listing *listing
                                           watched->data, watched->len, WATCH_CHILD);
 }
 
-/* It is known how long the names are. */
+/* Sends the start of the answer, now that the size of the names is known. */
 static enum err send_head(struct replica *replica, struct zk_listing *listing, size_t names_bytes)
 {
     struct buffer *packet = &listing->packet;
@@ -141,7 +140,7 @@ static enum err send_head(struct replica *replica, struct zk_listing *listing, s
     return ERR_OK;
 }
 
-/* *out_end: all names are counted. */
+/* Counts one page of names. Sets *out_end after the last. */
 static enum err count_names(struct replica *replica, struct zk_listing *listing,
                             const struct node_attr *dir, bool *out_end)
 {
@@ -151,7 +150,8 @@ static enum err count_names(struct replica *replica, struct zk_listing *listing,
     return zk_names_read(&listing->names, replica->tree, &listing->left, out_end);
 }
 
-/* Another directory may have the path in the next turn. */
+/* Finds the size of the names, from the cache or by counting; sets *out_is_now once it is known. The path may lead to a
+ * different directory in each turn. */
 static enum err find_names(struct replica *replica, struct zk_listing *listing,
                            const struct node_attr *dir, size_t *out_bytes, bool *out_is_now)
 {
@@ -159,7 +159,7 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
     enum err err = ERR_OK;
 
     if (!listing->counts) {
-        /* What was awaited in vain is too long, or there is no memory. */
+        /* Do not load twice: an awaited roll that has vanished was too large or ran out of memory. */
         roll = zk_roll_find(replica, dir, /* may_begin */ listing->awaited != dir->ino);
         listing->counts = roll == NULL;
         listing->awaited = dir->ino;
@@ -176,7 +176,7 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
     return err;
 }
 
-/* Finds the directory, and the moment whose state is answered. */
+/* Finds the directory and, once the size of its names is known, starts the answer with the current state. */
 static enum err find_moment(struct replica *replica, struct zk_listing *listing)
 {
     struct jute_in in = jute_in(listing->body, listing->len);
@@ -239,11 +239,11 @@ bool zk_list_hold(struct zk_client *client, const struct buffer *packet)
     return true;
 }
 
-/* ---- what is gathered, and leaves by pages ---- */
+/* ---- sending in pages ---- */
 
 #define LEAVE_BYTES_PAGE (256u * KIB)
 
-/* All of it is there: the packet leaves from the next turn on. */
+/* Finishes a gathered answer. Sending starts in the next turn. */
 static void begin_leaving(struct replica *replica, struct zk_listing *listing)
 {
     struct buffer *packet = &listing->packet;
@@ -259,7 +259,7 @@ static void begin_leaving(struct replica *replica, struct zk_listing *listing)
     replica->zk->gathered = NULL;
 }
 
-/* The same for names that were in memory. */
+/* Sends one page of cached names. */
 static void leave_packed(struct replica *replica, struct zk_listing *listing, bool *out_end)
 {
     const struct buffer *names = NULL;
@@ -288,10 +288,10 @@ static void leave(struct replica *replica, struct zk_listing *listing, bool *out
 /* ---- data by pages ---- */
 
 #define DATA_BYTES_PAGE (1u * MIB)
-#define DATA_BEGUN_MAX  3u /* then the tree waits for it */
+#define DATA_BEGUN_MAX  3u /* attempts; then applying pauses for the read */
 #define LENGTH_BYTES    4u
 
-/* Another state of the node, or the first one: its data comes from the start on. */
+/* Starts reading the node's data, or restarts because the node has changed. */
 static enum err begin_data(struct zk_listing *listing, const struct node_attr *node, size_t at)
 {
     struct buffer *packet = &listing->packet;
@@ -304,14 +304,14 @@ static enum err begin_data(struct zk_listing *listing, const struct node_attr *n
         return ERR_TOO_BIG;
     }
     err = buffer_append_be32(packet, 0);
-    /* At once: to copy it into more memory later takes longer than a turn. */
+    /* Reserve all space now: copying into a larger buffer later would take more than a turn. */
     return err == ERR_OK && buffer_reserve(packet, node->data_bytes + STAT_BYTES) == NULL
                ? ERR_MEMORY
                : err;
 }
 
-/* Puts the next page of the data of a node into the packet, where it begins `at` its length. *out_end: that was all,
- * and the Stat is there too. */
+/* Appends the next page of a node's data to the packet. `at` is the offset of the data's length field. After the last
+ * page, appends the Stat and sets *out_end. */
 static enum err gather_data(struct replica *replica, struct zk_listing *listing,
                             const struct jute_bytes *path, size_t at, bool *out_end)
 {
@@ -347,7 +347,7 @@ bool zk_holds_tree(const struct zk *zk)
 
 /* ---- multiRead ---- */
 
-/* Reads the header of a part, and what it asks for. False: that was the last one, or the packet is bad. */
+/* Reads the header and path of the next part. Returns false at the end or if the packet is malformed. */
 static bool next_part(struct jute_in *in, int32_t *out_type, struct jute_bytes *out_path)
 {
     if (!zk_take_multi_header(in, out_type)) {
@@ -391,7 +391,7 @@ static bool ends_answer(enum err err)
     return err == ERR_MEMORY || err == ERR_TOO_BIG;
 }
 
-/* Puts an error in the place of what a part has written since `before`. */
+/* Replaces the output of a part, from offset `before` on, with an error. */
 static enum err fail_part(struct zk_listing *listing, size_t before, enum err err)
 {
     struct jute_out out = {.buffer = &listing->packet};
@@ -405,7 +405,7 @@ static enum err fail_part(struct zk_listing *listing, size_t before, enum err er
     return out.err;
 }
 
-/* Data of a node, if it is long by pages; *out_end: that was all of it. */
+/* Writes a getData part, in pages if the data is long. *out_end stays true if the part is complete. */
 static enum err put_data_part(struct replica *replica, struct zk_listing *listing,
                               const struct jute_bytes *path, bool *out_end)
 {
@@ -442,7 +442,7 @@ static enum err put_data_part(struct replica *replica, struct zk_listing *listin
     return fail_part(listing, before, err);
 }
 
-/* Names of a directory, as it is when its part begins; *out_end: that was all of them. */
+/* Writes a getChildren part, with the names as of the part's start. Sets *out_end after the last name. */
 static enum err put_names_part(struct replica *replica, struct zk_listing *listing,
                                const struct jute_bytes *path, bool *out_end)
 {
@@ -541,7 +541,7 @@ static enum err count_below(struct replica *replica, struct zk_listing *listing,
 
 /* ---- getData of a large node ---- */
 
-#define DATA_LENGTH_AT 20u /* behind the header */
+#define DATA_LENGTH_AT 20u /* after the header */
 
 static enum err list_data(struct replica *replica, struct zk_listing *listing)
 {
@@ -564,7 +564,7 @@ static enum err list_data(struct replica *replica, struct zk_listing *listing)
 
 /* ---- getEphemerals ---- */
 
-#define OWNED_COUNT_AT 20u /* behind the header */
+#define OWNED_COUNT_AT 20u /* after the header */
 
 static enum err list_owned(struct replica *replica, struct zk_listing *listing)
 {
@@ -600,8 +600,8 @@ static void free_listing(struct zk *zk, struct zk_listing *listing)
     free(listing);
 }
 
-/* The names have left, and now all that waited for it: the end of the answer, and each packet by itself. ZooKeeper's C
- * client overlooks a second one in a record of TLS (net/stream_write.c). */
+/* After the names, sends the end of the answer and then each held packet separately. ZooKeeper's C client overlooks a
+ * second packet in the same TLS record (net/stream_write.c). */
 static void send_held(struct replica *replica, struct zk_listing *listing)
 {
     const struct buffer *held = &listing->held;
@@ -632,7 +632,7 @@ static void answer(struct replica *replica, struct zk_listing *listing, enum err
     zk_answer_send(replica, listing->client, &out);
 }
 
-/* Ends a listing, whose call is answered with it. */
+/* Ends a listing and completes its call. */
 static void end(struct replica *replica, struct zk_listing *listing, enum err err)
 {
     struct client *client = listing->client;
@@ -683,7 +683,7 @@ static bool is_to_gather(const struct zk_listing *listing)
     return is_gathered(listing) && !listing->is_leaving;
 }
 
-/* A client that does not take its answer has to wait for the rest. */
+/* True if the listing can make progress. It pauses while its client does not read the answer. */
 static bool may_go_on(struct replica *replica, const struct zk_listing *listing)
 {
     const struct zk *zk = replica->zk;
@@ -701,7 +701,7 @@ static bool may_go_on(struct replica *replica, const struct zk_listing *listing)
                                         /* for_large */ is_to_gather(listing));
 }
 
-/* The one to go on with: whose last turn is the longest ago. NULL: none. */
+/* Picks the least recently served listing that can make progress. NULL: none. */
 static struct zk_listing *pick(struct replica *replica)
 {
     struct zk *zk = replica->zk;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Shows names that ZooKeeper does not allow, and understands what was shown. Used by all of server/zk where a name
- * or path comes in or leaves.
+ * Escapes names that ZooKeeper does not allow, and unescapes them. A "strange" name is one that needs escaping.
  */
 #include "server/zk/zk_name.h"
 
@@ -20,8 +19,8 @@ static int value_of(uint8_t digit)
     return at != NULL ? (int)(at - digits) : -1;
 }
 
-/* Takes %xx apart into `to`, which has room for the name. 0: there is none, or something that is no such
- * text. */
+/* Decodes %xx into `to`, which has room for `len` bytes. Returns the length, or 0 if the name has no escape or is not a
+ * valid escaped name. */
 static size_t decode(const uint8_t *name, size_t len, uint8_t *to)
 {
     size_t count = 0;
@@ -44,12 +43,12 @@ static size_t decode(const uint8_t *name, size_t len, uint8_t *to)
     return any && memchr(to, '/', count) == NULL && memchr(to, '\0', count) == NULL ? count : 0;
 }
 
-/* Whether it is not shown as it is. */
+/* True if the name needs escaping. */
 static bool is_strange(const uint8_t *name, size_t len)
 {
     uint8_t inner[NAME_BYTES_MAX];
 
-    /* Each round is shorter. */
+    /* The loop ends because each round shortens the name. */
     while (len <= sizeof(inner)) {
         if (!tree_zookeeper_name_is_valid(name, len)) {
             return true;
@@ -66,7 +65,7 @@ static bool is_strange(const uint8_t *name, size_t len)
     return false;
 }
 
-/* How many bytes at the start are one character that ZooKeeper allows; 0: none. */
+/* The length of the first character if it needs no escape; else 0. */
 static size_t allowed_at(const uint8_t *name, size_t len)
 {
     for (size_t count = 1; count <= 3 && count <= len; count++) {
@@ -115,7 +114,7 @@ static void put_strange(struct jute_out *out, const uint8_t *name, size_t len)
     }
 }
 
-/* A name without its length. */
+/* Writes a name without a length prefix. */
 static void put_name(struct jute_out *out, const uint8_t *name, size_t len)
 {
     if (is_strange(name, len)) {
@@ -152,7 +151,7 @@ void zk_path_put(struct jute_out *out, const uint8_t *path, size_t len)
     }
     jute_put_int(out, 0);
     for (size_t at = 0; at < len && out->err == ERR_OK;) {
-        size_t end = name_end(path, len, at + 1); /* behind its slash */
+        size_t end = name_end(path, len, at + 1); /* start after the slash */
         out->err = buffer_append_u8(out->buffer, '/');
         put_name(out, path + at + 1, end - at - 1);
         at = end;
@@ -166,7 +165,7 @@ void zk_path_put(struct jute_out *out, const uint8_t *path, size_t len)
 
 #define SHOWN_BYTES_MAX (NAME_BYTES_MAX * 3)
 
-/* The name that is meant by one: itself, or bytes in `memory`. */
+/* Unescapes a name. Returns `name` itself or bytes in `memory`. */
 static struct node_name name_meant(const uint8_t *name, size_t len,
                                    uint8_t memory[static SHOWN_BYTES_MAX])
 {
@@ -177,7 +176,7 @@ static struct node_name name_meant(const uint8_t *name, size_t len,
                : (struct node_name){.len = len, .bytes = name};
 }
 
-/* Appends the name that is meant by one. */
+/* Appends the unescaped name. */
 static enum err take_name(struct buffer *to, const uint8_t *name, size_t len)
 {
     uint8_t memory[SHOWN_BYTES_MAX];

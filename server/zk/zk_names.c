@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the names of a directory by pages, while others come and go, without keeping any. Used by
- * zk_list.c.
+ * Reads the names of a changing directory in pages, without storing them.
  *
- * A listing goes by the cookies of the names, so each change is either behind what was read, or ahead.
- *   - Counting: what changes behind is counted at once, what changes ahead is found there. The count is
- *     that of the moment in which the end is reached.
- *   - Taking the names of a moment that is past: what comes later is known by its row, and left out.
- *     What goes ahead, and was there then, is taken at once: nobody will find it any more.
+ * The read proceeds in cookie order, so each change is either behind the cursor or ahead of it.
+ *   - Counting: a change behind the cursor adjusts the count at once, and the read will find a change ahead of it. The
+ *     count is correct for the moment when the read ends.
+ *   - Taking the names of a past moment: a name added later is recognised by its row and skipped. A name of that moment
+ *     that is removed ahead of the cursor is written at once, because the read would miss it.
  *
- * Invariant: when the end is reached while taking, exactly the names of that moment have been taken.
+ * Invariant: when taking ends, exactly the names of that moment have been written.
  */
 #include "common/check.h"
 #include "server/zk/zk_internal.h"
@@ -76,7 +75,7 @@ enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, 
 
     *left = page.left;
     if (err == ERR_NOT_DIR || (err == ERR_STALE && names->is_taking)) {
-        err = ERR_OK; /* A file has no names. What has gone was emptied before. */
+        err = ERR_OK; /* A file has no names; a removed directory was emptied first. */
         *out_end = true;
     }
     err = names->out.err != ERR_OK ? names->out.err : err;
@@ -87,7 +86,7 @@ enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, 
     return err;
 }
 
-/* ---- what changes meanwhile ---- */
+/* ---- concurrent changes ---- */
 
 static void name_came(struct zk_names *names, struct node_name name)
 {

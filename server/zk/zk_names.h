@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The names of one moment in a directory of any size. A part of zk_internal.h, which others include.
+ * Reads a point-in-time list of the names in a directory of any size. Include it through zk_internal.h.
  */
 #ifndef QUORUMFS_ZK_NAMES_H
 #define QUORUMFS_ZK_NAMES_H
@@ -13,41 +13,40 @@
 #include "server/tree/tree.h"
 
 struct zk_names {
-    uint64_t ino;    /* of the directory; UINT64_MAX: none is read */
+    uint64_t ino;    /* of the directory; UINT64_MAX: no read in progress */
     uint64_t cookie; /* of the last name that was read */
-    uint64_t count;  /* counting: of the names up to there. Taking: of those that are to come */
-    uint64_t bytes;  /* counting: that they take in a packet */
+    uint64_t count;  /* counting: names read so far; taking: names still to write */
+    uint64_t bytes;  /* counting: their size in a packet */
     bool is_taking;
-    struct tree_moment then; /* taking: */
+    struct tree_moment then; /* taking: the point in time to list */
     struct jute_out out;
 };
 
-/* Begins to count: at its end `count` and `bytes` are those of that moment. */
+/* Starts counting. When the count ends, `count` and `bytes` describe the directory at that moment. */
 void zk_names_count(struct zk_names *names, uint64_t ino);
 
-/* Begins to write the names that the directory has now into `to`, exactly those, in any order. The
- * caller may empty it at any time. */
+/* Starts "taking": writing exactly the directory's current names into `to`, in any order. The caller may empty `to` at
+ * any time. */
 void zk_names_take(struct zk_names *names, const struct tree *tree, const struct node_attr *dir,
                    struct buffer *to);
 
-/* Reads on, at most *left names, and takes them off it. *out_end: that was all, and no directory is
- * read any more. ERR_MEMORY, ERR_TOO_BIG: `to` could not take a name; ERR_STALE: counting, and the
- * directory has gone. */
+/* Reads up to *left more names and subtracts them from *left. Sets *out_end when the read has ended. ERR_MEMORY,
+ * ERR_TOO_BIG: a name did not fit into `to`; ERR_STALE: the directory was removed during a count. */
 enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, bool *out_end);
 
-/* To be told of every change in between. */
+/* Must be called for every change while a read is in progress. */
 void zk_names_changed(struct zk_names *names, const struct tree_change *change);
 
-/* A name that came into a directory, or went. */
+/* A name that was added to a directory or removed from it. */
 struct zk_name_step {
     uint64_t dir;
     struct node_name name;
     bool came;
-    uint64_t ino;   /* went: of its node, */
-    uint64_t moved; /* and since when it had the name (node_attr) */
+    uint64_t ino;   /* if removed: the node */
+    uint64_t moved; /* if removed: when the node got the name (node_attr) */
 };
 
-/* What a change did to names, in this order; returns how many steps that were. */
+/* Lists the names that a change added and removed, in order. Returns the number of steps. */
 #define ZK_NAME_STEPS_MAX 4u
 size_t zk_name_steps(const struct tree_change *change,
                      struct zk_name_step out[static ZK_NAME_STEPS_MAX]);

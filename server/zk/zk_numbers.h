@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The numbers of ZooKeeper's protocol: types of requests, codes of answers, xids with a meaning of
- * their own. Included by server/zk only.
+ * Constants of the ZooKeeper protocol: request types, answer codes and special xids. Private to server/zk.
  */
 #ifndef QUORUMFS_ZK_NUMBERS_H
 #define QUORUMFS_ZK_NUMBERS_H
@@ -41,7 +40,7 @@ enum zk_type {
     ZK_ERROR = -1, /* of a result within a multi */
 };
 
-/* ZooKeeper's KeeperException.Code, as far as we give them. */
+/* The values of ZooKeeper's KeeperException.Code that this server returns. */
 enum zk_code {
     ZK_OK = 0,
     ZK_SYSTEM_ERROR = -1,
@@ -68,10 +67,10 @@ enum zk_code {
     ZK_QUOTA_EXCEEDED = -125,
 };
 
-/* Of an event whose change is not known. */
+/* The zxid of an event whose change is not known. */
 #define ZK_ZXID_UNKNOWN UINT64_MAX
 
-/* Of a request: whatever version the node has. */
+/* In a request: matches every version of the node. */
 #define ZK_ANY_VERSION (-1)
 
 enum zk_xid {

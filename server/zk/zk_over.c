@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Says in the log that a limit of one of ZooKeeper's quotas is exceeded. Handed results by replica.c;
- * hands on to nobody: hard limits were judged by the tree.
+ * Logs that a ZooKeeper quota was exceeded. The tree has already enforced hard limits.
  */
 #include <inttypes.h>
 
@@ -9,8 +8,7 @@
 #include "common/text.h"
 #include "server/zk/zk_internal.h"
 
-#define PAUSE_MS \
-    1000u /* at most one line in this: whoever is beyond a soft limit goes on writing */
+#define PAUSE_MS 1000u /* minimum time between lines: a client over a soft limit keeps writing */
 
 void zk_log_over(struct replica *replica, const struct tree_result *result)
 {
@@ -20,7 +18,7 @@ void zk_log_over(struct replica *replica, const struct tree_result *result)
     struct buffer text = {0};
 
     if (over->limits == 0 || !replica->leader_ready) {
-        return; /* the leader speaks for all, as in ZooKeeper */
+        return; /* only the leader logs this, as in ZooKeeper */
     }
     if (replica->now_ms < zk->over_log_due_ms) {
         zk->overs_left_out++;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads a page of the nodes that a session owns. Asked by zk_read.c, and by zk_list.c when that was not all.
+ * Reads one page of the ephemeral nodes that a session owns.
  */
 #include <string.h>
 
@@ -34,7 +34,7 @@ static bool put_owned(void *arg, uint64_t ino)
     return page->out->err == ERR_OK;
 }
 
-/* Java's String.trim, and "/" is no prefix at all. */
+/* True if the prefix matches every path: it is empty or "/" after Java's String.trim. */
 static bool is_any_path(const struct jute_bytes *prefix)
 {
     size_t blanks = 0;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The paths of the ephemeral nodes of a session, for getEphemerals: a page in a turn, as there may be a million of
- * them.
+ * Lists the paths of a session's ephemeral nodes for getEphemerals, one page per turn: there may be a million.
  */
 #ifndef QUORUMFS_ZK_OWNED_H
 #define QUORUMFS_ZK_OWNED_H
@@ -16,16 +15,15 @@
 struct client;
 struct replica;
 
-#define ZK_OWNED_PAGE \
-    200u /* nodes in a turn; each is some look-ups, of a million ones on the disk */
+#define ZK_OWNED_PAGE 200u /* nodes per turn; each takes several lookups, perhaps on disk */
 
-/* Zeros: nothing is read yet. */
+/* The position of a read; zeroed at the start. */
 struct zk_owned {
     uint64_t ino;   /* of the last node that was looked at */
     uint32_t count; /* of the paths that were written */
 };
 
-/* Writes the next paths that begin with what the request (`body`) asks for. *out_end: those were all.
+/* Writes the next page of paths that have the prefix given in the request `body`. Sets *out_end after the last page.
  * ERR_MALFORMED, ERR_MEMORY. */
 enum err zk_owned_read(struct replica *replica, const struct client *client, const uint8_t *body,
                        size_t len, struct zk_owned *owned, struct jute_out *out, bool *out_end);

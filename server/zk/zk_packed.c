@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Packed names in parts of a few KiB, so that a name that comes or goes moves little, and who sends older names keeps
- * only what has changed since.
+ * Stores packed names in copy-on-write parts of a few KiB. Adding or removing a name moves few bytes, and an old view
+ * costs only the memory of the parts that have changed since.
  *
  * Invariants:
- *   1. A part has the names with a cookie from that of its slot up to that of the next one, in any order; the first
- *      part also has all below.
- *   2. A part with more than one user does not change: who wants to change it gets a copy.
+ *   1. A part holds, in any order, the names with cookies from its slot's `first` up to the next slot's. The first part
+ *      also holds all lower cookies.
+ *   2. A part with more than one user is never modified; a writer copies it first.
  */
 #include "server/zk/zk_packed.h"
 
@@ -22,7 +22,7 @@
 #define LENGTH_BYTES 4u /* before each name */
 
 struct part {
-    size_t users; /* the packed names, and views */
+    size_t users; /* reference count: the set and its views */
     struct buffer names;
 };
 
@@ -101,7 +101,7 @@ static void remove_slot(struct zk_packed *packed, size_t at)
     packed->slots.len -= sizeof(struct slot);
 }
 
-/* The slot of a cookie; there is one. */
+/* The index of the slot that covers `cookie`. At least one slot must exist. */
 static size_t find_slot(const struct zk_packed *packed, uint64_t cookie)
 {
     size_t low = 0;
@@ -117,7 +117,7 @@ static size_t find_slot(const struct zk_packed *packed, uint64_t cookie)
     return low;
 }
 
-/* Its part, which may be changed. NULL: no memory. */
+/* Returns the slot's part for writing, after copying it if it is shared. NULL: no memory. */
 static struct part *own_part(struct zk_packed *packed, size_t at)
 {
     struct slot *slot = slot_at(packed, at);
@@ -135,7 +135,7 @@ static struct part *own_part(struct zk_packed *packed, size_t at)
 
 /* ---- names ---- */
 
-/* The name at this place with its length; moves the place behind it. */
+/* Returns the name at *at, including its length prefix, and advances *at. */
 static struct jute_bytes take_entry(const struct buffer *names, size_t *at)
 {
     struct jute_bytes entry = {.data = names->data + *at,
@@ -151,7 +151,7 @@ static uint64_t cookie_of(const struct jute_bytes *entry)
     return zk_name_cookie(entry->data + LENGTH_BYTES, entry->len - LENGTH_BYTES);
 }
 
-/* The cookie at which a part is to be divided; 0: all names have the same, as somebody can choose them. */
+/* The cookie at which to split a part. 0: all names have the same cookie, which a client can arrange. */
 static uint64_t find_middle(const struct buffer *names)
 {
     uint64_t low = UINT64_MAX;
@@ -175,7 +175,7 @@ static enum err split(struct zk_packed *packed, size_t slot)
     enum err err = ERR_OK;
 
     if (middle == 0) {
-        return ERR_TOO_BIG; /* each further name would take longer */
+        return ERR_TOO_BIG; /* each further name would be slower */
     }
     for (size_t at = 0; at < names->len && err == ERR_OK;) {
         struct jute_bytes entry = take_entry(names, &at);
@@ -196,7 +196,7 @@ static enum err split(struct zk_packed *packed, size_t slot)
     return err;
 }
 
-/* Makes room for so many bytes in the part of this cookie. */
+/* Makes room for `bytes` in the part that covers `cookie`. */
 static enum err make_room(struct zk_packed *packed, uint64_t cookie, size_t bytes)
 {
     size_t count = count_of(packed);
@@ -231,7 +231,7 @@ enum err zk_packed_add(struct zk_packed *packed, uint64_t cookie, const uint8_t 
     return out.err;
 }
 
-/* Where an entry is; it is there. */
+/* The offset of an entry, which must exist. */
 static size_t find_entry(const struct buffer *names, const struct buffer *wanted)
 {
     uint8_t last = wanted->data[wanted->len - 1];
@@ -249,7 +249,7 @@ static size_t find_entry(const struct buffer *names, const struct buffer *wanted
     return at;
 }
 
-/* Two parts that have become small are one. */
+/* Merges a part with its neighbour if both have become small. */
 static enum err join(struct zk_packed *packed, size_t at)
 {
     size_t low = at != 0 && at + 1 == count_of(packed) ? at - 1 : at;
@@ -348,7 +348,7 @@ const struct buffer *zk_packed_next(struct zk_packed_view *view)
 
 void zk_packed_view_done(struct zk_packed_view *view)
 {
-    /* The one before `at` is the last that was given. */
+    /* The part before `at` was returned last and is still referenced. */
     for (size_t i = view->at != 0 ? view->at - 1 : 0; i * sizeof(struct part *) < view->parts.len;
          i++) {
         leave_part(view->memory, seen_at(view, i));

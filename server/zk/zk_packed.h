@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The names of a directory as they are in an answer, which come and go one by one while older answers are still being
- * sent. Used by zk_roll.c, which knows whose names they are, and by those who send them. Pure.
+ * The names of a directory in wire format. Names can be added and removed while views of older states are still being
+ * sent. Pure.
  */
 #ifndef QUORUMFS_ZK_PACKED_H
 #define QUORUMFS_ZK_PACKED_H
@@ -12,34 +12,34 @@
 struct zk_packed {
     struct buffer slots; /* struct slot each (zk_packed.c) */
     struct buffer wanted;
-    uint64_t highest; /* cookie that ever was here */
-    uint64_t count;   /* of names, */
-    size_t bytes;     /* and what they take in an answer */
-    size_t *memory;   /* counts what all parts of all take */
+    uint64_t highest; /* highest cookie ever added */
+    uint64_t count;   /* number of names */
+    size_t bytes;     /* their size in an answer */
+    size_t *memory;   /* memory counter shared by all zk_packed */
 };
 
-/* The names of one moment, in any order. */
+/* A snapshot of the names, in any order. */
 struct zk_packed_view {
     struct buffer parts; /* struct part * each */
-    size_t at;           /* which is next */
+    size_t at;           /* index of the next part */
     size_t *memory;
 };
 
-/* Empty; `memory` outlives it and its views. */
+/* Initialises an empty set. `memory` must outlive the set and its views. */
 void zk_packed_init(struct zk_packed *packed, size_t *memory);
 void zk_packed_done(struct zk_packed *packed);
 
-/* A name that is not there comes; one that is there goes. It is cheaper if they come by ascending cookies. ERR_MEMORY,
- * ERR_TOO_BIG: the names are not right any more. */
+/* Adds a name that is absent, or removes a name that is present. Adding is cheaper in ascending cookie order. After
+ * ERR_MEMORY or ERR_TOO_BIG the set is no longer correct. */
 enum err zk_packed_add(struct zk_packed *packed, uint64_t cookie, const uint8_t *name, size_t len);
 enum err zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8_t *name,
                           size_t len);
 
-/* The names as they are now, whatever happens to them later. ERR_MEMORY. */
+/* Takes a snapshot, which later changes do not affect. ERR_MEMORY. */
 enum err zk_packed_look(const struct zk_packed *packed, struct zk_packed_view *out);
-/* Some more of them, valid until the next call; NULL: those were all. */
+/* Returns the next chunk of names, valid until the next call; NULL at the end. */
 const struct buffer *zk_packed_next(struct zk_packed_view *view);
-/* Fine for a zeroed struct. */
+/* Accepts a zeroed struct. */
 void zk_packed_view_done(struct zk_packed_view *view);
 
 #endif

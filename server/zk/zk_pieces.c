@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Long data of large requests. The rim cuts it out and hands it over before the rest (server/net/large_request.h); it
- * goes to the log at once, each piece as a part of a stage, and the command of zk_write.c names the stage. Nobody sees
- * a stage, so that the order of requests is that of the rests.
+ * Stages the long data of large requests. The network layer cuts the data out and delivers it before the rest of the
+ * request (server/net/large_request.h). Each piece is proposed at once as a part of a stage, and the request's command
+ * later refers to that stage. A stage is invisible to clients, so the rest of each request determines the order.
  *
- * Invariant: the stages of a connection are the numbers of its long data, from 1 without gaps. Those up to
- * zk->pieces.named belong to requests that came, those behind to the one that is coming.
+ * Invariant: the stage numbers of a connection are the numbers of its long data, from 1 without gaps. Stages up to
+ * zk->pieces.named belong to requests that have arrived; higher ones belong to the request that is arriving.
  *
- * The packets of a long transaction go the same way: each becomes a part of one stage, whose number is above those of
- * all data, and the last one names it. The tree takes the stage with the transaction, also if that fails.
+ * A long transaction works the same way. Its packets become the parts of one stage, numbered above all data, and the
+ * last packet refers to that stage. The tree consumes the stage even if the transaction fails.
  */
 #include <string.h>
 
@@ -17,7 +17,7 @@
 #include "server/clients/admission.h"
 #include "server/zk/zk_internal.h"
 
-#define PARTS_STAGE ((uint64_t)1 << 32) /* and the number of a command */
+#define PARTS_STAGE ((uint64_t)1 << 32) /* plus the sequence number of a command */
 
 static enum err propose_stage(struct replica *replica, struct client *client, Wire__StageOp *stage,
                               bool is_judged)
@@ -41,7 +41,7 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
     replica->zk->received_bytes += piece->len;
     client_touch(replica, client);
     if (client->phase != CLIENT_ATTACHED || client->session == 0) {
-        return ERR_OK; /* The rest is judged. */
+        return ERR_OK; /* The rest of the request gets the error. */
     }
     CHECK_OP(piece->data, >, zk->pieces.named);
     zk->pieces.came = piece->data;
@@ -60,7 +60,7 @@ void zk_pieces_name(struct zk_client *zk, struct zk_call *call)
     zk->pieces.bytes = 0;
 }
 
-/* The command has not taken them. */
+/* A refused command has not consumed its stages. */
 void zk_pieces_drop(struct replica *replica, struct client *client, const struct zk_call *call)
 {
     for (uint32_t data = call->data_from + 1; data <= call->data_to; data++) {
@@ -131,7 +131,7 @@ enum err zk_parts_take(struct replica *replica, struct client *client, const Wir
     stage.stage = parts->stage;
     stage.part = parts->packets++;
     if (parts->err != ERR_OK) {
-        return ERR_OK; /* It is refused at its end. */
+        return ERR_OK; /* The last packet will get the refusal. */
     }
     err = wire_pack(&op->multi->base, &packed);
     if (err == ERR_OK) {

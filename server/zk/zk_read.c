@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What reads the tree, or sets watches: requests of ZooKeeper clients, answered from the applied
- * state. Handed them by zk_client.c when it is their turn.
+ * Answers the requests of ZooKeeper clients that read the tree or set watches, from the applied state.
  *
- * Invariant: a watch is set in the same turn in which the answer is made, so that the first event
- * that the client is sent is the first change that its answer does not show.
+ * Invariant: a watch is set in the turn that builds the answer. So the client's first event is the first change that
+ * the answer does not show.
  */
 #include <limits.h>
 #include <string.h>
@@ -18,7 +17,7 @@ struct reading {
     struct client *client;
     struct tree_identity who;
     struct jute_in in;
-    struct buffer path; /* memory for the one that is meant */
+    struct buffer path; /* buffer for the unescaped path */
     struct jute_out out;
     bool is_long; /* zk_list.c has to take it over */
 };
@@ -57,7 +56,7 @@ struct tree_address zk_address_of(const struct jute_bytes *path)
     return (struct tree_address){.path = path->data, .path_len = path->len};
 }
 
-/* The next path, as the tree has it; until the next call. */
+/* Reads and unescapes the next path. The result is valid until the next call. */
 static struct jute_bytes take_path(struct reading *reading)
 {
     return zk_path_meant(jute_bytes(&reading->in), &reading->path);
@@ -99,7 +98,7 @@ static enum err read_exists(struct reading *reading)
         return err;
     }
     err = look_up(reading, &path, &attr);
-    if (err == ERR_OK && attr.has_acl) { /* Modes let everybody see what stat(2) tells. */
+    if (err == ERR_OK && attr.has_acl) { /* File modes do not restrict stat(2). */
         err = tree_acl_check(reading->replica->tree, &attr, &reading->who, ACL_READ);
     }
     if (err == ERR_OK) {
@@ -122,7 +121,7 @@ enum err zk_put_data(struct replica *replica, struct client *client, const struc
     struct node_attr attr;
     enum err err = check_path(path);
 
-    jute_put_null(out); /* or the length, when it is known */
+    jute_put_null(out); /* replaced by the length once it is known */
     if (err == ERR_OK && out->err == ERR_OK) {
         err = tree_read(replica->tree, &at, &who, 0, FILE_BYTES_LIMIT, &attr, buffer);
     }
@@ -145,7 +144,7 @@ static enum err read_data(struct reading *reading)
     if (reading->in.bad) {
         return ERR_MALFORMED;
     }
-    /* With commands on their way behind it, it is now or never. */
+    /* If later commands are already proposed, the read must finish in this turn. */
     reading->is_long = zk_of(reading->client)->proposed == 0 &&
                        look_up(reading, &path, &attr) == ERR_OK && attr.data_bytes > ZK_DATA_TURN;
     if (reading->is_long) {
@@ -164,7 +163,7 @@ static bool put_child(void *arg, struct node_name name, uint64_t cookie)
     return out->err == ERR_OK;
 }
 
-/* Names that are in memory. */
+/* Writes cached names. */
 static void put_packed(struct jute_out *out, const struct zk_packed *packed)
 {
     struct zk_packed_view view;
@@ -186,10 +185,10 @@ static enum err put_children(struct reading *reading, const struct jute_bytes *p
     bool is_end = false;
     enum err err = check_path(path);
 
-    err = err == ERR_OK ? tree_children(tree, &at, &reading->who, /* behind all */ UINT64_MAX,
+    err = err == ERR_OK ? tree_children(tree, &at, &reading->who, /* after all names */ UINT64_MAX,
                                         /* each */ NULL, /* arg */ NULL, out_attr, &is_end)
                         : err;
-    /* With commands on their way behind it, it is now or never. */
+    /* If later commands are already proposed, the read must finish in this turn. */
     reading->is_long = err == ERR_OK && zk_of(reading->client)->proposed == 0 &&
                        out_attr->children > ZK_LISTING_PAGE;
     if (err != ERR_OK || reading->is_long) {
@@ -285,7 +284,7 @@ static enum err read_acl(struct reading *reading)
     return err;
 }
 
-/* The ids but the address, which a proof is not. */
+/* Lists all ids of the client. For a digest it shows only the user. */
 static enum err read_who_am_i(struct reading *reading)
 {
     const struct buffer *ids = &zk_of(reading->client)->ids;
@@ -366,15 +365,15 @@ static enum err add_watch(struct reading *reading)
     if (mode != 0 && mode != 1) {
         return ERR_MALFORMED;
     }
-    /* An ErrorResponse stands behind the header. */
+    /* An ErrorResponse follows the header. */
     jute_put_int(&reading->out, ZK_OK);
     return watch(reading, &path,
                  mode == 0 ? WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT
                            : WATCH_DATA_RECURSIVE | WATCH_CHILD_RECURSIVE);
 }
 
-/* What a Watcher.WatcherType stands for, for a client that has the watches `there`; 0: there is no such
- * type. Before 3.9 clients had no names for persistent watches but those of the others. */
+/* The watch bits that a Watcher.WatcherType means for a client that has the watches `there`; 0: unknown type. Clients
+ * before 3.9 have no types for persistent watches and use Children and Data for them. */
 static unsigned bits_of_type(int32_t type, unsigned there)
 {
     static const unsigned persistent = WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT;
@@ -428,8 +427,8 @@ enum watch_list {
     LISTS,
 };
 
-/* What has happened at a path since the client's `zxid`; 0: nothing that this kind of watch tells. What
- * a rename has brought there is to it another node, whose data and children are new. */
+/* The event that a watch has missed since the client's `zxid`; 0: none for this kind of watch. A node that was renamed
+ * to the path counts as a different node, with new data and new children. */
 static enum zk_event missed(const struct reading *reading, const struct jute_bytes *path,
                             enum watch_list list, uint64_t zxid)
 {
@@ -472,8 +471,8 @@ static enum err set_watch(struct reading *reading, const struct jute_bytes *path
     return ERR_OK;
 }
 
-/* After a reconnect: events for what was missed, watches for the rest. The packet is read as a whole
- * before anything is sent. */
+/* Restores watches after a reconnect. A watch that has missed an event fires instead. The whole packet is validated
+ * before any event is sent. */
 static enum err set_watches(struct reading *reading, size_t lists)
 {
     uint64_t zxid = (uint64_t)jute_long(&reading->in);
@@ -495,7 +494,7 @@ static enum err set_watches(struct reading *reading, size_t lists)
             err = set_watch(reading, &path, (enum watch_list)list, zxid);
         }
     }
-    /* No client looks at an error of this: it would miss events. */
+    /* Close the connection at the limit: clients ignore an error in this answer and would miss events. */
     return err == ERR_LIMIT ? ERR_TOO_BIG : err;
 }
 
@@ -539,7 +538,7 @@ static enum err read_type(struct reading *reading, int32_t type)
     }
 }
 
-/* The node that a read is for; zeros: there is none. */
+/* The attributes of the node that a read asks for; zeroed if it does not exist. */
 static struct node_attr node_of(const struct replica *replica, const uint8_t *body, size_t len)
 {
     static const struct tree_identity trusted = {.trusted = true};
@@ -595,14 +594,14 @@ bool zk_read(struct replica *replica, struct client *client, const struct zk_cal
              const uint8_t *body, size_t len, struct jute_out *out)
 {
     struct zk *zk = replica->zk;
-    /* A ping is answered by the number of pings, whatever its own was. */
+    /* The answer to a ping always has ZK_XID_PING, whatever xid the request had. */
     int32_t xid = header->type == ZK_PING ? ZK_XID_PING : header->xid;
     struct reading reading = {
         .replica = replica,
         .client = client,
         .who = zk_identity(zk_of(client)),
         .in = jute_in(body, len),
-        /* Events of this read go out in between by zk->out. */
+        /* Not zk->out, which this read may need for events. */
         .out = zk_header_begin(&zk->answer, xid, zk_applied(replica), ZK_OK),
     };
     size_t header_len = zk->answer.len;

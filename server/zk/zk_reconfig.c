@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A ZooKeeper client changes the members of the ensemble. Handed its request by zk_client.c when all
- * before it are answered; hands the leader (member_asks.c) what there is to do; answers with
- * /zookeeper/config as it is then.
+ * Handles reconfig, by which a ZooKeeper client changes the membership. The request starts when all earlier ones are
+ * answered. It sends the changes to the leader (member_asks.c) and answers with the resulting /zookeeper/config, called
+ * "the text" here.
  *
- *     WAITS --(asked)--> ASKED --(begun)--> BEGUN --(the text has it, or it is late)--> answered
+ *     WAITS --(asked)--> ASKED --(begun)--> BEGUN --(the text shows it, or timeout)--> answered
  *     |   ^                |
  *     |   +--(not begun)---+
- *     +--(refused, or it is late)--> answered
+ *     +--(refused, or timeout)--> answered
  *
- * What there is to do is the difference between what is asked for and the text of this replica, under
- * the condition that the text is that of the leader: so it is one change, done or not. What stands in
- * its way for a moment (a change before it is hardly over, the leader hands over as it is to be
- * removed) is waited for. A server that joins is added as a learner, which is an observer to these
- * clients; the ensemble itself makes it a participant when it has caught up.
+ * The changes are the difference between the request and this replica's text. They apply only if the leader has the
+ * same text, so they are atomic. The request waits out transient obstacles: a previous change that is just ending, or a
+ * leader that hands over because it is to be removed. A new server joins as a learner (an observer, in ZooKeeper's
+ * terms). The ensemble promotes it to participant when it has caught up.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -24,17 +23,17 @@
 #include "server/ensemble/quorum_text.h"
 #include "server/zk/zk_internal.h"
 
-#define WAIT_MS     5000u /* for what stands in its way, and for new participants to catch up */
+#define WAIT_MS     5000u /* for transient obstacles, and for new participants to catch up */
 #define AGAIN_MS    100u
-#define CHANGES_MAX (3u * MEMBERS_MAX) /* two for each that joins, one for each that leaves */
+#define CHANGES_MAX (3u * MEMBERS_MAX) /* two per joining server, one per leaving */
 
-/* What a client asks for. */
+/* A parsed reconfig request. */
 struct wish {
     struct quorum_servers joining;
-    bool is_whole; /* these are to be all */
+    bool is_whole; /* `joining` is the complete new membership */
     uint64_t leaving[MEMBERS_MAX];
     size_t leaving_count;
-    int64_t version; /* that the text must have, or ZK_ANY_VERSION */
+    int64_t version; /* required version of the text, or ZK_ANY_VERSION */
 };
 
 enum reconfig_state {
@@ -48,20 +47,20 @@ struct zk_reconfig {
     struct client *client;
     struct zk_call *call;
     enum reconfig_state state;
-    enum err err; /* why it was not begun when it was asked last; OK: not asked yet */
+    enum err err; /* why the last attempt failed; ERR_OK: no attempt yet */
     uint64_t again_ms;
     uint64_t until_ms;
     struct wish wish;
 };
 
-/* The changes for the leader, and what their messages point at. */
+/* The changes to send to the leader, with the storage that the message points to. */
 struct plan {
     size_t count;
     Wire__MembersChange change[CHANGES_MAX];
     Wire__MembersChange *pointers[CHANGES_MAX];
 };
 
-/* ---- what is asked for ---- */
+/* ---- the request ---- */
 
 static bool leaves(const struct wish *wish, uint64_t id)
 {
@@ -73,7 +72,7 @@ static bool leaves(const struct wish *wish, uint64_t id)
     return wish->is_whole && quorum_servers_find(&wish->joining, id) == NULL;
 }
 
-/* What ZooKeeper asks of servers that are named one by one. */
+/* Checks ZooKeeper's rules for the joining servers of an incremental reconfig. */
 static enum err check_joining(const struct wish *wish, struct buffer *error)
 {
     for (size_t i = 0; i < wish->joining.count; i++) {
@@ -88,7 +87,7 @@ static enum err check_joining(const struct wish *wish, struct buffer *error)
     return ERR_OK;
 }
 
-/* A request into a wish. ERR_MALFORMED; ERR_INVALID with a sentence; ERR_MEMORY. */
+/* Parses a request. ERR_MALFORMED; ERR_INVALID with a message in `error`; ERR_MEMORY. */
 static enum err read_wish(const struct zk_call *call, struct wish *out, struct buffer *error)
 {
     struct jute_in in = jute_in(call->body, call->len);
@@ -129,8 +128,8 @@ static enum err read_config(struct replica *replica, struct quorum_servers *out,
     return err;
 }
 
-/* Whether the members are those that are asked for; in_full: with their roles, and those who join have
- * said where they take clients. */
+/* True if the members are the requested ones. With `in_full`, the roles must match too, and joining servers must have
+ * announced their client address. */
 static bool is_fulfilled(const struct wish *wish, const struct quorum_servers *now, bool in_full)
 {
     for (size_t i = 0; i < wish->joining.count; i++) {
@@ -149,7 +148,7 @@ static bool is_fulfilled(const struct wish *wish, const struct quorum_servers *n
     return true;
 }
 
-/* ---- what there is to do ---- */
+/* ---- the plan ---- */
 
 static void plan_add(struct plan *plan, Wire__MembersAction action,
                      const struct quorum_server *server)
@@ -166,7 +165,7 @@ static void plan_add(struct plan *plan, Wire__MembersAction action,
     plan->pointers[plan->count++] = change;
 }
 
-/* Why this server cannot join as it is to; NULL: it can. */
+/* Returns the reason why the server cannot join as requested, or NULL if it can. */
 static const char *check_server(const struct wish *wish, const struct quorum_servers *now,
                                 const struct quorum_server *wanted)
 {
@@ -194,12 +193,12 @@ static void plan_server(struct plan *plan, const struct quorum_server *known,
     if (wanted->voter && known != NULL && !known->voter) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_PROMOTE, wanted);
     }
-    if (!wanted->voter) { /* A learner is told, too, that it stays one. */
+    if (!wanted->voter) { /* Also for a learner, so that it stays one. */
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE, wanted);
     }
 }
 
-/* ERR_INVALID with a sentence. */
+/* ERR_INVALID with a message in `error`. */
 static enum err make_plan(const struct wish *wish, const struct quorum_servers *now,
                           struct plan *plan, struct buffer *error)
 {
@@ -216,7 +215,7 @@ static enum err make_plan(const struct wish *wish, const struct quorum_servers *
         count += quorum_servers_find(now, wanted->id) == NULL ? 1 : 0;
         plan_server(plan, quorum_servers_find(now, wanted->id), wanted);
     }
-    /* Before those who leave make room: the ensemble has all of them for a moment. */
+    /* Leaving servers still count: for a moment the ensemble has both the old and the new members. */
     if (count > MEMBERS_MAX) {
         (void)buffer_printf(error, "more members than %u", MEMBERS_MAX);
         return ERR_INVALID;
@@ -231,7 +230,7 @@ static enum err make_plan(const struct wish *wish, const struct quorum_servers *
 
 /* ---- asking the leader ---- */
 
-/* What may be otherwise in a moment, and has changed nothing. */
+/* True if the error has changed nothing and a retry may soon succeed. */
 static bool is_transient(const struct zk_reconfig *reconfig, enum err err)
 {
     return err == ERR_MEMBERS_BUSY || err == ERR_NO_LEADER || err == ERR_NOT_LEADER ||
@@ -245,7 +244,7 @@ static void log_refused(const struct zk_reconfig *reconfig, const char *why)
              why);
 }
 
-/* The plan, and the version of the text that it is made for. */
+/* Makes the plan and returns the version of the text that it is based on. */
 static enum err plan_now(struct replica *replica, const struct zk_reconfig *reconfig,
                          struct plan *plan, uint64_t *out_version)
 {
@@ -273,7 +272,7 @@ static void ask(struct replica *replica, struct zk_reconfig *reconfig)
         }
         message.changes = plan.pointers;
         message.n_changes = plan.count;
-        reconfig->state = RECONFIG_ASKED; /* The end may be told within the call. */
+        reconfig->state = RECONFIG_ASKED; /* Set first: the callback may run within the call. */
         err =
             member_asks_begin(replica, reconfig->client, /* call */ 0, /* change */ NULL, &message);
     }
@@ -322,7 +321,7 @@ static void end(struct replica *replica, struct zk_reconfig *reconfig, enum err 
 
     if (err == ERR_OK) {
         err = look_up(replica, &attr);
-    } else if (err != ERR_INVALID) { /* That has been said, with more. */
+    } else if (err != ERR_INVALID) { /* ERR_INVALID is already logged, in more detail. */
         log_refused(reconfig, err_text(err));
     }
     out = zk_answer_begin(replica->zk, reconfig->call->xid, zk_applied(replica), zk_code_of(err));
@@ -390,7 +389,7 @@ void zk_reconfig_drop(struct zk_client *client)
     }
 }
 
-/* It has begun: answers if the text of this replica has what is asked for, or if it is late. */
+/* For a change that has begun: answers once this replica's text shows it, or after the timeout. */
 static void look_for_end(struct replica *replica, struct zk_reconfig *reconfig, bool is_late)
 {
     struct quorum_servers now;
@@ -404,7 +403,8 @@ static void look_for_end(struct replica *replica, struct zk_reconfig *reconfig, 
                  reconfig->client->origin.address);
         end(replica, reconfig, ERR_OK);
     } else if (is_late) {
-        end(replica, reconfig, ERR_TIMEOUT); /* The leader that took it may have lost it. */
+        /* The leader that accepted the change may have lost it. */
+        end(replica, reconfig, ERR_TIMEOUT);
     }
 }
 
@@ -422,7 +422,7 @@ static void go_on(struct replica *replica, struct zk_reconfig *reconfig)
             ask(replica, reconfig);
         }
         break;
-    case RECONFIG_ASKED: /* member_asks.c sees to it that this ends. */
+    case RECONFIG_ASKED: /* member_asks.c guarantees a callback. */
         break;
     case RECONFIG_BEGUN:
         look_for_end(replica, reconfig, is_late);

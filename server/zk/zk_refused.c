@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Says in the log that the mode of a node keeps a ZooKeeper client from it: an application whose directory
- * was made by mkdir gets NoAuth, and nobody else could tell why. Called with the answer.
+ * Logs that a node's file mode denied access to a ZooKeeper client. An application whose directory was made by mkdir
+ * gets NoAuth, and nothing else would show why.
  */
 #include <inttypes.h>
 
@@ -9,7 +9,7 @@
 #include "common/text.h"
 #include "server/zk/zk_internal.h"
 
-#define PAUSE_MS 10000u /* at most one line in this */
+#define PAUSE_MS 10000u /* minimum time between lines */
 
 void zk_log_refusal(struct replica *replica, const struct client *client)
 {

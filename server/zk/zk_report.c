@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Begun by zk_words.c, which knows the lines with zk_dump_watches.c and zk_dump_sessions.c; hands pages on to the connections.
+ * Sends the long answers to four-letter words, one page per turn. A zk_report_kind supplies the lines.
  */
 #include <stdlib.h>
 
@@ -17,7 +17,7 @@ static void report_free(struct replica *replica, struct zk_report *report)
     free(report);
 }
 
-/* Sends the next page; with the last one the report is gone. */
+/* Sends the next page. Frees the report after the last. */
 static void send_page(struct replica *replica, struct zk_report *report)
 {
     struct client *client = report->client;
@@ -74,7 +74,7 @@ void zk_reports_closed(struct replica *replica, const struct zk_client *zk)
     }
 }
 
-/* The report to go on with: whose last page is the longest ago, if its client takes more. NULL: none. */
+/* Picks the least recently served report whose client can take more. NULL: none. */
 static struct zk_report *pick(struct replica *replica)
 {
     const struct replica_env *env = &replica->env;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which directories have their names in memory: those with ZK_ROLL_NAMES_MIN children or more that a client lists, or
- * that become so large while ZooKeeper's clients are here. The names are read once, a page in a turn. From then on each
- * change is made here too (zk_names_told), until nobody has listed them for long, or others need the memory. Used by
- * zk_read.c and zk_list.c, which send them.
+ * Caches the names of directories with at least ZK_ROLL_NAMES_MIN children. Caching starts when a client lists such a
+ * directory, or when one reaches that size while ZooKeeper clients are connected. The names are loaded once, one page
+ * per turn, and zk_names_told then applies each change. A roll is evicted when it has not been listed for a long time
+ * or when memory is needed.
  *
- * Invariant: between two entries, a roll has exactly the names of its directory with cookies up to its own.
+ * Invariant: between two entries, a roll holds exactly the names of its directory with cookies up to roll->cookie.
  */
 #include "server/zk/zk_roll.h"
 
@@ -75,7 +75,7 @@ static bool read_name(void *arg, struct node_name name, uint64_t cookie)
     struct page *page = arg;
     struct zk_roll *roll = page->roll;
 
-    /* Those with one cookie are read together. */
+    /* Names with the same cookie are read in the same page. */
     if (page->left == 0 && cookie != roll->cookie) {
         return false;
     }
@@ -85,7 +85,7 @@ static bool read_name(void *arg, struct node_name name, uint64_t cookie)
     return page->err == ERR_OK;
 }
 
-/* Names are sorted by their hashes: those that were read tell how long all are. */
+/* Extrapolates the total size. Names are sorted by hash, so the loaded ones are a fair sample. */
 static bool is_too_long(const struct zk_roll *roll)
 {
     uint64_t count = roll->packed.count;
@@ -93,7 +93,7 @@ static bool is_too_long(const struct zk_roll *roll)
     return count != 0 && roll->packed.bytes / count * roll->expected > ZK_ROLLS_BYTES_MAX;
 }
 
-/* Reads on. False: it cannot be kept, and is gone. */
+/* Loads the next page. Returns false if the roll cannot be kept and was freed. */
 static bool read_page(struct replica *replica, struct zk_roll *roll, size_t names)
 {
     struct zk_rolls *rolls = &replica->zk->rolls;
@@ -122,7 +122,7 @@ struct zk_roll *zk_roll_find(struct replica *replica, const struct node_attr *di
         roll = begin(replica, dir);
     }
     if (roll != NULL && !zk_roll_is_whole(roll)) {
-        /* Somebody wants it now: the others can wait. */
+        /* A client needs this roll now, so load it first. */
         TAILQ_REMOVE(&rolls->unread, roll, link);
         TAILQ_INSERT_HEAD(&rolls->unread, roll, link);
         if (dir->children <= ZK_LISTING_PAGE && !read_page(replica, roll, SIZE_MAX)) {
@@ -163,7 +163,7 @@ bool zk_rolls_turn(struct replica *replica)
     return !TAILQ_EMPTY(&rolls->unread);
 }
 
-/* ---- what changes ---- */
+/* ---- changes ---- */
 
 static void follow(struct zk_rolls *rolls, const struct zk_name_step *step)
 {
@@ -172,7 +172,7 @@ static void follow(struct zk_rolls *rolls, const struct zk_name_step *step)
     enum err err = ERR_OK;
 
     if (roll == NULL || cookie > roll->cookie) {
-        return; /* It will be read, or is not there any more then. */
+        return; /* Not cached, or loading will see the change. */
     }
     err = step->came ? zk_packed_add(&roll->packed, cookie, step->name.bytes, step->name.len)
                      : zk_packed_remove(&roll->packed, cookie, step->name.bytes, step->name.len);

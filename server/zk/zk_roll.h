@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The names of large directories in memory, kept up to date, for all who list them. A part of zk_internal.h, which
- * others include.
+ * Cache of the names in large directories, kept up to date and shared by all listings. A "roll" is the cache entry of
+ * one directory. Include it through zk_internal.h.
  */
 #ifndef QUORUMFS_ZK_ROLL_H
 #define QUORUMFS_ZK_ROLL_H
@@ -19,32 +19,32 @@ struct zk_roll {
     UT_hash_handle hh;
     TAILQ_ENTRY(zk_roll) link;
     uint64_t ino;            /* of the directory */
-    uint64_t cookie;         /* names up to this one are here; UINT64_MAX: all */
-    uint64_t expected;       /* so many there were when it was begun */
-    uint64_t used_ms;        /* somebody listed it, or it was begun */
-    struct zk_packed packed; /* as they are in an answer */
+    uint64_t cookie;         /* names up to this cookie are loaded; UINT64_MAX: all */
+    uint64_t expected;       /* number of names when loading began */
+    uint64_t used_ms;        /* time of the last listing, or when loading began */
+    struct zk_packed packed; /* the names in wire format */
 };
 
 TAILQ_HEAD(zk_roll_list, zk_roll);
 
 struct zk_rolls {
     struct zk_roll *by_ino;
-    struct zk_roll_list whole;  /* whose last use was longest ago comes first */
-    struct zk_roll_list unread; /* the first one is being read */
-    size_t memory;              /* of all parts, also those that only answers on their way need */
+    struct zk_roll_list whole;  /* fully loaded; least recently used first */
+    struct zk_roll_list unread; /* incomplete; the first is being loaded */
+    size_t memory;              /* bytes of all parts, including those that only views still use */
 };
 
 void zk_rolls_init(struct zk_rolls *rolls);
 void zk_rolls_done(struct zk_rolls *rolls);
 
-/* The names of a directory, of which `dir` are the attributes of now. NULL: there are none here, and it is to be read
- * in another way. Ones that are not whole are being read; without `may_begin` no reading is begun. */
+/* Returns the roll of the directory whose current attributes are `dir`. NULL: it is not cached, and the caller must
+ * read the tree. A roll that is not whole is still loading. Starts loading only if `may_begin`. */
 struct zk_roll *zk_roll_find(struct replica *replica, const struct node_attr *dir, bool may_begin);
 bool zk_roll_is_whole(const struct zk_roll *roll);
-/* Whether those of a directory are being read. */
+/* True if the directory's names are being loaded. */
 bool zk_roll_is_awaited(const struct zk_rolls *rolls, uint64_t ino);
 
-/* Once a turn: reads a page. True: there is more to do at once. */
+/* Call once a turn: loads one page. Returns true if more work is ready. */
 bool zk_rolls_turn(struct replica *replica);
 
 #endif

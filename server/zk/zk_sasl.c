@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The login of ZooKeeper clients by SASL: tokens go to replica_env.login_step and back. Called by
- * zk_calls.c. Without a configuration it answers as ZooKeeper does, with a null token, by which clients
- * know that they have to tell their user.
+ * SASL login of ZooKeeper clients: passes tokens to replica_env.login_step and back. If SASL is not configured, the
+ * answer is a null token, as in ZooKeeper. Clients then know that they have to inform their user.
  */
 #include <inttypes.h>
 

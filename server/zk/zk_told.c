@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper tells nobody of a node that he may not read (since 3.8.4). Modes keep more from a client: what
- * lies below a directory that it may not enter. Called by zk_watch.c for each event and each client that
- * watches.
+ * Decides whether a client may receive an event. ZooKeeper (since 3.8.4) sends no events for a node that the client may
+ * not read. File modes also hide everything below a directory that the client may not enter.
  */
 #include "server/zk/zk_told.h"
 
 #include "common/check.h"
 
-/* A node on the way, as it is behind the entry, or was when it went. */
+/* A node on the path, as it is after the entry, or as it was when it was removed. */
 struct on_way {
     struct node_attr attr;
     struct buffer acl;
@@ -20,9 +19,9 @@ static bool is_end(const struct tree_change *change, uint64_t ino)
            (change->replaced && change->replaced_attr.ino == ino);
 }
 
-/* The change by which a node went; NULL: none did. An entry may remove thousands of directories, all of one
- * level after the other and the lowest first: the next one that is asked for is near the last, and those above
- * it are near the end. */
+/* Finds the change that removed a node; NULL: none. An entry may remove thousands of directories, level by level from
+ * the deepest. So the search runs both from the previous hit, which is near the next node, and from the end, which is
+ * near the ancestors. */
 static const struct tree_change *find_end(const struct zk_told *told, uint64_t ino)
 {
     const struct tree_change *changes = told->result->changes;
@@ -78,13 +77,13 @@ static bool may_know(const struct zk_told *told, const struct tree_identity *who
 
     may = may && tree_guard_grants(told->tree, &guard, who, ACL_READ);
     while (may && ino != ROOT_INO) {
-        /* Once: behind a transaction `dir` may lie below `top`. */
+        /* Only once: after a transaction, `dir` may lie below `top`. */
         bool is_top = ino == told->top && !is_placed;
         is_placed = is_placed || is_top;
         ino = is_top ? told->dir : node.attr.parent;
         may = load(told, ino, &node);
         guard = guard_of(&node);
-        /* The root keeps nobody from the nodes of ZooKeeper clients. */
+        /* The root never blocks access to nodes that ZooKeeper clients created. */
         may = may && (tree_guard_opens(told->tree, &guard, who) || (ino == ROOT_INO && !is_native));
         is_native = is_native || node.attr.native;
     }
@@ -94,7 +93,7 @@ static bool may_know(const struct zk_told *told, const struct tree_identity *who
 
 bool zk_may_be_told(struct zk_told *told, const struct zk_client *zk)
 {
-    /* world:anyone, as in an ACL: whoever has proved nothing. */
+    /* world:anyone, encoded as an ACL: an unauthenticated client. */
     static const uint8_t anyone[] = "\0\0\0\0\5world\0\6anyone";
     const struct tree_identity others = {.zookeeper = anyone, .zookeeper_len = sizeof anyone - 1};
     struct tree_identity who;

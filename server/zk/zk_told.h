@@ -1,27 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which clients may be told of an event: those that may read the node and reach it at that path.
- * Included by zk_watch.c.
+ * Access check for watch events: a client is notified only if it may read the node and traverse its path.
  */
 #ifndef QUORUMFS_SERVER_ZK_TOLD_H
 #define QUORUMFS_SERVER_ZK_TOLD_H
 
 #include "server/zk/zk_internal.h"
 
-/* The node of an event. Where it lies is said apart from the tree, which knows only where it lies
- * behind the entry. */
+/* The node of an event. Its location is given explicitly, because the tree only knows the location after the entry. */
 struct zk_told {
     struct tree *tree;
-    const struct tree_result *result; /* of the entry; it has what is gone */
-    size_t *gone_at;                  /* where in its changes the newest search ended; 0 at first */
-    const struct node_attr *attr;     /* behind the entry; of a node that is gone: before */
-    uint64_t top;                     /* the node, or one above it, lies in */
-    uint64_t dir;                     /* this directory */
+    const struct tree_result *result; /* of the entry; describes the removed nodes */
+    /* Index in its changes where the last search ended; initially 0. */
+    size_t *gone_at;
+    const struct node_attr *attr; /* after the entry; for a removed node, before it */
+    uint64_t top;                 /* the node or one of its ancestors */
+    uint64_t dir;                 /* the directory that contains `top` */
     enum {
-        TOLD_UNKNOWN, /* at first */
+        TOLD_UNKNOWN, /* initial value */
         TOLD_ALL,
         TOLD_SOME,
-    } who; /* remembered, as thousands may watch a node */
+    } who; /* cached, because thousands of clients may watch a node */
 };
 
 bool zk_may_be_told(struct zk_told *told, const struct zk_client *zk);

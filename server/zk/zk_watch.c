@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Watches of ZooKeeper clients, by path, and the events that they get. Told of changes by event.c as
- * each entry is applied, with the paths that the history has found for them; hands on to the
- * connections.
+ * Watches of ZooKeeper clients, by path, and their events. Events are generated as each entry is applied, from the
+ * paths in the history records.
  *
- * A rename in a mount is for these clients the end of all below the old path and the beginning of all
- * below the new one. A change of mode, owner or kind is nothing.
+ * These clients see a rename in a mount as the deletion of the old subtree and the creation of the new one. A change of
+ * mode, owner or kind causes no event.
  *
  * Invariants:
- *   1. A watch is in the list of its path, in that of its watcher, and in the table of pairs; its bits
- *      are never 0.
- *   2. A path is in the table while it has watches.
- *   3. An event goes to a client once, however many of its watches it meets.
- *   4. The sums are those of all watches: nobody has to count 400,000 in one turn.
+ *   1. A watch is in its path's list, in its watcher's list, and in the table of pairs. Its bits are never 0.
+ *   2. A path is in the table as long as it has watches.
+ *   3. A client gets an event once, however many of its watches match.
+ *   4. The sums always cover all watches, so that no turn has to count 400,000 of them.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -57,11 +55,11 @@ struct zk_watches {
     struct watched_path *paths;
     struct zk_watch *pairs;
     size_t recursive; /* watches with one of BITS_RECURSIVE */
-    uint64_t count;   /* those for data, and those for children */
+    uint64_t count;   /* data watches plus child watches */
     struct zk_watch_sums sums;
     uint64_t stamp; /* of the newest event */
     size_t bytes;   /* the sum of all watches_bytes */
-    size_t gone_at; /* of the entry that is told (struct zk_told) */
+    size_t gone_at; /* for the current entry; see struct zk_told */
     LIST_HEAD(, zk_watch_place) places;
 };
 
@@ -160,7 +158,7 @@ void zk_place_leave(struct zk_watch_place *place)
     LIST_REMOVE(place, link);
 }
 
-/* A watch goes. */
+/* Advances the iterators that point to a watch that is being removed. */
 static void places_leave(struct zk_watches *watches, const struct zk_watch *watch)
 {
     struct zk_watch_place *place = NULL;
@@ -174,7 +172,7 @@ static void places_leave(struct zk_watches *watches, const struct zk_watch *watc
     }
 }
 
-/* ---- the end of watches ---- */
+/* ---- adding and removing watches ---- */
 
 static void path_drop_if_empty(struct zk_watches *watches, struct watched_path *path)
 {
@@ -231,7 +229,7 @@ static unsigned count_kinds(unsigned bits)
            ((bits & (BITS_CHILD | WATCH_CHILD_RECURSIVE)) != 0 ? 1u : 0u);
 }
 
-/* A watch of that path and watcher is one for data now, or no more. */
+/* Updates the sums when a watch starts (`is_more`) or stops watching data. */
 static void count_data(struct zk_watches *watches, const struct zk_watch *watch, bool is_more)
 {
     struct zk_watch_sums *sums = &watches->sums;
@@ -249,7 +247,7 @@ static void count_data(struct zk_watches *watches, const struct zk_watch *watch,
     }
 }
 
-/* Sets what it watches; with nothing left the watch is gone, its path not. */
+/* Sets the watch's bits. If they are 0, frees the watch but not its path. */
 static void set_bits(struct zk_watches *watches, struct zk_watch *watch, unsigned bits)
 {
     bool is_for_data = (bits & WATCH_ANY_DATA) != 0;
@@ -273,7 +271,7 @@ static void set_bits(struct zk_watches *watches, struct zk_watch *watch, unsigne
     }
 }
 
-/* Whether it may watch a path more of this length. */
+/* True if the client may watch one more path of this length. */
 static bool has_room(const struct zk_watches *watches, struct zk_watcher *watcher, size_t len,
                      size_t all_bytes_max)
 {
@@ -386,7 +384,7 @@ struct happening {
     struct zk_told told;
 };
 
-/* The node of the event, which lies in the directory `dir`. */
+/* Sets the node of the event and its directory `dir`. */
 static void set_node(struct happening *what, const struct node_attr *attr, uint64_t dir)
 {
     what->told.attr = attr;
@@ -409,7 +407,7 @@ static void tell(struct happening *what, struct zk_watcher *watcher)
     }
 }
 
-/* Tells those that watch `bytes` by one of `bits`, and takes back what is for one event only. */
+/* Notifies the clients that watch the path `bytes` with any of `bits`, and clears their one-shot bits. */
 static void tell_watchers(struct happening *what, const uint8_t *bytes, size_t len, unsigned bits)
 {
     struct zk_watches *watches = what->replica->zk->watches;
@@ -434,12 +432,12 @@ static size_t parent_len(const uint8_t *path, size_t len)
     const uint8_t *slash = len > 1 ? memrchr(path, '/', len) : NULL;
 
     if (slash == NULL) {
-        return 0; /* above the root is nothing */
+        return 0; /* the root has no parent */
     }
     return slash == path ? 1 : (size_t)(slash - path);
 }
 
-/* The node itself came, went, or has other data. */
+/* Reports that the node was created or removed, or that its data changed. */
 static void node_event(struct happening *what)
 {
     struct zk_watches *watches = what->replica->zk->watches;
@@ -454,7 +452,7 @@ static void node_event(struct happening *what)
     }
 }
 
-/* The children of the directory of what->path, whose attributes are `dir`, are others now. */
+/* Reports that the parent of what->path, whose attributes are `dir`, has different children. */
 static void children_event(const struct happening *what, const struct node_attr *dir)
 {
     struct happening changed = *what;
@@ -484,13 +482,13 @@ static bool look_up(struct replica *replica, const uint8_t *path, size_t len, st
     return tree_lookup(replica->tree, &at, &trusted, out, NULL) == ERR_OK;
 }
 
-/* One side of a rename, and what is watched below it. */
+/* One side of a rename, and the watched paths below it. */
 struct side {
     const struct happening *top;
     struct buffer paths; /* each as be16 length and bytes */
 };
 
-/* Both sides at once: all watched paths are looked at. */
+/* Collects the watched paths below both sides in one scan of all watched paths. */
 static enum err gather_below(const struct zk_watches *watches, struct side sides[static 2])
 {
     enum err err = ERR_OK;
@@ -507,8 +505,8 @@ static enum err gather_below(const struct zk_watches *watches, struct side sides
     return err;
 }
 
-/* All at and below a path is gone, or has come (`event`, and `attr` of the top); what is watched below is
- * told, the rest of it only by the event of the top. `now` is where it lies now. */
+/* Reports that a subtree was deleted or created (`event`); `attr` describes its top. Only watched paths below the top
+ * get their own event. `now` is the current location of the subtree. */
 static enum err subtree_event(const struct side *side, enum zk_event event,
                               const struct node_attr *attr, const struct happening *now)
 {
@@ -538,7 +536,7 @@ static enum err subtree_event(const struct side *side, enum zk_event event,
     return err;
 }
 
-/* What was replaced is told of by its top: nothing can lie below it. */
+/* Reports a rename. A replaced node needs only one event, because it cannot have children. */
 static enum err renamed_event(const struct happening *from, const struct happening *to,
                               const struct tree_change *change)
 {
@@ -597,7 +595,7 @@ static enum err record_event(struct replica *replica, const struct tree_result *
         children_event(&what, &change->parent_attr);
         break;
     case CHANGE_DATA:
-        if (!tree_change_is_count(change)) { /* of which ZooKeeper tells nobody */
+        if (!tree_change_is_count(change)) { /* ZooKeeper sends no event for quota counts */
             what.event = ZK_NODE_DATA_CHANGED;
             node_event(&what);
         }
@@ -613,7 +611,8 @@ static enum err record_event(struct replica *replica, const struct tree_result *
     return ERR_OK;
 }
 
-/* Without memory nobody knows what was missed: the clients come back and ask (setWatches). */
+/* Disconnects all watching clients when memory for events runs out. They reconnect and learn by setWatches which events
+ * they missed. */
 static void lose_watchers(struct replica *replica)
 {
     struct zk_client *zk = NULL;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Watches of ZooKeeper clients. A part of zk_internal.h, which others include.
+ * Watches of ZooKeeper clients. Include it through zk_internal.h.
  */
 #ifndef QUORUMFS_ZK_WATCH_H
 #define QUORUMFS_ZK_WATCH_H
@@ -17,22 +17,22 @@ struct replica;
 struct watched_path;
 struct zk_watch;
 
-/* The part of a client that watches. */
+/* The watch state of one client. */
 struct zk_watcher {
     LIST_HEAD(, zk_watch) watches;
-    size_t data_watches;   /* of them: for data */
-    size_t watches_bytes;  /* as they are counted for ZK_WATCHES_BYTES_MAX */
-    bool is_full;          /* the log has said so */
-    struct client *client; /* NULL: it has gone */
+    size_t data_watches;   /* number of data watches */
+    size_t watches_bytes;  /* counted against ZK_WATCHES_BYTES_MAX */
+    bool is_full;          /* reaching a limit has been logged */
+    struct client *client; /* NULL: disconnected */
     uint64_t stamp;        /* of the newest event that was sent to it */
 };
 
 enum zk_watch_bit {
-    WATCH_DATA = 1, /* one event: the node comes, goes, its data changes */
+    WATCH_DATA = 1, /* one-shot: the node is created or removed, or its data changes */
     WATCH_CHILD = 2,
     WATCH_DATA_PERSISTENT = 4,
     WATCH_CHILD_PERSISTENT = 8,
-    WATCH_DATA_RECURSIVE = 16, /* persistent, and for all below */
+    WATCH_DATA_RECURSIVE = 16, /* persistent, includes descendants */
     WATCH_CHILD_RECURSIVE = 32,
     WATCH_ANY_DATA = WATCH_DATA | WATCH_DATA_PERSISTENT | WATCH_DATA_RECURSIVE,
 };
@@ -44,15 +44,15 @@ enum zk_event {
     ZK_NODE_CHILDREN_CHANGED = 4,
 };
 
-/* A place among the watches of all, or of one client, which may come and go meanwhile. */
+/* An iterator over all watches, or over one client's. It stays valid while watches are added and removed. */
 struct zk_watch_place {
     LIST_ENTRY(zk_watch_place) link;
-    const struct watched_path *path; /* NULL: it is among those of a client */
+    const struct watched_path *path; /* NULL when iterating over one client */
     const struct zk_watch *watch;    /* the next one */
-    uint64_t group;                  /* grows with each path, or client */
+    uint64_t group;                  /* grows with each new path or client */
 };
 
-/* What stands at a place. */
+/* A watch, as the iterator returns it. */
 struct zk_watched {
     const struct zk_watcher *watcher;
     const uint8_t *path;
@@ -60,7 +60,7 @@ struct zk_watched {
     unsigned bits;
 };
 
-/* What there is for data: ZooKeeper tells nothing else of its watches. */
+/* Totals of data watches. ZooKeeper reports no other kind. */
 struct zk_watch_sums {
     size_t watchers;
     size_t paths;
@@ -69,33 +69,33 @@ struct zk_watch_sums {
 
 struct zk_watches *zk_watches_new(void); /* NULL: no memory */
 void zk_watches_free(struct zk_watches *watches);
-/* Watches for data and for children, of all. */
+/* The number of data watches and child watches of all clients. */
 uint64_t zk_watches_count(const struct zk_watches *watches);
 struct zk_watch_sums zk_watches_sums(const struct zk_watches *watches);
-/* A path that is too long for any node is not watched: it has no events. ERR_MEMORY; ERR_LIMIT: the
- * client has as many as ZK_WATCHES_BYTES_MAX, or all have as many as ZK_WATCHES_ALL_BYTES_MAX. */
+/* Adds a watch. Ignores a path that is too long for any node, since it can have no events. ERR_MEMORY; ERR_LIMIT: the
+ * client has reached ZK_WATCHES_BYTES_MAX, or all clients together ZK_WATCHES_ALL_BYTES_MAX. */
 enum err zk_watch_add(struct zk_watches *watches, struct zk_watcher *watcher, const uint8_t *bytes,
                       size_t len, unsigned bits);
-/* The same for one that the client had, maybe at another replica, before it came back: it must get it again. So
- * all may have twice as many then; ERR_LIMIT beyond. */
+/* Like zk_watch_add, for a watch that the client had before it reconnected, perhaps at another replica. The client must
+ * get it back, so the limit for all clients is doubled; ERR_LIMIT beyond that. */
 enum err zk_watch_restore(struct zk_watches *watches, struct zk_watcher *watcher,
                           const uint8_t *bytes, size_t len, unsigned bits);
-/* Takes these back; what was there of them. */
+/* Clears `bits` in the client's watch on the path. Returns the subset that was set. */
 unsigned zk_watch_remove(struct zk_watches *watches, struct zk_watcher *watcher,
                          const uint8_t *bytes, size_t len, unsigned bits);
-/* What it watches of these. */
+/* Returns the subset of `bits` that the client watches on the path. */
 unsigned zk_watch_find(struct zk_watches *watches, const struct zk_watcher *watcher,
                        const uint8_t *bytes, size_t len, unsigned bits);
-/* Drops watches of a client that has gone, at most `max`. True: it has none any more. */
+/* Drops at most `max` watches of a disconnected client. Returns true if none is left. */
 bool zk_watches_drop(struct zk_watches *watches, struct zk_watcher *watcher, size_t max);
-/* To the first of all watches, those of a path together. zk_place_leave has to come before the place goes. */
+/* Starts iterating over all watches, grouped by path. Call zk_place_leave before freeing `place`. */
 void zk_place_enter(struct zk_watches *watches, struct zk_watch_place *place);
-/* On to the first one of a client. */
+/* Moves the iterator to the first watch of a client. */
 void zk_place_of(struct zk_watch_place *place, const struct zk_watcher *watcher);
-/* Steps over the next one. False: there is none. */
+/* Stores the next watch in *out and advances. Returns false at the end. */
 bool zk_place_next(struct zk_watch_place *place, struct zk_watched *out);
 void zk_place_leave(struct zk_watch_place *place);
-/* `zxid`: of the change, as it is shown; ZK_ZXID_UNKNOWN. */
+/* `zxid` is the change's zxid as clients see it, or ZK_ZXID_UNKNOWN. */
 void zk_event_send(struct replica *replica, struct client *client, enum zk_event event,
                    uint64_t zxid, const uint8_t *path, size_t len);
 

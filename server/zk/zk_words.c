@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Four-letter words, which people and monitoring tools send to the client port instead of a
- * ConnectRequest. Handed them by the rim; zk_dump_watches.c makes the long ones. Texts, keys and their order
- * are ZooKeeper 3.8's, as tools parse them; a key stands there only if there is something behind it
- * here.
+ * Four-letter words, which people and monitoring tools send to the client port instead of a ConnectRequest. Texts, keys
+ * and their order are ZooKeeper 3.8's, because tools parse them. Keys that have no meaning in quorumfs are left out.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,7 +11,7 @@
 #include "common/version.h"
 #include "server/zk/zk_internal.h"
 
-#define VERSION     "3.8.0-quorumfs-" QUORUMFS_RELEASE /* tools look for the protocol's first */
+#define VERSION     "3.8.0-quorumfs-" QUORUMFS_RELEASE /* tools expect ZooKeeper's version first */
 #define NOT_SERVING "This ZooKeeper instance is not currently serving requests\n"
 
 static struct replica_host host_of(const struct replica *replica)
@@ -24,9 +22,9 @@ static struct replica_host host_of(const struct replica *replica)
     return host;
 }
 
-/* ---- what they tell ---- */
+/* ---- state of the replica ---- */
 
-/* Not without a leader, as in ZooKeeper: monitoring looks for that. */
+/* A replica without a leader serves only in read-only mode, as in ZooKeeper. Monitoring relies on that. */
 static bool is_serving(const struct replica *replica)
 {
     return (replica->serving && replica->leader != 0) || replica->zk->serves_read_only;
@@ -98,7 +96,7 @@ static enum err put_server(struct replica *replica, struct buffer *out)
     return err;
 }
 
-/* The 1 in brackets: it is read. */
+/* The number in brackets is 1 if the server is reading from the connection. */
 static enum err put_connection(const struct client *client, struct buffer *out)
 {
     const struct zk_client *zk = zk_of(client);
@@ -133,7 +131,7 @@ static enum err put_connection_details(const struct client *client, struct buffe
     return err;
 }
 
-/* The next connection. */
+/* Writes the line of the next connection. */
 static enum err put_next(struct zk_report *report, bool with_details, struct buffer *out,
                          bool *out_end)
 {
@@ -200,7 +198,7 @@ static enum err put_row(struct buffer *out, const char *key, uint64_t value)
     return buffer_printf(out, "zk_%s\t%" PRIu64 "\n", key, value);
 }
 
-/* For the leader: those who follow, and those of them that have all that is committed. */
+/* Writes the rows that only a leader has. Every active peer counts as synced. */
 static enum err put_followers(const struct replica *replica, struct buffer *out)
 {
     const struct raft_members *members = members_now(replica);
@@ -254,7 +252,7 @@ static enum err put_tree(struct replica *replica, struct buffer *out)
     zk_note(&err, put_row(out, "approximate_data_size", tree_data_bytes(replica->tree)));
     zk_note(&err, put_row(out, "global_sessions", sessions_count(replica->sessions)));
     if (!is_alone(replica)) {
-        zk_note(&err, put_row(out, "local_sessions", 0)); /* All are of the ensemble. */
+        zk_note(&err, put_row(out, "local_sessions", 0)); /* All sessions are global. */
     }
     return err;
 }
@@ -309,7 +307,7 @@ static enum err word_mntr(struct replica *replica, struct buffer *out)
 
 /* ---- conf, envi, dirs ---- */
 
-/* The port of the other replicas; 0: it cannot be told. */
+/* The port on which this replica listens for other replicas; 0: unknown. */
 static unsigned long peer_port(const struct replica *replica)
 {
     const struct raft_member *self = raft_members_find(members_now(replica), replica->identity.id);
@@ -318,9 +316,8 @@ static unsigned long peer_port(const struct replica *replica)
     return colon != NULL ? strtoul(colon + 1, NULL, 10) : 0;
 }
 
-/* Elections go by the same port. A follower that hears nothing for the time of an election looks for
- * another leader: that is what ZooKeeper's limits, in ticks, are for. The members are told as in
- * /zookeeper/config. */
+/* Elections use the peer port too. initLimit and syncLimit are the election timeout in ticks: after that much silence a
+ * follower looks for another leader. The members are listed as in /zookeeper/config. */
 static enum err put_members(const struct replica *replica, struct buffer *out)
 {
     unsigned limit = (replica->options.election_max_ms + ZK_TICK_MS - 1) / ZK_TICK_MS;
@@ -416,12 +413,12 @@ static enum err word_srst(struct replica *replica, struct buffer *out)
 
 struct word {
     char name[5];
-    bool always; /* answered before this replica serves, too */
+    bool always; /* answered even if the replica is not serving */
     enum err (*answer)(struct replica *replica, struct buffer *out);
-    const struct zk_report_kind *lines; /* behind that. Both NULL: never answered */
+    const struct zk_report_kind *lines; /* follow `answer`; both NULL: never answered */
 };
 
-/* The trace mask of gtmk and stmk is one of ZooKeeper's own log. */
+/* gtmk and stmk are never answered: their trace mask belongs to ZooKeeper's own log. */
 static const struct word words[] = {
     {"ruok", true, word_ruok, NULL},
     {"srvr", false, word_srvr, NULL},
@@ -452,7 +449,8 @@ static const struct word *find_word(const uint8_t name[static 4])
     return NULL;
 }
 
-/* By ZooKeeper's 4lw.commands.whitelist; zkServer.sh depends on srvr, and clients that only read on isro. */
+/* Follows ZooKeeper's 4lw.commands.whitelist. srvr is always allowed because zkServer.sh needs it, and isro is allowed
+ * in read-only mode because read-only clients need it. */
 static bool is_allowed(const struct zk_options *options, const char *name)
 {
     const char *at = options->words;
@@ -471,7 +469,7 @@ static bool is_allowed(const struct zk_options *options, const char *name)
     return false;
 }
 
-/* Writes why a word is not answered. False: it is. */
+/* If the word must be refused, writes the reason and returns true. */
 static bool refuse_word(const struct replica *replica, const struct word *word, struct buffer *out,
                         enum err *out_err)
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What changes the tree: requests of ZooKeeper clients to commands of the log (zk.h says which), and
- * their results to answers. Handed both by zk_client.c.
+ * Turns the write requests of ZooKeeper clients into log commands (see the table in zk.h), and their results into
+ * answers.
  *
- * What is wrong with a request before the tree is asked becomes a RefusedOp, also as a part of a
- * multi: so errors come in ZooKeeper's order, and every request of this kind has its entry.
+ * An error found before the tree is consulted becomes a RefusedOp, also as a part of a multi. So errors come in
+ * ZooKeeper's order, and every write request has a log entry.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -14,8 +14,8 @@
 #include "common/version.h"
 #include "server/zk/zk_internal.h"
 
-#define PART_LEAST     18u /* bytes of a part: its header, a path and a version */
-#define SEQUENCE_BYTES 11u /* what a sequential node gets behind its name */
+#define PART_LEAST     18u /* minimum bytes of a part: header, path and version */
+#define SEQUENCE_BYTES 11u /* suffix of a sequential node's name */
 
 /* CreateMode.fromFlag. */
 enum create_mode {
@@ -28,14 +28,14 @@ enum create_mode {
     MODE_SEQUENTIAL_TTL = 6,
 };
 
-/* One change with all that its message points at. */
+/* One change, with the storage that its message points to. */
 struct part {
     Wire__Part wire;
     bool is_in_multi;
     bool wants_stat; /* a create2 in a multi */
     bool knows_null; /* the tree can keep null as the data of a node */
     Wire__Address at;
-    struct buffer path; /* memory for the one that is meant */
+    struct buffer path; /* buffer for the unescaped path */
     struct buffer acl;
     union {
         Wire__CreateOp create;
@@ -82,7 +82,7 @@ size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len)
     struct jute_in in = jute_in(body, len);
 
     if (type == ZK_MULTI) {
-        return len; /* Each part has more than its name. */
+        return len; /* Each part is longer than its name. */
     }
     return is_create(type) ? ZK_TEXT_LEAST + jute_bytes(&in).len + SEQUENCE_BYTES : 0;
 }
@@ -95,7 +95,7 @@ static bool has_slash(const struct jute_bytes *path)
            memchr(path->data, '\0', path->len) == NULL;
 }
 
-/* PathUtils.validatePath. What is only too long for this tree is a path, of no node. */
+/* PathUtils.validatePath. A path that is merely too long for this tree is valid, but names no node. */
 static bool is_valid(const struct jute_bytes *path)
 {
     const char *text = (const char *)path->data;
@@ -115,7 +115,7 @@ static bool is_valid(const struct jute_bytes *path)
     return true;
 }
 
-/* Those that no client can remove. */
+/* True for the paths that no client can remove. */
 static bool is_special(const struct jute_bytes *path)
 {
     static const char *const special[] = {"/", "/zookeeper", ZOOKEEPER_CONFIG_PATH,
@@ -139,7 +139,7 @@ static void refuse(struct part *part, enum err err)
     part->wire.refused = &part->refused;
 }
 
-/* False: the path is longer than any of this tree, and the part is a refusal. */
+/* Returns false, and turns the part into a refusal, if the path is too long for this tree. */
 static bool set_address(struct part *part, const struct jute_bytes *path, enum err too_long)
 {
     struct jute_bytes meant = zk_path_meant(*path, &part->path);
@@ -169,7 +169,7 @@ static enum err check_mode(int32_t mode, int64_t ttl_ms)
     return ttl_ms >= 0 ? ERR_INVALID : ERR_OK;
 }
 
-/* In a multi the mode tells what is made, too (MultiOperationRecord). */
+/* In a multi, the mode also determines the type of a create (MultiOperationRecord). */
 static int32_t type_in_multi(int32_t type, int32_t mode)
 {
     if (type == ZK_CREATE_CONTAINER || mode == MODE_CONTAINER) {
@@ -195,9 +195,9 @@ static void take_create(struct jute_in *in, int32_t type, const struct zk_client
     }
     err = check_mode(mode, ttl_ms);
     if (part->is_in_multi && !is_with_ttl && err != ERR_OK) {
-        err = ERR_MALFORMED; /* and with it the whole multi, if it comes to this part */
+        err = ERR_MALFORMED; /* fails the whole multi if this part is reached */
     } else if (type == ZK_CREATE_TTL && !is_ttl(mode)) {
-        err = ERR_INVALID; /* ZooKeeper takes it and dies of it. */
+        err = ERR_INVALID; /* ZooKeeper accepts this and crashes. */
     }
 
     if (err == ERR_OK && !has_slash(&path)) {
@@ -318,7 +318,7 @@ static void take_check(struct jute_in *in, struct part *part)
     part->wire.check = &part->check;
 }
 
-/* One change of `in` into a part, which is zeroed. A packet that is not what it says to be: in->bad. */
+/* Parses one change from `in` into the zeroed `part`. Sets in->bad if the packet is malformed. */
 static void take_part(struct jute_in *in, int32_t type, const struct zk_client *zk,
                       struct part *part)
 {
@@ -351,7 +351,7 @@ static void take_part(struct jute_in *in, int32_t type, const struct zk_client *
 
 /* ---- a command ---- */
 
-/* The operation of a part, for a command of its own; `multi` has only this part. */
+/* Turns a part into the operation of a standalone command. `multi` holds only this part. */
 static void op_of_part(const struct part *part, Wire__MultiOp *multi, Wire__Op *op)
 {
     switch (part->wire.body_case) {
@@ -376,7 +376,7 @@ static void op_of_part(const struct part *part, Wire__MultiOp *multi, Wire__Op *
         op->refused = part->wire.refused;
         break;
     case WIRE__PART__BODY_CHECK:
-        /* A transaction of nothing else. */
+        /* A standalone check becomes a transaction of one part. */
         op->body_case = WIRE__OP__BODY_MULTI;
         op->multi = multi;
         break;
@@ -430,7 +430,8 @@ static enum err write_one(struct replica *replica, struct client *client, int32_
     multi.n_parts = 1;
     if (type == ZK_RECONFIG) {
         err = zk_reconfig_check(replica);
-        refuse(&part, err != ERR_OK ? err : ERR_MEMBERS_BUSY); /* allowed since it came */
+        /* Reconfig became possible after the request arrived. */
+        refuse(&part, err != ERR_OK ? err : ERR_MEMBERS_BUSY);
     } else {
         take_part(in, type, zk_of(client), &part);
     }
@@ -453,8 +454,8 @@ static void parts_free(struct part *parts, size_t count)
     free(parts);
 }
 
-/* Reads the parts; `goes_on`: without an end, which comes with later ones. Those that may stand in a multi change
- * something, or check. ERR_MALFORMED, ERR_MEMORY. */
+/* Parses the parts of a multi, which may only be changes and checks. With `goes_on`, the end marker comes in a later
+ * packet. ERR_MALFORMED, ERR_MEMORY. */
 static enum err take_parts(struct jute_in *in, const struct zk_client *zk, bool knows_null,
                            bool goes_on, struct part **out_parts, size_t *out_count)
 {
@@ -566,7 +567,7 @@ enum err zk_write(struct replica *replica, struct client *client, int32_t type, 
 
 /* ---- answers ---- */
 
-/* What a create answers: the path, in which the last name may have got its number. */
+/* Writes the answer to a create: the path, whose last name may have gained a sequence number. */
 static void put_created(const struct tree *tree, struct jute_out *out, int32_t type,
                         const struct jute_bytes *path, struct node_name name,
                         const struct node_attr *attr)
@@ -602,7 +603,7 @@ static int32_t type_of_part(const struct tree_part *part, bool wants_stat)
     }
 }
 
-/* `memory`: for a path as the client has asked for it. */
+/* `memory` is scratch space for the escaped path. */
 static void put_part(const struct tree *tree, struct jute_out *out, const struct tree_part *part,
                      bool wants_stat, struct buffer *memory)
 {

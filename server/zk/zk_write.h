@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests that change the tree, to commands and their answers (zk_write.c). A part of zk_internal.h, which others
- * include.
+ * Turns requests that change the tree into commands, and their results into answers. Include it through zk_internal.h.
  */
 #ifndef QUORUMFS_ZK_WRITE_H
 #define QUORUMFS_ZK_WRITE_H
@@ -24,14 +23,14 @@ bool zk_is_write(int32_t type);
 /* Makes a command of a request and proposes it. ERR_MEMORY. */
 enum err zk_write(struct replica *replica, struct client *client, int32_t type, const uint8_t *body,
                   size_t len);
-/* The parts of a transaction whose end is still to come. ERR_MEMORY, ERR_MALFORMED. */
+/* Stages parts of a transaction whose last packet is still to come. ERR_MEMORY, ERR_MALFORMED. */
 enum err zk_write_part(struct replica *replica, struct client *client, const uint8_t *body,
                        size_t len);
-/* Whether the answer needs the body of the request. */
+/* True if building the answer needs the body of the request. */
 bool zk_write_needs_body(int32_t type);
-/* How many bytes the names that it makes take in a listing, at the most. */
+/* An upper bound for the size in a listing of the names that the request creates. */
 size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len);
-/* Makes the answer, into zk->out. */
+/* Builds the answer in zk->out. */
 struct jute_out zk_write_answer(struct replica *replica, const struct zk_call *call,
                                 const struct tree_result *result);
 
