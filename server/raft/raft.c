@@ -1,15 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The entrance of the core: takes events, sorts messages by term, gives effects. Handed events by
- * the conductor; hands on to raft_election.c, raft_replicate.c (leader), raft_follow.c (follower)
- *, raft_change.c
- * (members) and raft_read.c.
+ * The entry point of the core: validates events, handles the terms of messages and dispatches them.
  *
  * Invariants:
  *   1. term only grows; vote changes from 0 to one id within a term, never back.
  *   2. While {term, vote} is not durable, messages go to `held` (docs/consensus.md,
- *      "Terms and votes"). At most one record is on its way to the disk, so a report is always that
- *      of the one in flight.
+ *      "Terms and votes"). At most one record is being saved, so a report always refers to that record.
  *   3. Effects stay until raft_effects_done. Events may be stepped between raft_effects and
  *      raft_effects_done (their effects are the next turn's), but none that truncates the log.
  */
@@ -52,7 +48,7 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_start 
     raft_election_reset(raft);
     raft->reads.request = raft_random(raft) >> 1; /* raft_read.c says why; never overflows */
     if (raft->self_voter && !raft->is_joint && raft_members_voters(&raft->members) == 1) {
-        raft->election_deadline_ms = raft->now_ms; /* nobody to wait for */
+        raft->election_deadline_ms = raft->now_ms; /* the only voter need not wait */
     }
     raft->term_reported = raft->term;
     return raft;
@@ -85,7 +81,7 @@ bool raft_leader_is_ready(const struct raft *raft)
 
 /* ---- messages ---- */
 
-/* Entries of a message or a fetch: in sequence behind `index`, terms ascending from `term`. */
+/* True if the entries of a message or fetch are valid: consecutive after `index`, with terms ascending from `term`. */
 static bool entries_are_in_sequence(struct raft_entry *const *entries, size_t count, uint64_t index,
                                     uint64_t term)
 {
@@ -114,7 +110,8 @@ static bool is_from_leader(enum raft_message_type type)
            type == RAFT_MSG_READ_INDEX_ANSWER;
 }
 
-/* Who asks for votes follows nobody, and may be no member: another replica with the number of one. */
+/* A vote request does not count as contact with a follower: its sender follows no leader, and may be a non-member
+ * that uses a member's id. */
 static bool asks_for_votes(enum raft_message_type type)
 {
     return type == RAFT_MSG_PREVOTE || type == RAFT_MSG_VOTE;
@@ -138,7 +135,7 @@ static bool message_is_valid(const struct raft *raft, const struct raft_message 
            (count == 0 || message->entries[count - 1]->term <= message->term);
 }
 
-/* A message of a newer term; false: it does not move us to that term. */
+/* Handles a message of a newer term. False if the message is to be ignored. */
 static bool enter_newer_term(struct raft *raft, const struct raft_message *message)
 {
     switch (message->type) {
@@ -168,8 +165,8 @@ static bool enter_newer_term(struct raft *raft, const struct raft_message *messa
     return true;
 }
 
-/* A message of an older term. Its sender has to learn the newer one: a leader that others left
- * behind would never step down otherwise, a candidate never win. */
+/* Answers a message of an older term, so that its sender learns the current term. Otherwise a deposed leader would
+ * never step down, and a candidate would never win. */
 static void answer_older_term(struct raft *raft, const struct raft_message *message)
 {
     switch (message->type) {
@@ -328,15 +325,17 @@ static void step_peer_closed(struct raft *raft, uint64_t id)
         peer->closed = true;
     }
     if (raft->role == RAFT_LEADER && peer != NULL) {
-        raft_progress_probe(raft, peer); /* what was on its way is lost */
-        /* It may return with an older disk: only what it acknowledges anew counts or is committed there. */
+        raft_progress_probe(raft, peer); /* messages in flight are lost */
+        /* The peer may return with an older disk. Only entries that it acknowledges again count for a majority or
+         * are committed on it. */
         peer->match = PLANT(MATCH_KEPT, peer->match, 0);
-        raft->heartbeat_wanted = raft->heartbeat_wanted || peer->had > 0; /* tells what it had */
+        /* a heartbeat reports `had` to the peer */
+        raft->heartbeat_wanted = raft->heartbeat_wanted || peer->had > 0;
     }
     raft_election_on_peer_closed(raft, id);
 }
 
-/* Silence that we did not listen to proves nothing. */
+/* Restarts the timeouts: while this process was stalled, silence said nothing about the peers. */
 static void step_stalled(struct raft *raft)
 {
     raft_election_reset(raft);
@@ -411,7 +410,7 @@ enum err raft_step(struct raft *raft, const struct raft_event *event)
     return raft->no_memory ? ERR_MEMORY : err;
 }
 
-/* ---- looking ---- */
+/* ---- queries ---- */
 
 struct raft_entry *raft_entry_at(const struct raft *raft, uint64_t index)
 {

@@ -4,11 +4,11 @@
  *
  * One turn: hand in events with raft_step(); then raft_effects() gives what to do, in this order:
  *   1. save   hand `save_*` to the log thread (term+vote record and entries, in order);
- *   2. send   hand every message to the network (one that must wait for 1 is not yet in the list);
+ *   2. send   hand every message to the network (messages that must wait for step 1 are not listed yet);
  *   3. fetch  read old entries for slow followers, answer with RAFT_EV_FETCHED;
  *   4. apply  entries up to `apply_index`, then RAFT_EV_APPLIED;
  *   5. reads  answer confirmed reads once applied_index >= their index.
- * Then raft_effects_done(). All functions: from the thread of the loop.
+ * Then raft_effects_done(). Call all functions from the loop thread.
  *
  * Sources: Ongaro, "Consensus: Bridging Theory and Practice" (the dissertation), 3, 4, 6.4, 9.6; etcd's raft.
  */
@@ -32,15 +32,16 @@ enum raft_role {
 
 enum raft_entry_type {
     RAFT_ENTRY_COMMAND = 1, /* opaque bytes for the tree */
-    RAFT_ENTRY_NOOP = 2,    /* a new leader's first */
+    RAFT_ENTRY_NOOP = 2,    /* the first entry of a new leader */
     RAFT_ENTRY_MEMBERS = 3, /* struct raft_members, encoded */
 };
 
-/* Counted by one thread; bytes never change. The log thread may read it while the loop holds a reference. */
+/* Only one thread changes the reference count, and the bytes never change. The log thread may read an entry while
+ * the loop holds a reference. */
 struct raft_entry {
     uint64_t index;
     uint64_t term;
-    int64_t time_ns; /* date, by the leader; see raft_event.time_back_ns */
+    int64_t time_ns; /* set by the leader; see raft_event.time_back_ns */
     uint32_t references;
     uint32_t len;
     uint8_t type; /* enum raft_entry_type */
@@ -56,24 +57,23 @@ void raft_entry_unref(struct raft_entry *entry);
 
 struct raft_member {
     uint64_t id;          /* 1.., never used again for another replica */
-    uint64_t incarnation; /* of the data folder, random; 0: not known yet, never of a voter */
+    uint64_t incarnation; /* random id of the data folder; 0: not known yet (never for a voter) */
     bool voter;           /* false: learner, or leaving */
-    bool was_voter;       /* joint: a voter of the members before */
-    bool leaving;         /* joint: not a member of the members to come */
-    bool joining;         /* a learner that is to be made a voter when it has caught up; for the
-                             conductor, the core only keeps it */
+    bool was_voter;       /* joint: a voter in the old configuration */
+    bool leaving;         /* joint: not in the new configuration */
+    bool joining; /* a learner to promote once it has caught up; the core only stores this flag */
     char address[ADDRESS_BYTES_MAX + 1];
 };
 
-/* Any was_voter makes the members joint (dissertation 4.3): elections, commits and rounds then need
- * a majority of the voters to come and one of the voters of before. */
+/* A cluster configuration. It is joint if any member has was_voter (dissertation 4.3): elections, commits and
+ * heartbeat rounds then need a majority of the new voters and a majority of the old voters. */
 struct raft_members {
-    uint64_t last_id; /* the highest id that ever was a member's */
+    uint64_t last_id; /* the highest id that any member ever had */
     size_t count;
     struct raft_member member[MEMBERS_MAX]; /* by ascending id */
 };
 
-/* The data of a RAFT_ENTRY_MEMBERS entry and back. ERR_MALFORMED for anything else. */
+/* Encode and decode the data of a RAFT_ENTRY_MEMBERS entry. Any other data gives ERR_MALFORMED. */
 enum err raft_members_encode(const struct raft_members *members, struct buffer *out);
 enum err raft_members_decode(const uint8_t *data, size_t len, struct raft_members *out);
 const struct raft_member *raft_members_find(const struct raft_members *members, uint64_t id);
@@ -104,10 +104,9 @@ enum raft_message_type {
  *   APPEND_ANSWER      reject ? log_index = rejected prev, hint_index, hint_term : log_index =
  *                      durable match index, log_term = its term or 0; commit = the follower's, or 0
  *   HEARTBEAT          commit (never beyond the follower's match), context = round, or 0: no
- *                      answer; log_index = durable at the leader, if these two are a majority;
+ *                      answer; log_index = durable at the leader, if leader and receiver are a majority;
  *                      hint_index, hint_term = the last entry that the receiver once had (raft_loss.c), or 0
- *   HEARTBEAT_ANSWER   context = round
- */
+ *   HEARTBEAT_ANSWER   context = round */
 struct raft_message {
     enum raft_message_type type;
     uint64_t from;
@@ -121,7 +120,7 @@ struct raft_message {
     uint64_t hint_term;
     bool reject;
     bool force;
-    int64_t clock_ns; /* the sender's clock; 0: not told. The core neither sets nor reads it */
+    int64_t clock_ns; /* the sender's clock; 0: not sent. The core neither sets nor reads it */
     size_t entry_count;
     struct raft_entry **entries; /* in raft_effects: owned by the core until raft_effects_done; in
                                     RAFT_EV_MESSAGE: owned by the caller (the core takes its own
@@ -141,14 +140,13 @@ enum raft_event_type {
     RAFT_EV_APPLIED,     /* index: applied to the tree */
     RAFT_EV_FETCHED,     /* peer, log_term = term of the entry before the first, entries: what a
                             fetch asked for; entry_count 0: not available (compacted) */
-    RAFT_EV_PEER_CLOSED, /* peer: its connection broke; of a leader: pre-vote in 0-30 ms */
-    RAFT_EV_PEER_CONNECTED, /* peer: messages reach it again; a leader gets PEER_CLOSED instead */
+    RAFT_EV_PEER_CLOSED, /* peer: its connection broke; if it is the leader: pre-vote in 0-30 ms */
+    RAFT_EV_PEER_CONNECTED, /* peer: reachable again; a leader gets PEER_CLOSED instead */
     RAFT_EV_TRANSFER,       /* peer: hand leadership to this voter */
     RAFT_EV_STALLED,        /* this process was itself stalled: do not campaign on old ticks */
-    RAFT_EV_CHANGE,    /* members: the members wanted, not joint; the leader sees to the rest */
-    RAFT_EV_COMPACTED, /* index: the first entry that the log on disk still has */
-    RAFT_EV_SNAPSHOT_ENDED, /* peer, index: it has taken a snapshot as of that entry; 0: it has
-                               not */
+    RAFT_EV_CHANGE,         /* members: the target, not joint; the leader takes all steps to it */
+    RAFT_EV_COMPACTED,      /* index: the first entry that the log on disk still has */
+    RAFT_EV_SNAPSHOT_ENDED, /* peer, index: it installed a snapshot at that index; 0: it failed */
 };
 
 struct raft_event {
@@ -159,7 +157,8 @@ struct raft_event {
     struct raft_entry **entries;
     size_t entry_count;
     const struct raft_members *members;
-    /* An entry that is less than this behind the previous one gets its time: clocks never agree fully. 0: any. */
+    /* An entry dated less than this before the previous entry gets the previous entry's time, because clocks never
+     * agree fully. 0: no limit. */
     int64_t time_back_ns;
     uint64_t peer;
     uint64_t index;
@@ -177,7 +176,7 @@ struct raft_read {
 };
 
 struct raft_fetch {
-    uint64_t peer;  /* the own id: this replica needs terms of entries from before its start */
+    uint64_t peer;  /* our own id if we need the terms of entries from before our start */
     uint64_t index; /* first entry wanted; also the term of index - 1 */
     size_t bytes_max;
 };
@@ -190,7 +189,7 @@ struct raft_effects {
     uint64_t truncate_index;
     size_t save_count; /* then append these, then RAFT_EV_LOG_SAVED */
     struct raft_entry **save;
-    uint64_t lost_index; /* the disk has lost this entry: to be saved for all starts; 0: none */
+    uint64_t lost_index; /* the disk has lost this entry: persist that; 0: none */
     uint64_t lost_term;
     size_t message_count;
     const struct raft_message *messages;
@@ -199,10 +198,10 @@ struct raft_effects {
     uint64_t apply_index; /* min(commit index, own durable index): apply up to here */
     size_t read_count;
     const struct raft_read *reads;
-    size_t snapshot_count; /* these peers need entries that the log has no more: send each a
-                              snapshot, then RAFT_EV_SNAPSHOT_ENDED */
+    /* these peers need compacted entries: send each a snapshot, then RAFT_EV_SNAPSHOT_ENDED */
+    size_t snapshot_count;
     const uint64_t *snapshots;
-    bool role_changed;    /* role, leader or term differ from the effects before */
+    bool role_changed;    /* role, leader or term changed since the last effects */
     uint64_t deadline_ms; /* RAFT_EV_TICK is due then */
 };
 
@@ -210,14 +209,15 @@ struct raft_effects {
 
 struct raft_config {
     uint64_t id;
-    uint64_t incarnation;     /* of this data folder: a member of another one is not this replica */
-    uint64_t seed;            /* of timeouts and request numbers; another at each start */
+    /* of this data folder; a member with another incarnation is not this replica */
+    uint64_t incarnation;
+    uint64_t seed;            /* for timeouts and request numbers; differs at each start */
     uint32_t heartbeat_ms;    /* 50 */
     uint32_t election_min_ms; /* 300 */
     uint32_t election_max_ms; /* 600 */
 };
 
-/* What the disk holds at start. */
+/* The state on disk at start. */
 struct raft_start {
     uint64_t term;
     uint64_t vote;
@@ -228,10 +228,10 @@ struct raft_start {
     int64_t last_time_ns; /* of the last entry */
     uint64_t lost_index;  /* the log was once durable up to this entry; 0: up to last_index */
     uint64_t lost_term;
-    struct raft_members members;        /* of the newest RAFT_ENTRY_MEMBERS entry in log or store */
-    uint64_t members_index;             /* of that entry */
-    struct raft_members members_before; /* of the one before it, should it be truncated; count 0: it
-                                           is committed */
+    struct raft_members members; /* of the newest RAFT_ENTRY_MEMBERS entry in log or store */
+    uint64_t members_index;      /* of that entry */
+    /* The previous configuration, restored if that entry is truncated. count 0: that entry is committed. */
+    struct raft_members members_before;
     uint64_t members_before_index;
     uint64_t now_ms;
 };
@@ -240,8 +240,8 @@ struct raft;
 
 /* NULL: no memory. A non-voter (not in members, or a learner) never campaigns.
  *
- * Snapshots: effects.snapshots says who needs one. The taker's conductor installs it and makes a new core that
- * starts behind it, with the {term, vote} of before. */
+ * Snapshots: effects.snapshots lists the peers that need one. The receiver installs the snapshot and creates a new
+ * core that starts after it, with the same {term, vote}. */
 struct raft *raft_new(const struct raft_config *config, const struct raft_start *start);
 void raft_free(struct raft *raft);
 
@@ -258,19 +258,19 @@ void raft_free(struct raft *raft);
 enum err raft_step(struct raft *raft, const struct raft_event *event);
 
 /* The effects of the events since the last raft_effects_done. Valid until the next raft_step or
- * raft_effects_done, whichever is first. Looking again without raft_effects_done is allowed.
- * Between raft_effects and raft_effects_done only RAFT_EV_READ, PROPOSE and APPLIED may be stepped:
- * their effects are left for the next raft_effects. */
+ * raft_effects_done, whichever is first. Calling it again without raft_effects_done is allowed. Between
+ * raft_effects and raft_effects_done only RAFT_EV_READ, PROPOSE and APPLIED may be stepped: their effects are left
+ * for the next raft_effects. */
 const struct raft_effects *raft_effects(struct raft *raft);
 void raft_effects_done(struct raft *raft);
 
-/* The entry if it is in the memory of the core (RAFT_TAIL_BYTES_MAX; all unapplied entries that
- * arrived since the start and fit), else NULL: read it from the log. No reference is given. */
+/* Returns the entry if the core has it in memory, else NULL: read it from the log then. Memory holds all unapplied
+ * entries that arrived since the start and fit into RAFT_TAIL_BYTES_MAX. No reference is given. */
 struct raft_entry *raft_entry_at(const struct raft *raft, uint64_t index);
 
 struct raft_peer_status {
     uint64_t id;
-    uint64_t match_index; /* of one whose connection is closed: the last that is known */
+    uint64_t match_index; /* the last known value if the connection is closed */
     uint64_t next_index;
     bool active;   /* answered within an election timeout; leader only */
     bool snapshot; /* it needs a snapshot; leader only */
@@ -286,7 +286,7 @@ struct raft_status {
     uint64_t last_index;
     uint64_t durable_index;
     uint64_t applied_index;
-    uint64_t members_index; /* of the entry that raft_members are from */
+    uint64_t members_index; /* the entry that holds raft_members() */
     bool change_ready; /* this is the leader and RAFT_EV_CHANGE would not be refused as too soon */
     size_t peer_count;
     struct raft_peer_status peer[MEMBERS_MAX];

@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes of the members. Called by raft.c with the wish, by both sides of replication when an
- * entry with members is appended or removed, by the leader's side when the commit index moved.
+ * Membership changes by joint consensus.
  *
- *     SIMPLE ---- wish that changes voters: joint entry ----> JOINT
+ *     SIMPLE ---- the voters change: joint entry -----------> JOINT
  *       ^                                                       |
  *       +------- joint entry committed: final entry ------------+
  *
- * A wish by which nobody leaves and the voters stay needs no joint entry. Whoever leads when the joint
- * entry is committed appends the final one: a change that has begun ends without its author.
+ * A change needs no joint entry if no member leaves and the voters stay the same. The replica that leads when the
+ * joint entry is committed appends the final entry, so a change completes even if its first leader fails.
  *
  * Invariants (dissertation 4.1, 4.3):
- *   1. Members take effect when their entry is appended, committed or not, and fall back with it.
- *   2. At most one entry with members is not committed, so one step back is enough.
+ *   1. A configuration takes effect when its entry is appended, committed or not. Truncating the entry reverts it.
+ *   2. At most one configuration entry is uncommitted, so one previous configuration is enough.
  *   3. No change before the no-op of the term is committed.
  */
 #include "server/raft/raft_internal.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The exit of the core: gathers messages, fetches and reads while events are stepped, and lays out
- * the effects of a turn. What can wait until all events of the turn are in (appends, heartbeats,
- * acknowledgements, saves) is computed here, so that it is done once for all of them.
+ * The output side of the core: collects messages, fetches and reads while events are stepped, and builds the
+ * effects of a turn. Appends, heartbeats, acknowledgements and saves are computed here, once for all events of the
+ * turn.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -11,7 +11,7 @@
 #include <string.h>
 
 #define CAPACITY_MIN    16u
-#define DEADLINE_MS_MAX 1000u /* a tick at least so often */
+#define DEADLINE_MS_MAX 1000u /* the longest time between two ticks */
 
 /* ---- memory and outbox ---- */
 
@@ -232,7 +232,7 @@ const struct raft_effects *raft_effects(struct raft *raft)
     return effects;
 }
 
-/* Removes what was reported; what events added since stays for the next turn. */
+/* Removes the reported messages. Messages added since then stay for the next turn. */
 static void outbox_taken(struct raft_outbox *out, size_t message_count, size_t pool_count)
 {
     for (size_t i = 0; i < pool_count; i++) {
@@ -272,7 +272,7 @@ void raft_effects_done(struct raft *raft)
     raft->fetch_count -= effects->fetch_count;
     memmove(raft->fetches, raft->fetches + effects->fetch_count,
             raft->fetch_count * sizeof(raft->fetches[0]));
-    raft->snapshot_count = 0; /* those are made by raft_effects alone */
+    raft->snapshot_count = 0; /* only raft_effects adds snapshots */
     raft->done_read_count -= effects->read_count;
     if (raft->done_read_count > 0) {
         memmove(raft->done_reads, raft->done_reads + effects->read_count,

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Elections: who asks for votes when, and who gets them. Called by raft.c with ticks and
- * messages; a candidate that wins goes on in raft_replicate.c.
+ * Elections: when a replica campaigns, and which candidate gets its vote. The winner continues in raft_replicate.c.
  *
  *                 time over, own log durable        majority would vote
  *     FOLLOWER ----------------------> PRE_CANDIDATE -----------------> CANDIDATE
@@ -14,26 +13,26 @@
  *
  * Rules, each for its own kind of fault (docs/consensus.md, "Elections"):
  *   1. A term begins only after a majority said it would vote (PreVote, dissertation 9.6).
- *   2. Who hears its leader refuses both kinds of votes (stickiness, 4.2.3), a leader always.
+ *   2. A leader, and a follower that hears its leader, refuse votes and pre-votes (stickiness, 4.2.3).
  *   3. A leader that hears no majority steps down (CheckQuorum, 6.2): raft_replicate.c.
- *   4. Candidates and voters show and compare the durable end of their logs, nothing newer; who
- *      has entries that are not durable does not campaign.
- *   5. The own vote counts when it is durable, as everybody else's.
- *   6. Whoever is asked votes, also as a learner: it may have been made a voter without knowing it,
- *      and its vote be needed. Who counts is for the candidate to know.
+ *   4. Candidates and voters compare only the durable ends of their logs. A replica with entries that are not
+ *      durable does not campaign.
+ *   5. A candidate's own vote counts only once it is durable, like any other vote.
+ *   6. Learners answer vote requests too: one may already be a voter and not know it, and its vote may be needed.
+ *      The candidate decides which votes count.
  *   7. A replica whose disk has lost entries votes as if it still had them, and does not campaign.
- *   8. Who lost its vote by an entry that is not known as committed may still campaign, its own vote
- *      not counted: perhaps only such replicas have the entry (dissertation 4.2.2).
+ *   8. A voter demoted by an entry that is not known to be committed may still campaign, without counting its own
+ *      vote: such replicas may be the only ones with the entry (dissertation 4.2.2).
  *
- * Rule 2 yields when the leader's connection broke: a killed process is replaced at once.
+ * Rule 2 does not apply after the leader's connection broke, so that a killed leader is replaced at once.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
 
 #define GONE_MS         30u /* leader's connection broke: pre-vote after 0 to this */
 #define RETRY_MS_MIN    5u  /* between two attempts without a leader */
-#define RETRY_SHIFT_MAX 4u  /* the span of the retry doubles so often, from GONE_MS */
-#define YIELD_MS        20u /* for another pre-candidate, before we try ourselves */
+#define RETRY_SHIFT_MAX 4u  /* the retry span starts at GONE_MS and doubles this many times */
+#define YIELD_MS        20u /* time left to another pre-candidate before we campaign */
 #define UNSYNCED_MS     10u /* until we look again whether the disk has caught up */
 
 /* splitmix64 (Steele, Lea, Flood: "Fast splittable pseudorandom number generators"). */
@@ -61,8 +60,7 @@ void raft_election_reset(struct raft *raft)
     raft->election_deadline_ms = raft->now_ms + raft->timeout_ms;
 }
 
-/* The next attempt of a replica that knows that there is no leader: soon, but at another time
- * than its rivals. */
+/* Schedules the next attempt when there is known to be no leader: soon, but at a random time to avoid rivals. */
 static void retry_soon(struct raft *raft)
 {
     uint32_t shift = raft->attempts > 0 ? raft->attempts - 1 : 0;
@@ -83,7 +81,7 @@ void raft_set_leader(struct raft *raft, uint64_t leader)
     raft->leader = leader;
 }
 
-/* All that belongs to the term before. */
+/* Resets all state of the previous term. */
 static void enter_term(struct raft *raft, uint64_t term, uint64_t vote)
 {
     CHECK_OP(term, >, raft->term);
@@ -178,13 +176,13 @@ static void campaign(struct raft *raft, bool force)
     request_votes(raft, RAFT_MSG_VOTE, raft->term, force);
 }
 
-/* 1: this voter is for us. */
+/* 1 if this voter granted its vote. */
 static uint64_t granted_by(const struct raft_progress *peer)
 {
     return peer->vote == RAFT_VOTE_GRANTED ? 1 : 0;
 }
 
-/* 1: this voter is or may still be for us: one that is gone does not answer. */
+/* 1 if this voter granted its vote or still may. A disconnected voter will not answer. */
 static uint64_t possible_of(const struct raft_progress *peer)
 {
     return granted_by(peer) == 1 || (peer->vote == RAFT_VOTE_NONE && !peer->closed) ? 1 : 0;
@@ -199,7 +197,7 @@ static bool is_won(const struct raft *raft)
 
 static bool is_lost(const struct raft *raft)
 {
-    return raft_voters_reach(raft, 1 /* we are for us */, possible_of) == 0;
+    return raft_voters_reach(raft, 1 /* our own vote */, possible_of) == 0;
 }
 
 static void win_if_won(struct raft *raft)
@@ -211,7 +209,7 @@ static void win_if_won(struct raft *raft)
     }
 }
 
-/* Not waiting for those who cannot help any more makes a split vote cheap. */
+/* Gives up as soon as a majority is impossible, which makes a split vote cheap. */
 static void give_up_if_lost(struct raft *raft)
 {
     bool voted = raft->role == RAFT_CANDIDATE;
@@ -238,7 +236,7 @@ static void start_prevote(struct raft *raft)
         retry_soon(raft);
     }
     request_votes(raft, RAFT_MSG_PREVOTE, raft->term + 1, false /* not forced */);
-    win_if_won(raft); /* alone */
+    win_if_won(raft); /* a sole voter wins at once */
 }
 
 void raft_election_tick(struct raft *raft)
@@ -310,8 +308,8 @@ static bool is_up_to_date(const struct raft *raft, const struct raft_message *me
     return message->log_term != term ? message->log_term > term : message->log_index >= index;
 }
 
-/* Two who ask at the same time would both win the pre-vote and split the vote: of equals, the one
- * with the lower id steps back. Others give the one they support a little time. */
+/* Two simultaneous pre-candidates would both win the pre-vote and then split the vote. So if their logs are equal,
+ * the lower id steps back. Other replicas give the candidate they support a little time. */
 static void yield_to(struct raft *raft, const struct raft_message *message)
 {
     uint64_t deadline_ms = raft->now_ms + YIELD_MS + random_between(raft, 0, GONE_MS);

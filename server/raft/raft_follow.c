@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The follower: takes entries and the commit index from the leader, answers when they are durable.
- * Called by raft.c with the leader's messages (of the current term) and when something is durable, and once per turn
- * by raft_effects.
  *
  * Invariants of a follower:
  *   1. Entries up to the commit index are never removed.
@@ -10,7 +8,7 @@
  *      counted as durable here. So terms must be known before a truncation; those of entries from
  *      before the start are read from the own disk first (raft_log_scanned).
  *   3. It acknowledges min(durable, verified): durable entries that a message of this term's leader
- *      has covered. What an older leader sent does not count.
+ *      has covered. Entries sent only by an older leader do not count.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -30,9 +28,10 @@ static void commit_to(struct raft *raft, uint64_t index)
     }
 }
 
-/* What the leader and we have on disk is committed if we are a majority: its answer to our acknowledgement would say
- * nothing new. As for a leader, only an entry of the leader's own term counts (dissertation 3.6.2). Our members may be
- * older than the leader's: whoever has the newer ones has these entries, too. */
+/* Commits the entries that both we and the leader have on disk, if the two of us are a majority: the leader's reply
+ * to our acknowledgement would add nothing. As on a leader, only an entry of the leader's term counts (dissertation
+ * 3.6.2). Our configuration may be older than the leader's; that is safe, because any replica with the newer one
+ * has these entries too. */
 void raft_follower_commit(struct raft *raft)
 {
     const struct raft_log *log = &raft->log;
@@ -48,7 +47,7 @@ void raft_follower_commit(struct raft *raft)
     }
 }
 
-/* Compares one place of the message with the own log. */
+/* Compares one (index, term) of the message with the local log. */
 static enum fit place_fits(const struct raft *raft, uint64_t index, uint64_t term)
 {
     const struct raft_log *log = &raft->log;
@@ -67,8 +66,8 @@ static enum fit place_fits(const struct raft *raft, uint64_t index, uint64_t ter
     return FIT_UNKNOWN;
 }
 
-/* Equal (index, term) means equal logs up to there (log matching): an entry behind the unknown
- * ones that fits makes them fit. */
+/* True if the message matches the first entry whose term we know. All earlier entries then match too, even those
+ * with unknown terms (log matching). */
 static bool first_known_fits(const struct raft *raft, const struct raft_message *message)
 {
     const struct raft_run *run = &raft->log.runs[0];
@@ -78,9 +77,9 @@ static bool first_known_fits(const struct raft *raft, const struct raft_message 
            message->entries[run->index - message->log_index - 1]->term == run->term;
 }
 
-/* How the place before the first entry, then the entries fit; *out_count of them are already
- * there. FIT_NO: the next one conflicts (or, with *out_count 0 and *out_prev false, the place
- * before). FIT_YES: the rest is behind our end. */
+/* Compares the message with the local log. *out_prev: the entry before its first one matches. *out_count: that many
+ * of its entries are already in the log. Returns FIT_NO if the next entry conflicts, or if *out_prev is false
+ * (*out_count is 0 then). Returns FIT_YES if the remaining entries come after the end of the log. */
 static enum fit message_fits(const struct raft *raft, const struct raft_message *message,
                              bool *out_prev, size_t *out_count)
 {
@@ -108,8 +107,8 @@ static enum fit message_fits(const struct raft *raft, const struct raft_message 
     return FIT_YES;
 }
 
-/* Where the leader should look next: the last place that may be equal, at least the commit index,
- * which is equal for sure. */
+/* Rejects an append. The hint is the last index that may match, and at least the commit index, which always
+ * matches. */
 static void reject(struct raft *raft, const struct raft_message *message)
 {
     const struct raft_log *log = &raft->log;
@@ -133,8 +132,8 @@ static void reject(struct raft *raft, const struct raft_message *message)
                     });
 }
 
-/* Reads the terms of what is on disk but was never seen by this process. The message is dropped;
- * the leader sends it again. */
+/* Starts reading the terms of entries that were written before this process started. The message is dropped; the
+ * leader sends it again. */
 static void scan_start(struct raft *raft)
 {
     struct raft_log *log = &raft->log;
@@ -158,7 +157,7 @@ void raft_on_scanned(struct raft *raft, const struct raft_event *event)
     }
 }
 
-/* Takes the entries from `count` on, in place of what conflicts with them. */
+/* Appends the entries from `count` on and truncates conflicting ones. */
 static void take_entries(struct raft *raft, const struct raft_message *message, size_t count)
 {
     uint64_t index = message->log_index + count + 1;
@@ -210,14 +209,14 @@ enum err raft_on_append(struct raft *raft, const struct raft_message *message)
     }
     commit_to(raft, message->commit < end ? message->commit : end);
     if (end < raft->log.commit_index) {
-        end = raft->log.commit_index; /* every leader has what is committed */
+        end = raft->log.commit_index; /* every leader has all committed entries */
     }
     if (raft->verified < end) {
         raft->verified = end;
     }
-    raft_follower_commit(raft); /* What was on disk before may be verified now. */
+    raft_follower_commit(raft); /* Entries already on disk may now be verified. */
     if (message->log_index + message->entry_count <= raft->log.durable_index) {
-        raft->ack_wanted = true; /* nothing of it waits for the disk */
+        raft->ack_wanted = true; /* all its entries are durable already */
     }
     return ERR_OK;
 }

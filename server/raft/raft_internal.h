@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of the core call of each other. Outsiders include raft.h only.
+ * Functions shared between the files of the core. Outsiders include raft.h only.
  *
  * An allocation that fails sets raft->no_memory; raft_step and raft_effects report it at their end
  * and the replica stops, so that the steps between need no error path of their own.
@@ -18,20 +18,21 @@ bool raft_leader_is_ready(const struct raft *raft);
 
 /* ---- raft_effects.c ---- */
 
-/* The array with room for `needed` elements of `size` bytes; NULL and no_memory: no change. */
+/* Returns the array, grown to hold `needed` elements of `size` bytes. On failure returns NULL, sets no_memory and
+ * leaves the array unchanged. */
 void *raft_grow(struct raft *raft, void *array, size_t *capacity, size_t needed, size_t size);
 void raft_outbox_add(struct raft *raft, struct raft_outbox *outbox,
                      const struct raft_message *message);
 /* Drops all messages. */
 void raft_outbox_clear(struct raft_outbox *outbox);
 void raft_outbox_done(struct raft_outbox *outbox);
-/* Adds a message; from is set, term if it is 0. Its last entry_count entries are those added by
- * raft_send_entry just before. Held back while the record is not durable. */
+/* Queues a message and sets `from`, and `term` if that is 0. Its entries are the last entry_count entries added by
+ * raft_send_entry. The message is held back while the {term, vote} record is not durable. */
 void raft_send(struct raft *raft, struct raft_message message);
 void raft_send_entry(struct raft *raft, struct raft_entry *entry);
-/* Tells the conductor that a peer needs a snapshot. */
+/* Tells the caller of the core that a peer needs a snapshot. */
 void raft_send_snapshot(struct raft *raft, uint64_t peer);
-/* Asks the conductor for entries from disk. */
+/* Asks the caller of the core for entries from disk. */
 void raft_send_fetch(struct raft *raft, uint64_t peer, uint64_t index);
 
 /* ---- raft_log.c ---- */
@@ -47,22 +48,22 @@ void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_befor
 /* How many entries from save_next on can be submitted now. */
 size_t raft_log_save_count(const struct raft_log *log);
 void raft_log_submitted(struct raft_log *log, size_t count);
-/* The disk reports; true: durable_index moved. */
+/* Records a completed save. True if durable_index moved. */
 bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term);
-/* Whether the disk has lost entries that it does not have again: their place is behind the durable end. */
+/* True if the disk has lost entries and not regained them: the durable log ends before them. */
 bool raft_log_lacks(const struct raft_log *log);
-/* The disk once had this entry. True: that is news, and it has not. */
+/* Records that the disk once had this entry. True if this reveals a loss that was not known yet. */
 bool raft_log_had(struct raft_log *log, uint64_t index, uint64_t term);
 /* Drops entries from memory above RAFT_TAIL_BYTES_MAX. */
 void raft_log_trim(struct raft_log *log);
-/* The largest index <= *index whose term is <= term, and its term; or, where terms are not known,
- * the place where they begin to be unknown, and 0. */
+/* Sets *index to the largest index <= *index whose term is <= term, and *out_term to its term. If the search
+ * reaches unknown terms, it stops there with *out_term 0. */
 void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *index,
                         uint64_t *out_term);
-/* Whether all entries fit what is known of the log (a fetch may have been overtaken). */
+/* True if all entries match the known terms of the log (a fetch may be stale). */
 bool raft_log_fits(const struct raft_log *log, uint64_t term_before,
                    struct raft_entry *const *entries, size_t count);
-/* Learns the terms of entries read from the own disk; true: more are needed, from scan_next on. */
+/* Learns the terms of entries read from the local disk. True if more are needed, from scan_next on. */
 bool raft_log_scanned(struct raft_log *log, uint64_t term_before, struct raft_entry *const *entries,
                       size_t count);
 
@@ -70,27 +71,27 @@ bool raft_log_scanned(struct raft_log *log, uint64_t term_before, struct raft_en
 
 /* The value that a majority of the `count` values reaches; 0 for no values. Sorts them. */
 uint64_t raft_quorum(uint64_t *values, size_t count);
-/* Whether the members can be wanted: not joint, at least one voter, each of a known incarnation, and
- * where it is a voter now too, of that one. */
+/* True if `wanted` is a valid target: it is not joint and has at least one voter, every voter has a known
+ * incarnation, and no current or future voter changes its incarnation. */
 bool raft_members_can_follow(const struct raft_members *now, const struct raft_members *wanted);
-/* The members that lead from `now` to `wanted`: joint, or, if the voters stay and nobody leaves,
- * `wanted`. */
+/* Computes the next configuration on the way from `now` to `wanted`. It is joint, unless the voters stay the same
+ * and no member leaves: then it is `wanted`. */
 enum err raft_members_between(const struct raft_members *now, const struct raft_members *wanted,
                               struct raft_members *out);
-/* What joint members lead to. */
+/* Returns the final configuration of a joint one. */
 struct raft_members raft_members_final(const struct raft_members *joint);
 
 /* ---- raft_progress.c ---- */
 
 struct raft_progress *raft_progress_find(struct raft *raft, uint64_t id);
-/* Fits the peers to the members, keeping what is known of those that stay. */
+/* Rebuilds the peers from the members. Peers that stay keep their progress. */
 void raft_progress_update(struct raft *raft);
-/* Whether this replica has a vote; may ask for votes; the peer has a vote. */
+/* True if this replica has a vote; if it may campaign; if the peer has a vote. */
 bool raft_self_votes(const struct raft *raft);
 bool raft_may_campaign(const struct raft *raft);
 bool raft_peer_votes(const struct raft_progress *peer);
-/* What a majority of the voters has reached, of both kinds if the members are joint; `self` is the
- * own value. */
+/* Returns the value that a majority of the voters has reached (both the old and the new voters, if joint). `self`
+ * is this replica's value. */
 uint64_t raft_voters_reach(const struct raft *raft, uint64_t self,
                            uint64_t (*value_of)(const struct raft_progress *peer));
 void raft_progress_snapshot(struct raft *raft, struct raft_progress *peer);
@@ -99,27 +100,27 @@ void raft_progress_replicate(struct raft *raft, struct raft_progress *peer);
 bool raft_progress_window_is_full(const struct raft_progress *peer);
 void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t last_index,
                         size_t bytes);
-/* match is now at least `index`; true: it moved. */
+/* Raises match to at least `index`. True if it moved. */
 bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64_t index);
 
 /* ---- raft_loss.c ---- */
 
-/* The peer has this entry of the log of this term's leader durably. `term` is the entry's as the peer has told
- * it, or 0: we do not know the terms of entries from before our start. */
+/* Records that the peer has durably stored this entry of the current leader's log. `term` is the entry's term as
+ * the peer reported it, or 0. It is needed because we do not know the terms of entries from before our start. */
 void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
                     uint64_t term);
-/* A term begins, whose leader may replace the entries that are not committed. */
+/* Call when a term begins: its leader may replace uncommitted entries. */
 void raft_loss_enter_term(struct raft *raft);
-/* Looks whether the sender knows of entries that the own disk has lost. Not for an older term. */
+/* Checks whether the message names entries that the local disk has lost. Ignores messages of an older term. */
 void raft_loss_on_message(struct raft *raft, const struct raft_message *message);
 
 /* ---- raft_election.c ---- */
 
 uint64_t raft_random(struct raft *raft);
 void raft_become_follower(struct raft *raft, uint64_t term, uint64_t leader);
-/* Another leader, or none (0): reads that wait for the old one end. */
+/* Sets the leader (0: none). Reads that wait for the previous leader fail. */
 void raft_set_leader(struct raft *raft, uint64_t leader);
-/* A message of the leader of this term has come. */
+/* Call on each message from the leader of this term. */
 void raft_leader_heard(struct raft *raft, uint64_t leader);
 void raft_election_reset(struct raft *raft);
 void raft_election_tick(struct raft *raft);
@@ -137,11 +138,11 @@ void raft_on_transfer(struct raft *raft, const struct raft_message *message);
 
 void raft_become_leader(struct raft *raft);
 enum err raft_propose(struct raft *raft, struct raft_entry *entry, int64_t time_back_ns);
-/* Appends an entry of the own term; leader. */
+/* Leader: appends an entry in the current term. */
 void raft_leader_append(struct raft *raft, struct raft_entry *entry);
 void raft_on_snapshot_ended(struct raft *raft, uint64_t id, uint64_t index);
 void raft_leader_tick(struct raft *raft);
-/* Whether this peer and we are a majority, as in an ensemble of three. */
+/* True if this peer and this replica together are a majority, as in an ensemble of three. */
 bool raft_is_majority_with(const struct raft *raft, struct raft_progress *peer);
 void raft_leader_flush(struct raft *raft);
 void raft_leader_commit(struct raft *raft);
@@ -158,28 +159,28 @@ void raft_follower_flush(struct raft *raft);
 
 /* ---- raft_change.c ---- */
 
-/* The entry was appended: members take effect at once. */
+/* Call after an append: a new configuration takes effect at once. */
 void raft_members_appended(struct raft *raft, const struct raft_entry *entry);
 /* The entries from `index` on were removed. */
 void raft_members_truncated(struct raft *raft, uint64_t index);
 enum err raft_change(struct raft *raft, const struct raft_members *wanted);
 bool raft_change_is_ready(const struct raft *raft);
-/* The commit index of a leader moved: joint members that are committed get their final ones. */
+/* Call when the leader's commit index moved: appends the final configuration once the joint one is committed. */
 void raft_change_finish(struct raft *raft);
 
 /* ---- raft_read.c ---- */
 
 void raft_reads_done(struct raft_reads *reads);
 enum err raft_reads_add(struct raft *raft, uint64_t context, uint64_t from);
-/* Leader: a follower asks. */
+/* Leader: handles a follower's request. */
 void raft_on_read_index(struct raft *raft, const struct raft_message *message);
-/* Leader: the reads that wait belong to this round. */
+/* Leader: assigns this round to the waiting reads that have none. */
 void raft_reads_ask(struct raft *raft, uint64_t round);
-/* Leader: a round is confirmed: reads up to it end. */
+/* Leader: completes the reads up to this confirmed round. */
 void raft_reads_confirm(struct raft *raft, uint64_t round);
 /* Follower: the answer to a request. */
 void raft_on_read_index_answer(struct raft *raft, const struct raft_message *message);
-/* The leader changed: all end with ERR_NO_LEADER. */
+/* Fails all reads with ERR_NO_LEADER, after a change of leader. */
 void raft_reads_fail(struct raft *raft);
 void raft_reads_tick(struct raft *raft);
 void raft_reads_flush(struct raft *raft);

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The log as the core knows it: the newest entries in memory, the terms of more, and how far the
- * disk is. Called by the leader's and the follower's side of replication; hands on to nobody.
+ * The log as the core knows it: the newest entries in memory, the terms of more, and the progress of saves.
  *
- * What lies where:
+ * Layout:
  *
  *     1 ... runs[0].index ... tail_first ... durable_index ... save_next ... last_index
  *     |on disk, term unknown |term known   |in memory .............................. |
@@ -140,7 +139,7 @@ static void run_add(struct raft_run *runs, size_t *count, uint64_t index, uint64
     *count += 1;
 }
 
-/* Room for one entry more; the entries keep their places modulo the capacity. */
+/* Makes room for one more entry. Entries keep their positions modulo the capacity. */
 static enum err ring_grow(struct raft_log *log)
 {
     size_t used = (size_t)(log->last_index + 1 - log->tail_first);
@@ -206,7 +205,7 @@ void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_befor
     }
     if (index < log->save_next) {
         log->save_next = index;
-        /* While an earlier truncation waits, save_next is its index: this one lies before it. */
+        /* If an earlier truncation is pending, save_next is its index, so this truncation covers it. */
         log->truncate = true;
         log->truncate_index = index;
     }
@@ -246,7 +245,7 @@ bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term)
         log->in_flight = false;
     }
     if (replaced) {
-        index = log->truncate_index - 1; /* of what is to stay, all is durable */
+        index = log->truncate_index - 1; /* all entries that remain are durable */
     }
     if (index <= log->durable_index) {
         return false;
@@ -256,7 +255,7 @@ bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term)
     return true;
 }
 
-/* As votes compare the ends of logs. */
+/* Compares log ends in the same way as an election. */
 static bool is_behind(uint64_t end_index, uint64_t end_term, uint64_t index, uint64_t term)
 {
     return end_term != term ? end_term < term : end_index < index;
@@ -308,7 +307,7 @@ void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *ind
             return;
         }
         if (run->index == 0) {
-            break; /* term 0 is never above another; only a log that began elsewhere gets here */
+            break; /* term 0 always matches, so only a log that began elsewhere gets here */
         }
         *index = run->index - 1;
     }

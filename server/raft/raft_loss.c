@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An older copy of a data folder looks whole, so only other replicas can notice it (docs/consensus.md,
- * "Damaged and old disks"). Each replica remembers the last entry that each peer had. Heartbeats and
- * pre-votes name that entry, and a peer whose log ends before it knows of its loss.
+ * Detects rolled-back disks. An older copy of a data folder looks intact, so only other replicas can notice it
+ * (docs/consensus.md, "Damaged and old disks"). Each replica remembers the last entry that each peer had.
+ * Heartbeats and pre-votes name that entry, and a peer whose log ends before it knows of its loss.
  *
  * Invariants:
  *   1. A peer's `had` is committed, or an entry in the log of this term's leader. So the peer cannot
- *      have removed it unless it is in a newer term, and a whole disk is never taken for an old one.
- *   2. A replica that learns of a loss has forgotten its term, too. It enters the sender's, so
- *      that no deposed leader finds a majority with it.
+ *      have removed it unless it is in a newer term, and an intact disk is never mistaken for an old one.
+ *   2. A replica that learns of a loss has forgotten its term, too. It enters the sender's term, so that no deposed
+ *      leader can form a majority with it.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -32,7 +32,7 @@ void raft_loss_enter_term(struct raft *raft)
         if (peer->had > commit) {
             peer->had = 0;
             peer->had_term = 0;
-            raft_loss_note(raft, peer, commit, 0 /* not told */);
+            raft_loss_note(raft, peer, commit, 0 /* term unknown */);
         }
     }
 }
@@ -42,7 +42,7 @@ void raft_loss_on_message(struct raft *raft, const struct raft_message *message)
     bool is_prevote = message->type == RAFT_MSG_PREVOTE;
     uint64_t term = is_prevote ? message->term - 1 : message->term; /* of the sender */
 
-    /* What another incarnation had is nothing that this one has promised. */
+    /* This incarnation has not promised to keep the entries of an earlier one. */
     if ((!is_prevote && message->type != RAFT_MSG_HEARTBEAT) || !raft->self_is_member ||
         term < raft->term || message->hint_term > term ||
         !raft_log_had(&raft->log, message->hint_index, message->hint_term)) {

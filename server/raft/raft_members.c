@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Members: their bytes in a log entry, and what a majority of them is.
+ * Configurations: their encoding in a log entry, joint configurations and majorities.
  *
  *     u8 format (2), be64 last id, u8 count, then per member, ids ascending:
  *     be64 id, be64 incarnation, u8 flags (FLAG_...), u8 length of the address, address
  *
- * A byte too many or too few is refused: log entries have nothing unknown in them.
+ * Decoding refuses extra or missing bytes: log entries contain no unknown fields.
  */
 #include "server/raft/raft_internal.h"
 
@@ -49,7 +49,7 @@ static enum err member_encode(const struct raft_member *member, struct buffer *o
     return err;
 }
 
-/* Kept by whoever makes the list; an id in it counts in any case. */
+/* The creator of the list maintains last_id, but a higher id in the list takes precedence. */
 static uint64_t last_id_of(const struct raft_members *members)
 {
     uint64_t id = members->member[members->count - 1].id;
@@ -75,7 +75,7 @@ enum err raft_members_encode(const struct raft_members *members, struct buffer *
     return err;
 }
 
-/* Reads one member and moves *offset behind it. */
+/* Reads one member and advances *offset past it. */
 static enum err member_decode(const uint8_t *data, size_t len, size_t *offset,
                               struct raft_member *out)
 {
@@ -174,7 +174,7 @@ bool raft_members_can_follow(const struct raft_members *now, const struct raft_m
         if (member->id <= id_before || member->was_voter || member->leaving) {
             return false;
         }
-        /* One list cannot count two incarnations of an id: the old one stops to vote first. */
+        /* One configuration cannot count two incarnations of an id: the old one must lose its vote first. */
         if (member->voter && member->incarnation == 0) {
             return false;
         }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a replica knows of each other one, above all how far a follower's log has come.
+ * Tracks each peer, above all how much of the log a follower has.
  *
  *     PROBE --------- an append is accepted -----------> REPLICATE
  *      | ^ ^                                              |     |
@@ -9,10 +9,9 @@
  *      +------------ needs what the log has no more ---> SNAPSHOT   has no more
  *                                                         ^-----+
  *
- * PROBE: match is a lower bound; at most one append is on its way (probe_sent) until its answer
- * or a heartbeat's comes. REPLICATE: match is exact as of the last answer; appends go out ahead of
- * the answers, at most INFLIGHT_MESSAGES_MAX and INFLIGHT_BYTES_MAX of them. SNAPSHOT: nothing but
- * heartbeats goes out.
+ * PROBE: match is a lower bound; at most one append is in flight (probe_sent) until the peer answers it or a
+ * heartbeat. REPLICATE: match is exact as of the last answer; appends go out ahead of the answers, at most
+ * INFLIGHT_MESSAGES_MAX and INFLIGHT_BYTES_MAX of them. SNAPSHOT: nothing but heartbeats goes out.
  *
  * Invariants: match < next; inflight_count is 0 in PROBE and SNAPSHOT; inflight last_index ascends.
  */
@@ -46,7 +45,7 @@ void raft_progress_update(struct raft *raft)
 
     memcpy(old, raft->peer, sizeof(old));
     if (self != NULL && self->incarnation != raft->config.incarnation) {
-        self = NULL; /* this folder was wiped: what it promised before is forgotten */
+        self = NULL; /* the data folder was wiped: its earlier promises are lost */
     }
     raft->is_joint = raft_members_is_joint(&raft->members);
     raft->self_is_member = self != NULL;
@@ -66,7 +65,7 @@ void raft_progress_update(struct raft *raft)
             .heard_ms = raft->now_ms,
             .resend_ms = raft->config.election_max_ms,
         };
-        /* What another incarnation acknowledged or voted is forgotten with it. */
+        /* Acknowledgements and votes of another incarnation do not carry over. */
         for (size_t j = 0; j < old_count; j++) {
             if (old[j].id == member->id && old[j].incarnation == member->incarnation) {
                 *peer = old[j];
@@ -88,7 +87,7 @@ bool raft_may_campaign(const struct raft *raft)
     const struct raft_member *before = NULL;
 
     if (PLANT(LOSS_CAMPAIGNS, false, raft_log_lacks(&raft->log))) {
-        return false; /* Others may count on what it had. */
+        return false; /* Other replicas may rely on the lost entries. */
     }
     if (raft->members_index > raft->log.commit_index && raft->members_before.count > 0) {
         before = raft_members_find(&raft->members_before, raft->config.id);
@@ -103,7 +102,7 @@ bool raft_peer_votes(const struct raft_progress *peer)
     return peer->voter || peer->was_voter;
 }
 
-/* The value that a majority of one kind of voters has reached. */
+/* The value that a majority of the old (`was`) or the new voters has reached. */
 static uint64_t kind_reaches(const struct raft *raft, bool was, uint64_t self,
                              uint64_t (*value_of)(const struct raft_progress *peer))
 {
@@ -125,11 +124,11 @@ static uint64_t kind_reaches(const struct raft *raft, bool was, uint64_t self,
 uint64_t raft_voters_reach(const struct raft *raft, uint64_t self,
                            uint64_t (*value_of)(const struct raft_progress *peer))
 {
-    uint64_t to_come = kind_reaches(raft, false /* to come */, self, value_of);
+    uint64_t to_come = kind_reaches(raft, false /* new voters */, self, value_of);
     uint64_t before = UINT64_MAX;
 
     if (raft->is_joint) {
-        before = kind_reaches(raft, true /* of before */, self, value_of);
+        before = kind_reaches(raft, true /* old voters */, self, value_of);
     }
     return to_come < before ? to_come : before;
 }
@@ -139,7 +138,7 @@ void raft_progress_probe(struct raft *raft, struct raft_progress *peer)
     if (peer->state == RAFT_REPLICATE) {
         peer->next = peer->match + 1;
     } else if (peer->state == RAFT_SNAPSHOT) {
-        /* It may have one by now, perhaps from another leader: it is asked anew where its log ends. */
+        /* The peer may have a snapshot by now, perhaps from another leader: probe again for the end of its log. */
         peer->next = raft->log.last_index + 1;
     }
     peer->state = RAFT_PROBE;
@@ -192,8 +191,8 @@ void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t 
 
 void raft_progress_replicate(struct raft *raft, struct raft_progress *peer)
 {
-    /* The place before the probe fits, so the peer took its entries; they need not go again. If
-     * that very probe was lost, the next append is rejected and another one follows. */
+    /* The entry before the probe matches, so the peer accepted the probe's entries and they need not be sent again.
+     * If that probe was in fact lost, the next append is rejected and another probe follows. */
     bool taken = peer->probe_sent && peer->match + 1 >= peer->next && peer->probe_end > peer->match;
 
     CHECK_OP(peer->state, ==, RAFT_PROBE);
@@ -220,7 +219,7 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
     }
     if (peer->next <= peer->match) {
         peer->next = peer->match + 1;
-        peer->fetching = false; /* what it fetches is no longer the next */
+        peer->fetching = false; /* the running fetch is stale */
     }
     while (peer->inflight_count > 0 &&
            peer->inflight[peer->inflight_first].last_index <= peer->match) {

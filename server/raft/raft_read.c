@@ -1,21 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Linearizable reads without a log entry (ReadIndex, dissertation 6.4). Called by raft.c with
- * reads and answers, by the leader's side with rounds of heartbeats.
+ * Linearizable reads without a log entry (ReadIndex, dissertation 6.4).
  *
- * Leader: reads that wait get a round and an index: the commit index of that moment, or what a follower may have
- * committed before us (raft_follow.c). When that is committed here, and a majority has answered the round or a later
- * one, nobody else can have committed before, and all reads up to the round end. Rounds only grow, so an answer to an
- * old one confirms nothing new (etcd-io/raft #397). Before the no-op of the term is committed no read gets a round: the
- * commit index may lag behind what an earlier leader answered.
+ * Leader: waiting reads get a heartbeat round and a read index. The index is the current commit index, or a higher
+ * one that a follower may have committed first (raft_follow.c). The reads complete once that index is committed
+ * here and a majority has answered their round or a later one: no other leader can have committed anything before
+ * then. Rounds only grow, so an answer to an old one confirms nothing new (etcd-io/raft #397). Before the no-op of
+ * the term is committed no read gets a round: the commit index may lag behind what an earlier leader answered.
  *
- * A follower that asks confirms the leader by that: its term was still this one after its reads had come. If these two
- * are a majority, as in an ensemble of three, the answer needs no round. Reads of others may have come later than the
- * question was sent, so it says nothing for them.
+ * A follower's request itself confirms the leader: the follower was still in this term after its reads arrived. If
+ * the two are a majority, as in an ensemble of three, the answer needs no round. The request confirms no other
+ * reads, because they may have arrived after it was sent.
  *
- * Follower: reads that wait go to the leader as one numbered request; the answer ends all reads
- * up to its number. Numbers begin at a random place, so that the number of a request from before a
- * restart is either below all of this process, and ends nothing, or above them, and is ignored.
+ * Follower: waiting reads go to the leader as one numbered request, and the answer completes all reads up to its
+ * number. Numbers start at a random value. So a number from before a restart is either below all current numbers
+ * and completes nothing, or above them and is ignored.
  *
  * Invariant: the first `asked` reads have a round, ascending; the others have none.
  */
@@ -26,7 +25,7 @@
 
 #define CAPACITY_MIN      64u
 #define RESEND_HEARTBEATS 2u /* a request without an answer is sent again */
-#define TIMEOUT_ELECTIONS 5u /* nobody waits longer, even with a leader */
+#define TIMEOUT_ELECTIONS 5u /* the longest wait of a read, even with a leader */
 
 void raft_reads_done(struct raft_reads *reads)
 {
@@ -108,7 +107,7 @@ static struct raft_waiting_read pop(struct raft_reads *reads)
     return read;
 }
 
-/* A follower may have committed what it was told is durable here. */
+/* A follower may have committed every entry that we reported as durable here. */
 static uint64_t committed_anywhere(const struct raft *raft)
 {
     uint64_t told = PLANT(READ_BEHIND_FOLLOWER, 0, raft->durable_told);
@@ -164,7 +163,7 @@ void raft_on_read_index(struct raft *raft, const struct raft_message *message)
         raft_is_majority_with(raft, peer)) {
         answer(raft, message->from, message->context, raft->log.commit_index);
     } else {
-        /* At the limit it is dropped; the follower asks again. */
+        /* At the limit the request is dropped; the follower asks again. */
         (void)raft_reads_add(raft, message->context, message->from);
     }
 }
@@ -183,7 +182,7 @@ void raft_on_read_index_answer(struct raft *raft, const struct raft_message *mes
     }
 }
 
-/* Ends the oldest read without an index. Another replica's is dropped: it knows by itself. */
+/* Fails the oldest read. A follower's read is just dropped: the follower has its own timeout. */
 static void give_up(struct raft *raft)
 {
     struct raft_waiting_read read = pop(&raft->reads);
@@ -200,8 +199,8 @@ void raft_reads_fail(struct raft *raft)
     }
 }
 
-/* When the oldest read is given up. Reads that wait without a leader all came after it was lost,
- * because its loss ended those before. */
+/* The deadline of the oldest read. Without a leader, all waiting reads arrived after the leader was lost, because
+ * that loss failed the earlier ones. */
 static uint64_t timeout_at(const struct raft *raft)
 {
     uint64_t elections = raft->leader == 0 ? 1 : TIMEOUT_ELECTIONS;

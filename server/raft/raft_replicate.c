@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leader: appends, heartbeats, commit index, hand-over. Called by raft.c with proposals,
- * answers and ticks, and once per turn by raft_effects to send what has come together.
+ * The leader: appends, heartbeats, commit index, leadership transfer. Messages are batched and sent once per turn.
  *
  * Invariants of a leader:
  *   1. It never removes or rewrites an entry of its log.
@@ -15,7 +14,7 @@
 #include "server/raft/raft_internal.h"
 
 #define RESEND_MS_MAX 5000u /* for a peer that answers heartbeats but no appends */
-#define LINK_BYTES_MS 128u  /* a slower link is taken for one that loses what it is given */
+#define LINK_BYTES_MS 128u  /* bytes per ms; a slower link is assumed to lose messages */
 #define NOOP_NS_MAX   1000000u
 
 static size_t entry_bytes(const struct raft_entry *entry)
@@ -43,10 +42,10 @@ void raft_leader_append(struct raft *raft, struct raft_entry *entry)
     entry->index = raft->log.last_index + 1;
     entry->term = raft->term;
     if (entry->type != RAFT_ENTRY_COMMAND) {
-        entry->time_ns = raft->log.last_time_ns; /* it is the core's own, which has no clock */
+        entry->time_ns = raft->log.last_time_ns; /* the core creates this entry and has no clock */
     }
-    /* Behind restored data an entry may get number and term of a lost one. While dates stand still, it would
-     * have its date, too, and clients could not tell them apart (server/native/restored.h). */
+    /* After a restore, an entry may get the index and term of a lost entry. While entry times stand still it would
+     * get the same time too, and clients could not tell the two apart (server/native/restored.h). */
     if (entry->type == RAFT_ENTRY_NOOP) {
         entry->time_ns += 1 + (int64_t)(raft_random(raft) % NOOP_NS_MAX);
     }
@@ -132,13 +131,13 @@ void raft_leader_commit(struct raft *raft)
     }
     CHECK_OP(index, <=, log->last_index);
     for (uint64_t i = log->commit_index + 1; i <= index; i++) {
-        /* Those before the no-op were never counted. Trimming spares what is not committed. */
+        /* Entries before the no-op were never counted. Uncommitted entries are never trimmed from memory. */
         if (i >= raft->noop_index) {
             raft->uncommitted_bytes -= entry_bytes(raft_log_entry(log, i));
         }
     }
     log->commit_index = index;
-    confirm_round(raft); /* of reads that have waited for this entry */
+    confirm_round(raft); /* reads may have waited for this entry */
     raft_change_finish(raft);
 }
 
@@ -192,10 +191,10 @@ static void broadcast_heartbeat(struct raft *raft)
     for (size_t i = 0; i < raft->peer_count; i++) {
         send_heartbeat(raft, &raft->peer[i], raft->round);
     }
-    confirm_round(raft); /* alone */
+    confirm_round(raft); /* a sole voter confirms at once */
 }
 
-/* What the peer needs next is not in memory: it is on disk, or only in a snapshot. */
+/* Requests the peer's next entries from disk, or a snapshot if they are compacted. */
 static void fetch(struct raft *raft, struct raft_progress *peer)
 {
     if (raft->now_ms < peer->fetch_after_ms) {
@@ -211,7 +210,7 @@ static void fetch(struct raft *raft, struct raft_progress *peer)
     raft_send_fetch(raft, peer->id, peer->next);
 }
 
-/* The message behind which `count` entries of `bytes` were put with raft_send_entry. */
+/* Sends an append with the `count` entries (`bytes` in total) just added by raft_send_entry. */
 static void send_append(struct raft *raft, struct raft_progress *peer, uint64_t prev_term,
                         size_t count, size_t bytes)
 {
@@ -258,7 +257,7 @@ static bool send_next(struct raft *raft, struct raft_progress *peer)
     return true;
 }
 
-/* The peer cannot tell yet what it may commit. */
+/* True if the peer lacks the news that it needs to advance its commit index. */
 static bool is_behind(const struct raft *raft, struct raft_progress *peer)
 {
     bool commits = peer->commits && raft_is_majority_with(raft, peer);
@@ -304,8 +303,8 @@ static void transfer_flush(struct raft *raft)
     }
 }
 
-/* A leader that is no voter of the members any more has told everybody that they are committed
- * (dissertation 4.2.2): the furthest voter goes on. */
+/* A leader that is no longer a voter steps down once the new configuration is committed and announced (dissertation
+ * 4.2.2). The most up-to-date voter takes over. */
 static void leave_if_removed(struct raft *raft)
 {
     const struct raft_progress *best = NULL;
@@ -342,8 +341,8 @@ void raft_leader_flush(struct raft *raft)
 
 /* ---- time ---- */
 
-/* Appends that no answer followed although the peer is there: they were lost. A connection loses nothing while it lasts,
- * so on a slow link they are only late: to send them again would fill it with what it carries already. */
+/* Treats appends as lost if a live peer does not answer them. The timeout grows with the bytes in flight: an open
+ * connection loses nothing, so on a slow link the appends are only late, and resending would clog it. */
 static void resend_lost(struct raft *raft, struct raft_progress *peer)
 {
     if (peer->state != RAFT_REPLICATE || peer->inflight_count == 0 ||
@@ -363,7 +362,7 @@ void raft_leader_tick(struct raft *raft)
         return;
     }
     if (raft->transfer_to != 0 && raft->now_ms >= raft->transfer_deadline_ms) {
-        raft->transfer_to = 0; /* it did not take over: go on leading */
+        raft->transfer_to = 0; /* the transfer timed out: keep leading */
     }
     for (size_t i = 0; i < raft->peer_count; i++) {
         resend_lost(raft, &raft->peer[i]);
@@ -384,7 +383,7 @@ static void on_reject(struct raft *raft, struct raft_progress *peer,
     uint64_t term = 0;
 
     if (message->log_index <= peer->match) {
-        return; /* overtaken: this place was acknowledged since */
+        return; /* stale: this index has been acknowledged since */
     }
     if (peer->state == RAFT_REPLICATE) {
         raft_progress_probe(raft, peer);
@@ -422,7 +421,7 @@ enum err raft_on_append_answer(struct raft *raft, const struct raft_message *mes
     raft_loss_note(raft, peer, message->log_index, message->log_term);
     moved = raft_progress_matched(raft, peer, message->log_index);
     if (peer->state == RAFT_SNAPSHOT && peer->next >= raft->log.disk_first) {
-        raft_progress_probe(raft, peer); /* it has what it needs, from wherever */
+        raft_progress_probe(raft, peer); /* it no longer needs a snapshot */
     }
     if (peer->state == RAFT_PROBE) {
         raft_progress_replicate(raft, peer);
@@ -451,7 +450,7 @@ void raft_on_heartbeat_answer(struct raft *raft, const struct raft_message *mess
     }
 }
 
-/* What it needs is not to be had at the moment. */
+/* Backs off because the entries or the snapshot for the peer are unavailable. */
 static void wait_and_probe(struct raft *raft, struct raft_progress *peer)
 {
     raft_progress_probe(raft, peer);
@@ -486,7 +485,7 @@ enum err raft_on_fetched(struct raft *raft, const struct raft_event *event)
         return ERR_OK;
     }
     if (event->entries[0]->index != peer->fetch_index) {
-        return ERR_OK; /* what an earlier fetch asked for */
+        return ERR_OK; /* the result of an earlier fetch */
     }
     peer->fetching = false;
     if (peer->next != peer->fetch_index || raft_progress_window_is_full(peer) ||

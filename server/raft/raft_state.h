@@ -21,8 +21,8 @@ struct raft_run {
  *   1. ring[i & (ring_capacity - 1)] is entry i exactly for tail_first <= i <= last_index.
  *   2. runs[0].index <= tail_first - 1, and terms are known from runs[0].index to last_index.
  *   3. durable_index <= last_index: the disk holds these entries, none of them to be truncated.
- *   4. Nothing is submitted behind a truncation until all saves before it are reported: an index
- *      in a report is therefore never one of a suffix that was replaced meanwhile. */
+ *   4. A truncation and later entries are submitted only after all earlier saves have been reported. So a report
+ *      never refers to a suffix that has been replaced since. */
 struct raft_log {
     struct raft_entry **ring;
     size_t ring_capacity; /* a power of two, or 0 */
@@ -43,7 +43,7 @@ struct raft_log {
     bool in_flight;      /* saves up to disk_last are not yet reported */
     bool truncate;       /* the next save begins with a truncation at truncate_index */
     uint64_t truncate_index;
-    uint64_t truncations; /* how many there were */
+    uint64_t truncations; /* number of truncations so far */
     struct raft_run runs[RAFT_RUNS_MAX];
     size_t run_count;
     bool scanning; /* reading the terms of entries from before the start */
@@ -55,7 +55,7 @@ struct raft_log {
 enum raft_progress_state {
     RAFT_PROBE,     /* match unknown: one append, then wait for its answer */
     RAFT_REPLICATE, /* match known: appends stream ahead up to the window */
-    RAFT_SNAPSHOT,  /* what it needs is not in the log: heartbeats only until it has a snapshot */
+    RAFT_SNAPSHOT,  /* it needs compacted entries: only heartbeats until it has a snapshot */
 };
 
 enum raft_vote_state {
@@ -64,38 +64,39 @@ enum raft_vote_state {
     RAFT_VOTE_REFUSED,
 };
 
-/* An append on its way. */
+/* An unacknowledged append. */
 struct raft_inflight {
     uint64_t last_index;
     size_t bytes;
 };
 
-/* What a replica knows of another one. All but `closed` and `vote` is for a leader. */
+/* The state of one peer. Apart from `closed` and `vote`, the fields serve the leader. */
 struct raft_progress {
     uint64_t id;
     uint64_t incarnation;
     bool voter;
-    bool was_voter; /* joint members: a voter of before */
+    bool was_voter; /* joint: a voter in the old configuration */
     bool closed;    /* its connection broke and nothing has come since */
     enum raft_vote_state vote;
     enum raft_progress_state state;
-    uint64_t match;    /* durable there and equal to ours, as said on this connection */
+    uint64_t match;    /* durable there and equal to our log, as reported on this connection */
     uint64_t had;      /* the last entry that its disk must still have (raft_loss.c) */
-    uint64_t had_term; /* of that entry; where it is forgotten, of an earlier one */
+    uint64_t had_term; /* term of that entry or, if unknown, of an earlier one */
     uint64_t next;     /* the next entry to send; > match */
     bool probe_sent;
-    bool probe_again;   /* this probe repeats one: without entries */
+    bool probe_again;   /* this probe is a retry and carries no entries */
     uint64_t probe_end; /* the last entry of the probe */
     size_t probe_bytes;
     bool fetching;
     uint64_t fetch_index;
-    uint64_t fetch_after_ms; /* entries or snapshot not to be had: not before this time again */
-    uint64_t commit_sent;    /* the peer will know of this commit index */
-    uint64_t durable_sent;   /* the same of what is durable here */
-    bool commits;            /* it commits by itself what we both have (raft_follow.c) */
+    /* entries or snapshot were unavailable: do not retry before this time */
+    uint64_t fetch_after_ms;
+    uint64_t commit_sent;  /* the peer will know of this commit index */
+    uint64_t durable_sent; /* the peer will know that our log is durable up to here */
+    bool commits;          /* it commits on its own the entries that we both have (raft_follow.c) */
     uint64_t round_acked;
     uint64_t heard_ms;
-    uint64_t moved_ms; /* match moved, or the window was empty */
+    uint64_t moved_ms; /* when match last moved or the window was last empty */
     uint64_t resend_ms;
     struct raft_inflight inflight[INFLIGHT_MESSAGES_MAX]; /* ring, oldest at inflight_first */
     size_t inflight_first;
@@ -103,7 +104,7 @@ struct raft_progress {
     size_t inflight_bytes;
 };
 
-/* A read that waits. Those with a round stand before those without. */
+/* A waiting read. Reads with a round precede reads without one. */
 struct raft_waiting_read {
     uint64_t context;
     uint64_t from; /* 0: a read of this replica */
@@ -134,7 +135,7 @@ struct raft_outbox {
     size_t pool_capacity;
 };
 
-/* What the last raft_effects gave out, for raft_effects_done. */
+/* The output of the last raft_effects, remembered for raft_effects_done. */
 struct raft_reported {
     bool is_open;
     size_t pool_count;
@@ -150,8 +151,8 @@ struct raft {
     uint64_t random;
     bool no_memory;
 
-    /* The record {term, vote}: wanted, on its way to the disk (one at a time), durable. Messages
-     * wait in `held` while wanted and durable differ. */
+    /* The {term, vote} record in three versions: current, being saved (one at a time) and durable. Messages wait in
+     * `held` while the current and the durable version differ. */
     uint64_t term;
     uint64_t vote;
     bool record_in_flight;
@@ -165,8 +166,9 @@ struct raft {
     struct raft_log log;
 
     struct raft_members members;
-    uint64_t members_index;             /* of their entry */
-    struct raft_members members_before; /* if that entry is truncated; count 0: it is committed */
+    uint64_t members_index; /* of their entry */
+    /* restored if that entry is truncated; count 0: it is committed */
+    struct raft_members members_before;
     uint64_t members_before_index;
     bool is_joint;
     bool self_voter;
@@ -181,20 +183,20 @@ struct raft {
     uint64_t heard_ms;   /* from the leader */
     bool leader_gone;    /* the leader's connection broke; until a leader is heard */
     uint32_t attempts;   /* elections since a leader was heard */
-    bool campaign_waits; /* for the own log to be durable */
-    bool transfer_waits; /* the same, asked by the leader */
+    bool campaign_waits; /* until the local log is durable */
+    bool transfer_waits; /* likewise, for a leadership transfer */
     enum raft_vote_state own_vote;
 
     /* Follower. */
     uint64_t verified; /* equal to the leader's log up to here, as seen in this term */
     uint64_t acked;
     bool ack_wanted;
-    uint64_t leader_durable; /* the leader has this on disk, as told in this term */
+    uint64_t leader_durable; /* durable on the leader, as reported in this term */
     bool loss_is_news;       /* log.lost_index is to be saved */
 
     /* Leader. */
     uint64_t noop_index;   /* the first entry of this term */
-    uint64_t durable_told; /* so far a follower may have committed */
+    uint64_t durable_told; /* a follower may have committed up to here */
     size_t uncommitted_bytes;
     uint64_t heartbeat_deadline_ms;
     bool heartbeat_wanted;
