@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The writing side of the log: open and append. The log thread (or the simulator) hands entries
- * over; they go on to the tail segment with one fdatasync a group. log_cut.c takes entries away.
+ * The writing side of the log: open and append. Entries go to the tail segment with one fdatasync per group.
+ * log_cut.c removes entries.
  *
  * Any failure of a write or sync leaves the log failed: what is on the disk is then unknown, and
  * the process must end (docs/consensus.md, "The log on disk"). Nothing more is written through this
- * struct. Only a full disk is told before it has taken anything: then the same work may be tried
- * again.
+ * struct. The exception is a full disk, which is reported before anything has changed: the caller may retry.
  */
 #include <fcntl.h>
 #include <stdlib.h>
@@ -15,7 +14,7 @@
 #include "common/check.h"
 #include "server/log/log_records.h"
 
-#define ZEROS_BYTES (64u * KIB) /* are written ahead at a time */
+#define ZEROS_BYTES (64u * KIB) /* zeroed in advance at a time */
 
 struct log_segment *log_tail(struct log *log)
 {
@@ -168,7 +167,7 @@ void log_close(struct log *log)
     free(log);
 }
 
-/* Gives `error` the call that failed, if nothing more precise stands there. */
+/* Describes the failed call in `error`, unless `error` already holds a more precise message. */
 static void describe(const struct log *log, enum err err, struct buffer *error)
 {
     const struct log_failure *failure = &log->disk.failure;
@@ -210,8 +209,7 @@ enum err log_open(const struct log_options *options, struct log **out, struct lo
         err = log_recover(log, options, state, error);
     }
     if (err == ERR_OK) {
-        err =
-            log_end_note(log); /* A power failure, or an older release, may have left it behind. */
+        err = log_end_note(log); /* `end` may lag after a power failure or an older release. */
     }
     if (err == ERR_OK) {
         err = log_check_space(log, &is_low);
@@ -239,9 +237,8 @@ out:
 
 /* ---- append ---- */
 
-/* Reserved space that is written for the first time costs the file system a record of its own, which an
- * fdatasync waits for. So small groups find zeros that an earlier one has written. A full disk is no error: the
- * zeros are not needed. */
+/* Zeroes space ahead of small groups. The first write to preallocated space needs a metadata update, which
+ * fdatasync waits for; the following groups then avoid that. A full disk is no error: the zeros are optional. */
 static enum err write_zeros(struct log *log, const char *name, uint64_t from)
 {
     static const uint8_t zeros[ZEROS_BYTES];
@@ -277,7 +274,7 @@ enum err log_write_group(struct log *log, const struct log_group *group)
         err = write_zeros(log, name, tail->end + log->group.len);
     }
     if (err == ERR_NO_SPACE) {
-        /* What did fit goes: another group in its place may be shorter. */
+        /* Remove the partial write: the group that replaces it may be shorter. */
         return log_disk_cut(&log->disk, log->tail_fd, name, tail->end) == ERR_OK ? err : ERR_IO;
     }
     if (err == ERR_OK) {
@@ -296,7 +293,7 @@ enum err log_write_group(struct log *log, const struct log_group *group)
     return err;
 }
 
-/* Encodes the entries for their place behind the tail. */
+/* Encodes the entries for the end of the tail. */
 static enum err encode_entries(struct log *log, struct raft_entry *const *entries, size_t count)
 {
     const struct log_segment *tail = log_tail(log);
@@ -304,8 +301,8 @@ static enum err encode_entries(struct log *log, struct raft_entry *const *entrie
     return log_group_encode(&log->group, entries, count, tail->end, tail->chain);
 }
 
-/* Whether the group belongs into a new segment. One without living entries (new, or all of it
- * truncated) is never left behind: the next one would get the same name. */
+/* True if the group belongs in a new segment. A segment without live entries (new or fully truncated) is never
+ * full, because its successor would get the same name. */
 static bool is_full(struct log *log, size_t len)
 {
     const struct log_segment *tail = log_tail(log);
@@ -326,7 +323,7 @@ static enum err append_group(struct log *log, struct raft_entry *const *entries,
     if (is_full(log, log->group.len)) {
         err = log_segment_create(log);
         if (err == ERR_OK) {
-            /* Its place is part of its checksum. */
+            /* The checksum covers the group's position. */
             err = encode_entries(log, entries, count);
         }
         if (err != ERR_OK) {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The log of a replica: segment files of opaque entries, written in groups with one fdatasync
- * each, and the {term, vote} record. This is the durability: an entry that log_sync said is
- * durable survives kill -9, power loss and torn writes.
+ * each, and the {term, vote} record. The log provides durability: an entry reported as durable survives kill -9,
+ * power loss and torn writes.
  *
  * Layout of `folder`: `vote` (the record in two 512-byte slots, each with counter and checksum),
- * `%020u.log` segments named by their first index, `end` (the end of the log in a second place),
- * `reserve` (space that is given up when the disk is full). A group is one checksummed run of entries.
+ * `%020u.log` segments named by their first index, `end` (a second record of where the log ends), `reserve` (space
+ * that is given up when the disk is full). A group is one checksummed run of entries.
  *
  * struct log is the synchronous part: one thread at a time (the log thread, or the simulator).
  * struct log_thread runs it on a thread of its own.
@@ -41,7 +41,7 @@ struct log_io {
     /* Calls each() for every plain file name in the folder, in no order. */
     int (*list)(void *context, const char *folder, void (*each)(void *arg, const char *name),
                 void *arg);
-    /* Bytes of the file system of the folder, all and those that we may still use. */
+    /* Returns the total and the available bytes of the folder's file system. */
     int (*space)(void *context, const char *folder, uint64_t *out_total, uint64_t *out_free);
 };
 
@@ -52,18 +52,19 @@ struct log_options {
     const char *folder;      /* exists; owned by this process (the caller holds the lock) */
     const struct log_io *io; /* outlives the log */
     size_t segment_bytes;    /* 0: LOG_SEGMENT_BYTES */
-    bool give_up_damaged;    /* damaged entries go with all behind them, in place of ERR_CORRUPT */
+    /* drop damaged entries and all later ones instead of failing with ERR_CORRUPT */
+    bool give_up_damaged;
 };
 
-/* Below this much free space (or a sixteenth of a smaller file system) space is low: the next
- * segment would not fit. It is enough again with a quarter more. */
+/* Space is low below this many free bytes (or a sixteenth of a smaller file system): the next segment would not
+ * fit. Space stops being low at a quarter more. */
 #define LOG_LOW_SPACE_BYTES ((uint64_t)LOG_SEGMENT_BYTES)
-/* The reserve is a quarter of a segment (or a sixteenth of a smaller file system): it lasts for as
- * many entries as deletes and closes need until segments can go. */
+/* The reserve is a quarter of a segment (or a sixteenth of a smaller file system). That holds the deletes and
+ * closes needed until segments can be removed. */
 #define LOG_RESERVE_PART 4u
 #define LOG_SPACE_PART   16u
 
-/* What recovery found. */
+/* The result of recovery. */
 struct log_state {
     uint64_t term; /* {0, 0} in a new folder */
     uint64_t vote;
@@ -75,9 +76,8 @@ struct log_state {
     uint64_t torn_bytes;  /* of a last group that was dropped; for the log line */
     bool gave_up;         /* damaged entries were removed, as options.give_up_damaged asks */
     bool vote_is_lost;    /* the record is missing or damaged: term and vote are 0 */
-    uint64_t
-        lost_index; /* the log was once durable up to here, and now ends before; 0: it does not */
-    uint64_t lost_term; /* of that entry */
+    uint64_t lost_index;  /* the log was once durable up to here but now ends earlier; 0: no loss */
+    uint64_t lost_term;   /* of that entry */
 };
 
 struct log;
@@ -86,25 +86,24 @@ struct log;
  * a new segment and synced before it is trusted. ERR_CORRUPT: a group that was damaged after it was
  * durable, or a hole: the replica must not vote; `error` (if not NULL) gets one sentence with file,
  * offset and values. ERR_IO, ERR_NO_SPACE, ERR_MEMORY likewise. A full disk is no error if the
- * reserve, or writing in place, is enough. A lost vote record stays as it is until log_save_term:
- * the caller knows whether anybody else counts on it (state->vote_is_lost). */
+ * reserve, or writing in place, is enough. A lost vote record is left untouched until log_save_term: the caller
+ * knows whether other replicas rely on it (state->vote_is_lost). */
 enum err log_open(const struct log_options *options, struct log **out, struct log_state *state,
                   struct buffer *error);
 void log_close(struct log *log);
 
 /* ERR_NO_SPACE of the writing functions: the disk is full, the reserve is used up, and no sync has
- * failed; the same call may be made again, and must be before any other that writes (but
- * log_compact). Any other failure: end the process, never retry (docs/consensus.md,
- * "The log on disk"). */
+ * failed; the caller may repeat the call, and must do so before any other write except log_compact. Any other
+ * failure: end the process, never retry (docs/consensus.md, "The log on disk"). */
 
-/* Makes {term, vote} durable, in both slots: one bad sector does not take it. */
+/* Makes {term, vote} durable in both slots, so that one bad sector cannot destroy it. */
 enum err log_save_term(struct log *log, uint64_t term, uint64_t vote);
 
-/* Makes durable that the log was once durable up to this entry, as the leader says, and is not any more:
- * state->lost_index until it is again. */
+/* Durably records the leader's report that the log once had this entry and has lost it. log_open reports the entry
+ * as state->lost_index until the log has it again. */
 enum err log_save_end(struct log *log, uint64_t index, uint64_t term);
 
-/* Makes durable what the second place knows of the end; nothing to do: no sync. */
+/* Syncs the file `end` if it has unsynced changes. */
 enum err log_sync_end(struct log *log);
 
 /* Removes all entries >= index, durably. */
@@ -112,20 +111,20 @@ enum err log_truncate(struct log *log, uint64_t index);
 
 /* Appends entries as groups of at most LOG_GROUP_BYTES_MAX and makes them durable: one fdatasync
  * for a call whose entries fit one group. The first index is last_index + 1, CHECKed. After
- * ERR_NO_SPACE some groups may be durable: call again for the entries behind log_last_index. */
+ * ERR_NO_SPACE some groups may be durable: call again for the entries after log_last_index. */
 enum err log_append(struct log *log, struct raft_entry *const *entries, size_t count);
 
-/* Removes whole segments of entries < index only, oldest first, durably; the newest one only if all
- * entries go: then an empty one follows. The caller keeps what members or a snapshot need.
- * ERR_NO_SPACE: some may be removed; the log goes on. */
+/* Durably removes the segments that hold only entries < index, oldest first. The newest segment is removed only if
+ * all entries are; an empty one then replaces it. The caller must keep the entries that members or a snapshot need.
+ * ERR_NO_SPACE: some segments may have been removed; the log stays usable. */
 enum err log_compact(struct log *log, uint64_t index);
 
-/* Drops all entries: the log begins anew behind entry `index` of `term`, as a snapshot wants it;
- * {term, vote} stay. A crash at any point leaves the old log or the new one. No log_thread runs. */
+/* Drops all entries for a snapshot: the log restarts after entry `index` of `term`, and {term, vote} stay. A crash
+ * at any point leaves the old log or the new one. No log_thread may be running. */
 enum err log_reset(struct log *log, uint64_t index, uint64_t term);
 
-/* Whether space is low: the reserve is used, or less than LOG_LOW_SPACE_BYTES are free. Makes the
- * reserve again when it fits. */
+/* Sets *out_low if the reserve is used up or less than LOG_LOW_SPACE_BYTES are free. Recreates the reserve when it
+ * fits. */
 enum err log_check_space(struct log *log, bool *out_low);
 
 /* Reads entries from `index` on, at least one if it exists, until `bytes_max` of data. The caller
@@ -143,8 +142,8 @@ uint64_t log_last_index(struct log *log);
 /* Bytes of all segments up to their last groups. Any thread. */
 uint64_t log_bytes(struct log *log);
 
-/* The first index of a segment so that the segments from it on have at least `bytes`; the first
- * index of the log if all have less: log_compact keeps that much. Any thread. */
+/* Returns the index to pass to log_compact to keep at least `bytes` of log. It is the first index of a segment, or
+ * of the log if the whole log is smaller. Any thread. */
 uint64_t log_index_of_bytes(struct log *log, uint64_t bytes);
 
 /* ---- the log on a thread of its own ---- */
@@ -164,7 +163,7 @@ struct log_save {
     size_t entry_count;
 };
 
-/* What became durable. */
+/* The work that became durable. */
 struct log_saved {
     bool term_saved;
     uint64_t term; /* of the record */
@@ -172,10 +171,10 @@ struct log_saved {
     uint64_t index; /* and term of the last entry */
     uint64_t entry_term;
     bool compacted;
-    uint64_t first_index; /* of the log since then, and term of the entry before it */
+    uint64_t first_index; /* of the log after compaction, and the term of the entry before it */
     uint64_t before_term;
-    bool low_space;       /* as of now (log_check_space); each change wakes */
-    uint64_t sync_us_max; /* the slowest group since the last poll, or the one that still takes */
+    bool low_space;       /* current value (log_check_space); each change calls `wake` */
+    uint64_t sync_us_max; /* the slowest group since the last poll, including one still running */
 };
 
 /* `wake` is called on the log thread when log_thread_poll has news (uv_async_send). A full disk
@@ -187,15 +186,14 @@ enum err log_thread_start(struct log *log, void (*wake)(void *arg), void *arg,
 /* From the loop. Submissions that wait are merged into one group with one fdatasync. ERR_MEMORY. */
 enum err log_thread_submit(struct log_thread *thread, const struct log_save *save);
 
-/* From the loop: log_compact soon, between two groups. The highest index asked for counts. */
+/* From the loop: schedules log_compact between two groups. The highest requested index wins. */
 void log_thread_compact(struct log_thread *thread, uint64_t index);
 
-/* From the loop: what has become durable since the last poll (merged: the newest term, the last
- * index); releases the references. False: nothing new, but low_space and sync_us_max are set. */
+/* From the loop: returns the work that became durable since the last poll (merged: the newest term, the last index)
+ * and releases its references. False: nothing is new, but low_space and sync_us_max are set. */
 bool log_thread_poll(struct log_thread *thread, struct log_saved *out);
 
-/* Finishes all submitted work (not what a full disk holds up), ends the thread. The log stays
- * open. */
+/* Finishes all submitted work, except work blocked by a full disk, and ends the thread. The log stays open. */
 void log_thread_stop(struct log_thread *thread);
 
 #endif

@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Taking entries away from the log: the newest ones (truncate), the oldest ones (compact), or all
- * of them (reset). The log thread, the simulator or the start of a replica hands the index over;
- * what it takes goes on to the segments that log.c has made.
+ * Removes entries from the log: the newest (truncate), the oldest (compact) or all (reset).
  *
  * Invariants:
- *   1. A segment leaves the table before its file goes: no reader opens a name that is gone.
- *   2. Of a log of several segments whole ones go from one end only, each durably before the next:
- *      what a crash leaves is a log without a hole.
+ *   1. A segment leaves the table before its file is removed: no reader opens a name that is gone.
+ *   2. Segments are removed from one end only, each durably before the next, so a crash leaves no hole.
  */
 #include <fcntl.h>
 #include <stdlib.h>
@@ -44,7 +41,7 @@ static enum err remove_segment(struct log *log, size_t at)
 
 /* ---- truncate ---- */
 
-/* Removes the segments that begin behind `index`, newest first. */
+/* Removes the segments that begin after `index`, newest first. */
 static enum err remove_newest(struct log *log, uint64_t index)
 {
     enum err err = ERR_OK;
@@ -64,10 +61,10 @@ static enum err remove_newest(struct log *log, uint64_t index)
     return err;
 }
 
-/* Cuts what readers see, and whole segments. */
+/* Hides the truncated entries from readers and removes whole segments. */
 static enum err truncate_behind(struct log *log, const struct log_position *before)
 {
-    /* No reader may find what is about to go. */
+    /* Readers must not find the entries that are about to be removed. */
     CHECK(pthread_mutex_lock(&log->lock) == 0);
     log->last_index = before->index;
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
@@ -76,7 +73,7 @@ static enum err truncate_behind(struct log *log, const struct log_position *befo
     return remove_newest(log, before->index + 1);
 }
 
-/* Writes that the entries behind log->last do not count any more. */
+/* Writes the truncation group that cancels the entries after log->last. */
 static enum err write_truncation(struct log *log)
 {
     const struct log_segment *tail = log_tail(log);
@@ -114,7 +111,7 @@ enum err log_truncate(struct log *log, uint64_t index)
                 err = log_end_cut(log, &before);
             } while (log_make_room(log, &err));
             if (err == ERR_NO_SPACE) {
-                return err; /* nothing is taken yet */
+                return err; /* nothing has been removed yet */
             }
         }
         if (err == ERR_OK) {
@@ -133,7 +130,7 @@ enum err log_truncate(struct log *log, uint64_t index)
 
 /* ---- compact ---- */
 
-/* Whether all entries of the only segment may go, and there are any. */
+/* True if the only segment has entries and all of them may be removed. */
 static bool all_may_go(struct log *log, uint64_t index)
 {
     return log->segment_count == 1 && !log->truncation_due && index > log->last.index &&
@@ -164,8 +161,8 @@ enum err log_compact(struct log *log, uint64_t index)
 
 /* ---- reset ---- */
 
-/* Removes the files of all segments but that of the name. They are of an older generation than
- * that one: should some stay, the next start removes them. */
+/* Removes all segment files except the one named by `first_index`. They belong to an older generation, so the next
+ * start removes any that remain. */
 static enum err remove_others(struct log *log, uint64_t first_index)
 {
     enum err err = ERR_OK;

@@ -2,7 +2,6 @@
  *
  * The file calls of the log, checked: names become paths, short and interrupted calls are
  * continued, and a failure is kept with file, offset and errno for the line that reports it.
- * Called by all of server/log; hands on to struct log_io.
  *
  * An interrupted call is made again: SIGSTOP and debuggers interrupt without any handler. No call is
  * repeated after another error: a second fdatasync would report success for pages that the first one
@@ -22,7 +21,7 @@
 /* Interruptions in a row that one call survives; beyond that something is badly wrong. */
 #define INTERRUPTS_MAX 1000
 
-/* Whether a call that has just failed was only interrupted and is to be made again. */
+/* True if the failed call was only interrupted and should be retried. */
 static bool is_interrupted(int *interrupts)
 {
     return errno == EINTR && ++*interrupts <= INTERRUPTS_MAX;
@@ -40,7 +39,7 @@ static enum err failed(struct log_disk *disk, const char *call, const char *name
     return errno_value == ENOMEM ? ERR_MEMORY : ERR_IO;
 }
 
-/* The kernel has told that data is lost, and tells it once only: there is no trying again. */
+/* The kernel reports lost data only once, so a failed sync must not be retried. */
 static enum err sync_failed(struct log_disk *disk, const char *call, const char *name)
 {
     (void)failed(disk, call, name, 0, errno);
@@ -74,7 +73,7 @@ enum err log_disk_open(struct log_disk *disk, const char *name, int flags, int *
 void log_disk_close(struct log_disk *disk, int *fd)
 {
     if (*fd >= 0) {
-        /* What counts was synced before; what was not synced nobody was told of. */
+        /* Ignore errors: all acknowledged data was synced before. */
         (void)disk->io->close(disk->io->context, *fd);
         *fd = -1;
     }
@@ -160,12 +159,12 @@ enum err log_disk_reserve(struct log_disk *disk, int fd, const char *name, uint6
     if (result == 0) {
         return ERR_OK;
     }
-    /* Some file systems begin anew after each signal: where those come quicker than it can end, a
-     * file grows as it is written. */
+    /* Some file systems restart fallocate after each signal. If frequent signals keep it from finishing, the file
+     * grows as it is written. */
     if (errno != EOPNOTSUPP && errno != EINTR) {
         err = failed(disk, "fallocate", name, 0, errno);
     }
-    /* What was reserved before the space ended is given back: small groups may still fit. */
+    /* Release a partial reservation: small groups may still fit. */
     if ((err == ERR_NO_SPACE || err == ERR_UNSUPPORTED) &&
         log_disk_cut(disk, fd, name, 0) != ERR_OK) {
         err = ERR_IO;

@@ -1,19 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The file `end`: where the log ends, in a second place. Sectors that a disk has lost look like space that
- * was never written, so a log without its last groups looks whole. This file tells the difference, and the
- * replica does not vote before it has the entries again (docs/consensus.md, "Damaged and old disks").
+ * The file `end` is a second record of where the log ends. Lost sectors look like space that was never written, so
+ * a log without its last groups looks intact. This file reveals the loss, and the replica does not vote before it
+ * has the entries again (docs/consensus.md, "Damaged and old disks").
  *
  *     sector: magic number, index, term, zeros, checksum (struct log_slot)
  *
- * It is written after each group and synced about once a second by the log thread, so it costs no write a
- * sync. After a power failure it may be older than the log; then it knows less, but nothing wrong.
+ * It is written after each group and synced about once a second by the log thread, so it adds no sync to a write.
+ * After a power failure it may lag behind the log, but it is never wrong.
  *
  * Invariants:
  *   1. It names no entry that the log has not held durably, and none that was removed since.
- *   2. While it is ahead of the log it is not changed: that is all that is known of what is missing.
- *
- * Called by log.c and log_cut.c.
+ *   2. While it is ahead of the log it is not changed: it is the only record of the missing entries.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -24,7 +22,7 @@
 #define END_NAME  "end"
 #define END_MAGIC UINT64_C(0x51464c4f47454e44) /* "QFLOGEND" */
 
-/* By term, then by index: as votes compare logs. */
+/* Compares by term, then by index, as elections do. */
 static bool is_older(const struct log_position *a, const struct log_position *b)
 {
     return a->term != b->term ? a->term < b->term : a->index < b->index;
@@ -85,7 +83,7 @@ enum err log_end_note(struct log *log)
 
 enum err log_end_cut(struct log *log, const struct log_position *before)
 {
-    /* Also if the file seems to say that already: a failed sync may have left it in the page cache only. */
+    /* Write even if the file seems up to date: a failed sync may have left it in the page cache only. */
     enum err err =
         PLANT(END_NOT_CUT, true, log_end_is_ahead(log)) ? ERR_OK : write_end(log, before);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of server/log share. Outsiders include only log.h.
+ * Declarations shared within server/log. Outsiders include only log.h.
  *
  * A segment file, all numbers big-endian, everything in units of one sector (512 bytes):
  *
@@ -9,8 +9,8 @@
  *     then       groups, each beginning on a sector and padded to one with zeros
  *     then       zeros to the end of the file (preallocated)
  *
- * A group is what one fdatasync makes durable. It is never written in part again, and no group
- * shares a sector with another, so that a torn write cannot damage an older group:
+ * A group is the unit that one fdatasync makes durable. It is never partly rewritten, and no group shares a sector
+ * with another, so that a torn write cannot damage an older group:
  *
  *     offset 0  be64  XXH3-64 over all other bytes of the group
  *            8  be32  magic
@@ -23,16 +23,16 @@
  *           48        entries; of a truncation one entry head: the entry before the cut
  *     the last 16  the trailer (log_torn.h)
  *
- * The offset is there so that a copy of a group, say in the data of an entry, never passes for one.
+ * The offset ensures that a copy of a group, for example in an entry's data, is never mistaken for a group.
  *
  *     entry: be64 index, be64 term, be64 time_ns, be32 len, u8 type, u8 1 (0 in groups of older
  *            programs, which have no trailer), 2 zero bytes, data
  *
  * A truncation within a segment is a group too: removing entries rewrites nothing, is atomic, and
- * leaves every byte in front of a durable end unchanged for ever.
+ * leaves every byte before a durable end unchanged.
  *
  * A reset of the log makes a segment of the next generation. The newest generation in the folder is
- * the log; segments of older ones are what a crash has kept of the removal of the old log.
+ * the log; segments of older generations are left over from a crash during the reset.
  */
 #ifndef QUORUMFS_LOG_INTERNAL_H
 #define QUORUMFS_LOG_INTERNAL_H
@@ -45,7 +45,7 @@
 #define LOG_NAME_BYTES   32u /* "%020u.log" and its NUL */
 #define LOG_TEXT_BYTES   192u
 
-/* ---- file calls that know what failed (log_disk.c) ---- */
+/* ---- file calls that record their failures (log_disk.c) ---- */
 
 /* The last failed call; call[0] == 0: none. */
 struct log_failure {
@@ -61,9 +61,9 @@ struct log_disk {
     struct log_failure failure;
 };
 
-/* Each repeats interrupted and short calls; an error fills disk->failure and is ERR_IO,
- * ERR_NO_SPACE or ERR_MEMORY; of a sync ERR_IO, whatever the reason: what it lost stays lost. `name`
- * is the file name within the folder. */
+/* Each function retries interrupted and short calls. An error fills disk->failure and is ERR_IO, ERR_NO_SPACE or
+ * ERR_MEMORY. A failed sync is always ERR_IO, because its data stays lost. `name` is the file name within the
+ * folder. */
 enum err log_disk_open(struct log_disk *disk, const char *name, int flags, int *out_fd);
 void log_disk_close(struct log_disk *disk, int *fd); /* -1 is fine; sets -1 */
 enum err log_disk_size(struct log_disk *disk, int fd, const char *name, uint64_t *out_size);
@@ -94,12 +94,12 @@ enum log_group_kind {
 #define LOG_GROUP_HEADER_BYTES 48u
 #define LOG_ENTRY_HEADER_BYTES 32u
 #define LOG_TRAILER_BYTES      16u
-/* Of each group, besides its entries. */
+/* The overhead of each group. */
 #define LOG_GROUP_FRAME_BYTES (LOG_GROUP_HEADER_BYTES + LOG_TRAILER_BYTES)
 /* Data of the largest entry that fits a group. */
 #define LOG_ENTRY_BYTES_MAX (LOG_GROUP_BYTES_MAX - LOG_GROUP_FRAME_BYTES - LOG_ENTRY_HEADER_BYTES)
 
-/* What stands before an index. */
+/* Identifies an entry, often the one before a segment or a truncation. */
 struct log_position {
     uint64_t index;
     uint64_t term;
@@ -126,7 +126,7 @@ struct log_entry_view {
 #define LOG_SEGMENT_TMP_NAME "segment.tmp"
 
 void log_segment_name(char name[static LOG_NAME_BYTES], uint64_t first_index);
-/* Whether it is the name of a segment. */
+/* True if `name` is the name of a segment. */
 bool log_segment_parse_name(const char *name, uint64_t *out_first_index);
 
 struct log_header {
@@ -150,24 +150,24 @@ enum err log_group_encode_truncation(struct buffer *out, const struct log_positi
 /* The checksum of the group in the buffer. */
 uint64_t log_group_checksum(const struct buffer *group);
 
-/* Reads the head of a group from one sector. False: none can begin here. */
+/* Decodes a group header from one sector. False if no group can begin here. */
 bool log_group_peek(const uint8_t sector[static LOG_SECTOR_BYTES], uint64_t offset, uint64_t end,
                     struct log_group *out);
-/* Whether the checksum of all group->bytes fits. */
+/* True if the checksum over all group->bytes matches. */
 bool log_group_is_whole(const uint8_t *bytes, const struct log_group *group);
-/* Whether the group that begins with this sector was made with a trailer. */
+/* True if the group that begins with this sector has a trailer. */
 bool log_group_has_trailer(const uint8_t sector[static LOG_SECTOR_BYTES]);
 
-/* The next entry of a whole group; *position begins at 0. False: behind the last, or malformed:
- * then the number of entries read is less than group->count. */
+/* Reads the next entry of an intact group; *position starts at 0. False after the last entry, or if the group is
+ * malformed: then fewer than group->count entries were read. */
 bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t *position,
                     struct log_entry_view *out);
 
 /* ---- index of a segment (log_segment.c) ---- */
 
-/* Sparse: a mark for some 64 KiB of file, and one behind each truncation. Mark k is for the indexes
- * from its own to the next mark's; the first group from its offset on that holds such an index
- * holds the living entry (what a truncation removed lies under earlier marks, at higher ones). */
+/* The index is sparse: one mark per about 64 KiB of file, and one after each truncation. A mark covers the indexes
+ * from its own up to the next mark's. Searching from the mark's offset, the first group that holds such an index
+ * holds the live entry. (Truncated entries lie under earlier marks, beyond the indexes that those cover.) */
 struct log_mark {
     uint64_t index;
     uint64_t offset;
@@ -176,20 +176,20 @@ struct log_mark {
 struct log_segment {
     uint64_t first_index;
     struct log_position before;
-    uint64_t end;       /* offset behind the last durable group */
+    uint64_t end;       /* offset after the last durable group */
     uint64_t chain;     /* checksum of that group */
-    uint64_t zeros_end; /* up to here zeros were written ahead, where space is reserved */
+    uint64_t zeros_end; /* reserved space has been zeroed in advance up to here */
     struct log_mark *marks;
     size_t mark_count;
     size_t mark_capacity;
 };
 
-/* Where to look for an index. */
+/* The part of a segment to search for an index. */
 struct log_stretch {
     uint64_t segment; /* its first index */
     uint64_t offset;
     uint64_t end;
-    uint64_t index_end; /* behind the last index of the stretch */
+    uint64_t index_end; /* one past the last index of the stretch */
 };
 
 /* Makes room for one more mark, so that log_segment_add cannot fail. */
@@ -213,8 +213,8 @@ void log_window_init(struct log_window *window, const struct log_disk *disk);
 void log_window_close(struct log_window *window); /* may be used again */
 void log_window_done(struct log_window *window);
 enum err log_window_open(struct log_window *window, uint64_t segment);
-/* `len` bytes at `offset`, valid until the next call. Nothing behind `end` is read: only bytes in
- * front of a durable end never change. */
+/* Returns `len` bytes at `offset`, valid until the next call. Reads nothing past `end`, because only bytes before a
+ * durable end are immutable. */
 enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, uint64_t end,
                         const uint8_t **out);
 
@@ -223,12 +223,12 @@ enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, 
 #define LOG_RESERVE_NAME "reserve"
 
 /* Invariants:
- *   1. segments[0] exists; each next one begins behind the last index of the one before.
+ *   1. segments[0] exists; each next one begins after the last index of the one before.
  *   2. The last segment is the tail, open as tail_fd; only it is written to.
  *   3. Nothing is written while an earlier group of this log is unsynced.
  *   4. `end` of a segment moves only after its fdatasync: readers see durable entries only.
- *   5. Behind `end` of the tail are zeros, or the file ends; but while a write is under way.
- * The writing thread alone changes anything but `window`; `lock` makes that visible to readers. */
+ *   5. After `end` the tail holds only zeros, except during a write.
+ * Only the writing thread changes fields other than `window`; `lock` makes the changes visible to readers. */
 struct log {
     struct log_disk disk;
     char *folder;
@@ -243,20 +243,20 @@ struct log {
     struct buffer group; /* the group that is being written */
     struct log_position last;
     uint32_t generation;
-    /* The disk was full within a truncation: `last` is cut, the group that says so is missing. */
+    /* The disk filled up during a truncation: `last` is cut, but the truncation group is not written yet. */
     bool truncation_due;
     bool has_reserve;
     bool no_reserve; /* the file system cannot reserve */
-    bool low_space;  /* what log_check_space said */
+    bool low_space;  /* the last result of log_check_space */
 
-    pthread_mutex_t lock; /* of the following, held for moments */
+    pthread_mutex_t lock; /* guards the following fields; held only briefly */
     struct log_segment *segments;
     size_t segment_count;
     size_t segment_capacity;
     struct log_position before; /* the entry before the first */
     uint64_t last_index;
 
-    pthread_mutex_t read_lock; /* of `window`; taken before `lock` */
+    pthread_mutex_t read_lock; /* guards `window`; taken before `lock` */
     struct log_window window;
 };
 
@@ -265,26 +265,26 @@ struct log_segment *log_tail(struct log *log);
 
 /* Makes room for one more segment, so that log_segments_add cannot fail. */
 enum err log_segments_reserve(struct log *log);
-/* A segment without groups becomes the last one. */
+/* Appends an empty segment to the table. */
 void log_segments_add(struct log *log, const struct log_header *header);
 
-/* Makes the temporary file of a segment, preallocated for at least `bytes` if there is space; then
- * makes it durable and gives it its name, which is when the segment begins to exist. (log.c) */
+/* log_segment_begin creates the temporary file of a segment and preallocates at least `bytes` if there is space.
+ * log_segment_publish syncs and renames it; only then does the segment exist. (log.c) */
 enum err log_segment_begin(struct log *log, uint64_t bytes, int *out_fd);
 enum err log_segment_publish(struct log *log, uint64_t first_index, int fd);
-/* After an error in between: gives the space back and closes; returns the error that counts. */
+/* Frees the space and closes the file after an error between those two calls. Returns the error to report. */
 enum err log_segment_give_up(struct log *log, enum err err, int *fd);
-/* Makes the file of a new segment behind header->before. (log.c) */
+/* Makes the file of a new segment after header->before. (log.c) */
 enum err log_segment_make(struct log *log, struct log_header *header, int *out_fd);
-/* Makes a new segment behind log->last the tail. (log.c) */
+/* Creates a new tail segment after log->last. (log.c) */
 enum err log_segment_create(struct log *log);
 
-/* Writes the group in log->group behind the tail, syncs it, and lets readers see it up to
- * log->last. ERR_NO_SPACE: nothing is written. (log.c) */
+/* Writes the group in log->group at the end of the tail, syncs it, and lets readers see it up to log->last.
+ * ERR_NO_SPACE: nothing is written. (log.c) */
 enum err log_write_group(struct log *log, const struct log_group *group);
 
-/* Whether the call that ended with *err is to be made again: it was ERR_NO_SPACE and the reserve
- * has been released. May change *err. (log_space.c) */
+/* True if the call that ended with *err should be retried: it was ERR_NO_SPACE and the reserve has now been
+ * released. May change *err. (log_space.c) */
 bool log_make_room(struct log *log, enum err *err);
 /* Looks for the reserve. (log_space.c) */
 enum err log_space_open(struct log *log);
@@ -294,7 +294,7 @@ enum err log_space_open(struct log *log);
 enum err log_recover(struct log *log, const struct log_options *options, struct log_state *state,
                      struct buffer *error);
 
-/* Where the living entry `index` is. ERR_NO_NODE. (log_read.c) */
+/* Looks up the live entry `index`. ERR_NO_NODE. (log_read.c) */
 enum err log_position_of(struct log *log, uint64_t index, struct log_position *out);
 
 #endif

@@ -84,8 +84,8 @@ static bool is_segment(const char *path)
     return len > 4 && strcmp(path + len - 4, ".log") == 0;
 }
 
-/* To free a segment takes 50 ms and more, for which the syncs behind it would wait. So it stays open, and is freed when
- * a thread of its own has closed it. The space of the reserve is needed at once. */
+/* Freeing a segment takes 50 ms or more and would delay later syncs. So the file stays open during unlink, and a
+ * separate thread closes it, which frees the space. The reserve is freed at once, because its space is needed. */
 static int system_unlink(void *context, const char *path)
 {
     int fd = is_segment(path) ? open(path, O_RDONLY | O_CLOEXEC) : -1;

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reading durable entries back: for the apply after a start and for slow followers. Called from
- * the loop while the log thread writes, and by log.c for the entry before a cut.
+ * Reads durable entries, to apply them after a start and to send them to slow followers. Reads run on the loop
+ * while the log thread writes.
  *
- * A reader never shares a descriptor with the writer and never looks behind a durable end, so what
- * it reads does not change under it. Only what removes whole files must keep it out (log_cut.c
- * takes read_lock for that).
+ * A reader never shares a descriptor with the writer and never reads past a durable end, so the data cannot change
+ * under it. Only the removal of whole files must exclude readers (log_cut.c takes read_lock).
  */
 #include <fcntl.h>
 #include <string.h>
@@ -13,7 +12,7 @@
 #include "common/check.h"
 #include "server/log/log_internal.h"
 
-/* One read: entries of a follower's append message come from few system calls. */
+/* The size of one read: an append message for a follower needs few system calls. */
 #define WINDOW_BYTES (256u * KIB)
 
 /* ---- the window ---- */
@@ -78,7 +77,7 @@ enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, 
 
 /* ---- entries ---- */
 
-/* Where to look for an index, and up to which it may be looked for there. */
+/* Finds the stretch that holds an index. */
 static enum err locate(struct log *log, uint64_t index, struct log_stretch *out)
 {
     enum err err = ERR_NO_NODE;
@@ -102,7 +101,7 @@ static enum err locate(struct log *log, uint64_t index, struct log_stretch *out)
 
 struct walk {
     uint64_t index; /* the next one wanted */
-    /* Takes one entry; false: enough. */
+    /* Takes one entry; returns false to stop. */
     bool (*take)(void *arg, const struct log_entry_view *entry, enum err *err);
     void *arg;
 };
@@ -171,7 +170,7 @@ static enum err walk_stretch(struct log *log, struct walk *walk, const struct lo
     return err;
 }
 
-/* Walks from walk->index to the end or until it is enough. ERR_NO_NODE: nothing was there. */
+/* Walks from walk->index to the end or until `take` stops. ERR_NO_NODE: no entry was found. */
 static enum err walk_log(struct log *log, struct walk *walk)
 {
     struct log_stretch stretch;

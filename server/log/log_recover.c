@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a start makes of the segment files: every group is checked, a torn last one is dropped,
- * anything else that is damaged is refused. Called by log_open; hands on to log.c.
+ * Recovery at start: checks every group, drops a torn last group and refuses any other damage.
  *
  *     whole group                      -> taken into the index
  *     only zeros to the end of file    -> the end
- *     torn, last segment               -> dropped: it was never told as durable
+ *     torn, last segment               -> dropped: it was never reported as durable
  *     bad, anything else               -> ERR_CORRUPT: it was durable once, and others count on it
  *     a gap between two segments       -> ERR_CORRUPT
  *     segments of an older generation  -> removed: the log was reset
@@ -28,14 +27,14 @@
 struct recovery {
     struct log *log;
     struct buffer *error;
-    uint64_t size; /* of the file at hand */
+    uint64_t size; /* of the current file */
     bool is_last;
-    bool gives_up; /* what is damaged */
+    bool gives_up; /* drop damaged entries instead of failing */
     uint64_t torn_bytes;
-    bool gave_up; /* the log ends in front of it */
+    bool gave_up; /* the log now ends before the damage */
 };
 
-/* One sentence about the segment at hand. */
+/* Describes the damage in the current segment in one sentence. */
 static enum err corrupt(struct recovery *recovery, uint64_t offset, const char *what,
                         uint64_t found, uint64_t expected)
 {
@@ -55,7 +54,7 @@ static enum err corrupt(struct recovery *recovery, uint64_t offset, const char *
     return ERR_CORRUPT;
 }
 
-/* A group that was durable is bad: no start goes on with less, unless that was asked for. */
+/* Handles damage to a group that was durable: the start fails, unless give_up_damaged is set. */
 static enum err damaged(struct recovery *recovery, const char *what, uint64_t behind)
 {
     uint64_t end = log_tail(recovery->log)->end;
@@ -92,7 +91,7 @@ static enum err group_at(struct recovery *recovery, uint64_t offset, struct log_
     return err;
 }
 
-/* Checks that the entries follow the last one, and makes the last of them the last. */
+/* Checks that the entries follow log->last, and advances log->last. */
 static enum err take_entries(struct recovery *recovery, const struct log_group *group,
                              const uint8_t *bytes)
 {
@@ -164,7 +163,7 @@ static enum err take_group(struct recovery *recovery, const struct log_group *gr
     return err;
 }
 
-/* No whole group begins at tail->end: the end of the log, a torn group, or damage. */
+/* Classifies the rest of the file when no intact group begins at tail->end: end of log, torn group or damage. */
 static enum err judge_rest(struct recovery *recovery)
 {
     struct log_window *window = &recovery->log->window;
@@ -241,7 +240,7 @@ static enum err open_segment(struct recovery *recovery, uint64_t first_index,
     return ERR_OK;
 }
 
-/* The header must follow what is there. */
+/* Checks that the header continues the log so far, and adds the segment. */
 static enum err take_header(struct recovery *recovery, const struct log_header *header)
 {
     struct log *log = recovery->log;
@@ -286,7 +285,7 @@ static enum err recover_segment(struct recovery *recovery, uint64_t first_index)
     return err == ERR_OK ? judge_rest(recovery) : err;
 }
 
-/* Writes what is whole of the tail to tail_fd. */
+/* Writes the intact part of the tail to tail_fd. */
 static enum err write_tail(struct log *log, const char *name)
 {
     const struct log_segment *tail = log_tail(log);
@@ -304,8 +303,8 @@ static enum err write_tail(struct log *log, const char *name)
     return err;
 }
 
-/* Writes what is whole of the tail to a new file: pages that an earlier failed sync left in memory
- * only are then truly on disk, and behind the end are zeros again. */
+/* Copies the intact part of the tail to a new file. Pages that a failed sync left only in memory are then really on
+ * disk, and only zeros follow the end. */
 static enum err make_tail_anew(struct log *log)
 {
     const struct log_segment *tail = log_tail(log);
@@ -320,9 +319,8 @@ static enum err make_tail_anew(struct log *log)
     return err == ERR_OK ? err : log_segment_give_up(log, err, &log->tail_fd);
 }
 
-/* The same without space for a new file: the same bytes into the same blocks. A crash within
- * leaves each sector as it is seen now or as it was durable before, so nothing that was durable
- * goes, and nothing else was trusted. */
+/* The same without space for a new file: rewrites the same bytes in place. After a crash each sector holds either
+ * its current or its previously durable content, so no durable data is lost; nothing else was trusted. */
 static enum err renew_tail_in_place(struct recovery *recovery)
 {
     struct log *log = recovery->log;
@@ -351,7 +349,7 @@ static enum err renew_tail(struct recovery *recovery)
     if (err == ERR_NO_SPACE) {
         err = renew_tail_in_place(recovery);
     }
-    /* It shows the file that may be gone. */
+    /* The window may still have the replaced file open. */
     log_window_close(&log->window);
     return err;
 }
@@ -400,7 +398,7 @@ static int compare(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-/* Removes what a reset of the log has left, and sorts the rest. */
+/* Removes the segments left over from a reset, and sorts the rest. */
 static enum err drop_old_generations(struct recovery *recovery, struct listing *listing)
 {
     struct log *log = recovery->log;
@@ -432,7 +430,7 @@ static enum err drop_old_generations(struct recovery *recovery, struct listing *
     return err;
 }
 
-/* Removes all segments behind the first `kept`, newest first, so that a crash leaves no hole. */
+/* Removes all segments after the first `kept`, newest first, so that a crash leaves no hole. */
 static enum err drop_newest(struct recovery *recovery, struct listing *listing, size_t kept)
 {
     enum err err = ERR_OK;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The format of segment files (drawn in log_internal.h) and the sparse index of a segment. No file
- * is touched here: log.c and log_recover.c bring and take the bytes.
+ * The format of segment files (drawn in log_internal.h) and the sparse index of a segment. This file does no I/O.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,14 +17,14 @@
 #define SEGMENT_VERSION 1u
 #define GROUP_MAGIC     0x51464752u /* "QFGR" */
 
-/* Bytes of file between two marks: what a search walks through, 1024 marks for a full segment. */
+/* File bytes between two marks: bounds a search, and gives 1024 marks for a full segment. */
 #define MARK_BYTES (64u * KIB)
 
 #define NAME_DIGITS 20u /* of the largest index */
 
 #define HEADER_CHECKSUM_AT (LOG_SECTOR_BYTES - 8u)
 
-#define HAS_TRAILER 1u /* behind the type of each entry */
+#define HAS_TRAILER 1u /* the byte after each entry's type */
 
 void log_segment_name(char name[static LOG_NAME_BYTES], uint64_t first_index)
 {
@@ -115,7 +114,7 @@ static void put_entry_head(uint8_t *to, const struct log_position *at, uint32_t 
     put_be32(to + 28, (uint32_t)type << 24 | HAS_TRAILER << 16);
 }
 
-/* Makes the buffer hold a group of that size with its head, all else zero. */
+/* Sizes the buffer for the group and writes the group header. */
 static enum err group_begin(struct buffer *out, const struct log_group *group, uint64_t offset)
 {
     uint8_t *bytes = NULL;

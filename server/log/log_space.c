@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the log does about a full disk (docs/consensus.md, "Disk space"): a file of nothing, the
- * reserve, keeps space that is given up when an append finds none, so that the deletes and closes
- * that make room can still be written. Whether space is low is told to the conductor, who then
- * refuses what grows.
+ * Handles a full disk (docs/consensus.md, "Disk space"): the reserve, an empty preallocated file, is released when
+ * an append finds no space. The deletes and closes that make room can then still be written. The log reports low
+ * space to the replica, which then refuses commands that need more space.
  *
  *                  a write finds the disk full: log_make_room
  *     reserved ------------------------------------------------> released (space is low)
@@ -11,7 +10,7 @@
  *        +------------------------------------------------------------+
  *                  log_check_space finds enough for both
  *
- * The reserve holds nothing that must be durable; one that a crash took is made again.
+ * The reserve holds nothing that must be durable; it is recreated if a crash loses it.
  */
 #include <fcntl.h>
 #include <string.h>
@@ -92,7 +91,7 @@ enum err log_check_space(struct log *log, bool *out_low)
     }
     enough = figures.low_bytes;
     if (log->low_space) {
-        enough += figures.low_bytes / 4; /* not to and fro with each group */
+        enough += figures.low_bytes / 4; /* hysteresis */
     }
     if (!log->has_reserve && !log->no_reserve && figures.free_bytes >= enough &&
         figures.free_bytes - enough >= figures.reserve_bytes) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The log on a thread of its own, so that the loop never waits for a disk. The loop submits work
- * and polls for what became durable; the thread takes all work that waits as one batch, which is
- * mostly one group and one fdatasync: while one batch is being synced the next one gathers.
+ * and polls for completions; the thread takes all work that waits as one batch, which is mostly one group and one
+ * fdatasync: while one batch is being synced the next one gathers.
  *
  *     loop: submit -> waiting -> (thread: takes a batch, writes, syncs) -> done -> poll: loop
  *
@@ -11,10 +11,10 @@
  *   2. References to entries are taken and given back on the loop only: their counts are not
  *      atomic. The thread reads entries between the two.
  *   3. A batch is reported as a whole, after all of it is durable. In a batch the newest
- *      {term, vote} is written first, then at most one truncation, then the entries: should the
- *      process die in between, no message that any of it allows has been sent.
- *   4. After a failed write nothing is reported; the process ends. A full disk holds the batch up,
- *      and all behind it; only the removal of old segments goes on, as it makes room.
+ *      {term, vote} is written first, then at most one truncation, then the entries: if the process dies in
+ *      between, no message that depends on the batch has been sent.
+ *   4. After a failed write nothing is reported; the process ends. A full disk blocks the batch and all later ones;
+ *      only the removal of old segments continues, because it makes room.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -27,8 +27,7 @@
 #include "common/logging.h"
 #include "server/log/log_internal.h"
 
-/* How often a full disk is tried again, how often free space is looked at without work, and how often at most the
- * second place of the end is synced. */
+/* Intervals: retry on a full disk; check of the free space when idle; minimum between syncs of the file `end`. */
 #define RETRY_MS 200
 #define LOOK_MS  1000
 #define END_MS   1000
@@ -50,19 +49,19 @@ struct log_thread {
     void (*wake)(void *arg);
     void *arg;
     pthread_t thread;
-    struct raft_entry **batch; /* of the thread: entries of the batch */
+    struct raft_entry **batch; /* log thread only: the entries of the batch */
     size_t batch_capacity;
     uint64_t end_synced_us;
 
-    pthread_mutex_t lock; /* of the following */
+    pthread_mutex_t lock; /* guards the following fields */
     pthread_cond_t news;  /* waiting is not empty, compact_index is set, or stop */
     struct job_queue waiting;
     struct job_queue done;
-    struct job_queue dropped; /* held up by a full disk when it had to stop */
+    struct job_queue dropped; /* jobs blocked by a full disk at the stop */
     bool stop;
     uint64_t compact_index;   /* 0: nothing to do */
-    struct log_saved figures; /* of the next poll: all that no job says */
-    bool has_figures;         /* some of them are news */
+    struct log_saved figures; /* for the next poll: the results that belong to no job */
+    bool has_figures;         /* `figures` has changed */
     uint64_t busy_since_us;   /* 0: no batch is under way */
 };
 
@@ -79,7 +78,7 @@ static void queue_init(struct job_queue *queue)
     *queue = (struct job_queue){.end = &queue->first};
 }
 
-/* Moves all of `from` behind `to`. */
+/* Appends all of `from` to `to`. */
 static void queue_move(struct job_queue *to, struct job_queue *from)
 {
     if (from->first != NULL) {
@@ -110,13 +109,13 @@ static void queue_free(struct job_queue *queue)
 
 /* ---- on the log thread ---- */
 
-/* What a batch comes to. */
+/* The jobs of a batch and their merged work. */
 struct batch {
     struct job_queue jobs;
     struct log_save save;
 };
 
-/* The process ends: what is on the disk is not known, and another attempt could succeed falsely. */
+/* Ends the process: the state of the disk is unknown, and a retry could falsely succeed. */
 static _Noreturn void give_up(struct log_thread *thread, const struct log_save *save,
                               const char *doing, enum err err)
 {
@@ -131,8 +130,8 @@ static _Noreturn void give_up(struct log_thread *thread, const struct log_save *
     _exit(1);
 }
 
-/* Whether the job can be done with the batch: a truncation comes before entries, and all entries
- * fit one group. A larger job is a batch of its own. */
+/* True if the job can join the batch: a truncation must come before all entries, and all entries must fit one
+ * group. A larger job is a batch of its own. */
 static bool fits(const struct batch *batch, size_t batch_bytes, const struct job *job)
 {
     if (batch->jobs.first == NULL) {
@@ -144,7 +143,7 @@ static bool fits(const struct batch *batch, size_t batch_bytes, const struct job
     return job->bytes <= LOG_GROUP_BYTES_MAX && batch_bytes <= LOG_GROUP_BYTES_MAX - job->bytes;
 }
 
-/* Takes as many jobs as go together. Called with the lock. */
+/* Takes as many jobs as fit one batch. The caller holds the lock. */
 static void take_batch(struct log_thread *thread, struct batch *out)
 {
     size_t bytes = LOG_GROUP_FRAME_BYTES;
@@ -177,7 +176,7 @@ static void take_batch(struct log_thread *thread, struct batch *out)
     }
 }
 
-/* Lays the entries of all jobs side by side. */
+/* Collects the entries of all jobs in one array. */
 static enum err gather(struct log_thread *thread, struct batch *batch)
 {
     size_t count = 0;
@@ -310,7 +309,7 @@ static enum err append_rest(struct log *log, const struct log_save *save)
     return log_append(log, save->entries + done, save->entry_count - (size_t)done);
 }
 
-/* False: a full disk holds it up, and the thread is to stop. */
+/* False if the thread must stop while a full disk blocks the batch. */
 static bool write_batch(struct log_thread *thread, struct batch *batch)
 {
     const struct log_save *save = &batch->save;
@@ -365,7 +364,7 @@ static void wait_for_work(struct log_thread *thread)
     }
 }
 
-/* Does the work of one batch. False: a full disk holds it up, and the thread is to stop. */
+/* Writes and reports one batch. False if the thread must stop while a full disk blocks the batch. */
 static bool do_batch(struct log_thread *thread, struct batch *batch)
 {
     bool is_done = write_batch(thread, batch);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Torn or damaged? Both leave a group at the end of the log whose checksum is wrong. A torn one was
- * never told as durable and is dropped; in a damaged one are entries that others count on.
+ * Distinguishes torn from damaged groups. Both leave a wrong checksum at the end of the log. A torn group was never
+ * reported as durable and is dropped; a damaged group holds entries that other replicas rely on.
  *
- * A file is zeros where nothing was written, and a crash keeps each sector of an unfinished write or
- * loses it. So a torn group has all its bytes, but for some sectors that are zeros in place of what
- * belongs there. Every other difference is damage. The trailer of a group makes the missing sectors
- * known: its last byte is never zero, and it counts the sectors that were zeros from the beginning.
+ * Unwritten space reads as zeros, and a crash keeps or loses each sector of an unfinished write as a whole. So a
+ * torn group is correct except for some sectors that are all zeros. Every other difference is damage. The trailer
+ * of a group makes the missing sectors known: its last byte is never zero, and it counts the sectors that were
+ * zeros from the beginning.
  *
- * Pure: log_recover.c brings what it found behind the last whole group.
+ * This file does no I/O.
  */
 #include "server/log/log_torn.h"
 
@@ -22,7 +22,7 @@ static bool is_zero(const uint8_t *bytes, size_t len)
     return len == 0 || (bytes[0] == 0 && memcmp(bytes, bytes + 1, len - 1) == 0);
 }
 
-/* The last word of a trailer: a checksum of what stands before it, and the last byte. */
+/* The last word of a trailer: a checksum of the preceding bytes, and TRAILER_END. */
 static uint32_t trailer_word(const uint8_t trailer[static LOG_TRAILER_BYTES])
 {
     return ((uint32_t)XXH3_64bits(trailer, LOG_TRAILER_BYTES - 4) & ~0xffu) | TRAILER_END;
@@ -61,7 +61,7 @@ void log_rest_add(struct log_rest *rest, const uint8_t *bytes, size_t len)
     memcpy(rest->trailer, bytes + LOG_SECTOR_BYTES - LOG_TRAILER_BYTES, LOG_TRAILER_BYTES);
 }
 
-/* No head was written there; a bit that changed in free space makes none. */
+/* True if no header was written to the sector. One flipped bit in free space does not count as a header. */
 static bool is_blank(const uint8_t sector[static LOG_SECTOR_BYTES])
 {
     size_t set = 0;
@@ -93,7 +93,7 @@ bool log_rest_is_torn(const struct log_rest *rest, uint64_t offset, uint64_t cha
     if (group.bytes != rest->bytes) {
         return group.bytes > rest->bytes;
     }
-    /* Groups of older programs have no trailer: only one without any sector of zeros is surely whole. */
+    /* Groups of older releases have no trailer: such a group is surely complete only if no sector is all zeros. */
     return log_group_has_trailer(rest->first) ? rest->trailer[LOG_TRAILER_BYTES - 1] == 0
                                               : rest->zeros > 0;
 }

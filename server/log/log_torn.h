@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells a group that a crash has torn from one that was damaged after it was durable, by its trailer:
+ * Distinguishes a group torn by a crash from one damaged after it was durable, using the group's trailer:
  *
- *     be64  offset behind the group in its file
+ *     be64  end offset of the group in its file
  *     be32  how many of its sectors are all zeros
  *     be32  24 bits of the XXH3-64 over these 12 bytes, then a byte that is not zero
  */
@@ -11,13 +11,13 @@
 
 #include "server/log/log_internal.h"
 
-/* Writes the trailer of a group that lies at `offset`, when all else of it is there. */
+/* Writes the trailer of an otherwise complete group that will be stored at `offset`. */
 void log_trailer_put(struct buffer *group, uint64_t offset);
 
-/* What follows the last whole group of a file. All zeros: nothing yet. */
+/* Describes the bytes after the last intact group of a file. Start with a zeroed struct. */
 struct log_rest {
     uint64_t bytes; /* up to the last sector that is not all zeros */
-    uint64_t zeros; /* sectors of zeros in front of that */
+    uint64_t zeros; /* all-zero sectors before that sector */
     uint8_t first[LOG_SECTOR_BYTES];
     uint8_t trailer[LOG_TRAILER_BYTES]; /* the last bytes of that last sector */
     bool is_cut;                        /* the file ends within a sector */
@@ -25,10 +25,10 @@ struct log_rest {
     uint64_t zeros_behind;
 };
 
-/* The next sector of the file; less only at its end. */
+/* Adds the next sector of the file; `len` is less than a sector only at the end of the file. */
 void log_rest_add(struct log_rest *rest, const uint8_t *bytes, size_t len);
-/* Whether a write that was cut off can have left that, behind a group with the checksum `chain` that
- * ends at `offset`. No whole group begins in it. False: what was durable has changed. */
+/* True if an interrupted write can have left `rest`; false if durable data has changed. The last intact group ends
+ * at `offset` and has the checksum `chain`. No intact group may begin within `rest`. */
 bool log_rest_is_torn(const struct log_rest *rest, uint64_t offset, uint64_t chain);
 
 #endif

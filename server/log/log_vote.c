@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The {term, vote} record: a file of two slots of one sector each. Called by log_open and log_save_term.
+ * The {term, vote} record: a file of two slots of one sector each.
  *
  *     slot: magic number, counter, term, vote, zeros, checksum (struct log_slot)
  *
  * Invariants:
- *   1. The whole slot with the higher counter is the record.
+ *   1. The intact slot with the higher counter is the record.
  *   2. A vote is answered only after both slots have it, each with an fdatasync of its own
- *      (docs/consensus.md, "Terms and votes"). So a crash leaves one whole slot, and one bad sector
- *      never takes a vote that was told.
+ *      (docs/consensus.md, "Terms and votes"). So a crash leaves one intact slot, and one bad sector never loses a
+ *      vote that was sent.
  *   3. At a start the record is written anew before it is trusted: a failed sync before may have
  *      left it in the page cache only.
- *   4. A record of which no slot is whole stays as it is, for the next start to see, until there is a
- *      new vote.
+ *   4. A record with no intact slot is left untouched until there is a new vote, so the next start sees the loss
+ *      too.
  */
 #include <fcntl.h>
 #include <string.h>
@@ -72,7 +72,7 @@ static bool decode(const uint8_t bytes[static LOG_SECTOR_BYTES], struct record *
     return is_whole;
 }
 
-/* Reads the newer of both slots; *out_whole: there is one. */
+/* Reads the newer intact slot. *out_whole is true if there is one. */
 static enum err read_record(struct log *log, struct record *out, bool *out_whole)
 {
     uint64_t size = 0;
@@ -97,8 +97,8 @@ static enum err read_record(struct log *log, struct record *out, bool *out_whole
     return err;
 }
 
-/* Writes the record to both slots, beginning with the older one. While one is being written the other is whole,
- * and has the record of before until this one is durable. */
+/* Writes the record to both slots, the older one first. While one slot is being written the other is intact, and it
+ * keeps the previous record until the new one is durable. */
 static enum err write_slots(struct log *log, const struct record *record)
 {
     enum err err = ERR_OK;
@@ -120,7 +120,7 @@ static enum err write_slots(struct log *log, const struct record *record)
     return err;
 }
 
-/* Both slots in a new file, under the durable name. */
+/* Writes both slots to a new file and renames it durably. */
 static enum err write_anew(struct log *log, const struct record *record)
 {
     uint8_t slots[SLOTS][LOG_SECTOR_BYTES];
@@ -148,7 +148,7 @@ static enum err write_anew(struct log *log, const struct record *record)
     return err;
 }
 
-/* Without space for a new file. */
+/* The fallback when there is no space for a new file. */
 static enum err write_in_place(struct log *log, const struct record *record)
 {
     enum err err = log_disk_open(&log->disk, VOTE_NAME, O_RDWR, &log->vote_fd);
