@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * RocksDB behind few functions: store.c reads through it on the loop, store_thread.c writes through
- * it. Opening and the options are in database_open.c.
+ * A thin wrapper around RocksDB. The loop reads and the store thread writes. Opening and the options are in
+ * database_open.c.
  *
  * Invariants:
- *   1. The WAL is off. What a crash leaves is the state after some batch, as RocksDB keeps a batch
- *      whole in one memtable and flushes memtables in order; the log has all later entries.
- *   2. One column family: several tear at a crash without WAL.
+ *   1. The WAL is off. A crash leaves the state after some batch, as RocksDB keeps a batch whole in one memtable
+ *      and flushes memtables in order; the log has all later entries.
+ *   2. One column family: without a WAL, a crash can leave several inconsistent.
  *   3. No write waits inside RocksDB. From version 8.9 on its recovery from a full disk waits for
  *      all writes to end, and a write that waits for a flush would never end.
  *   4. No row is removed by a range, so iterators may ignore such removals.
@@ -26,13 +26,13 @@
 /* An upper bound longer than this is not given to RocksDB; the prefix is compared anyway. */
 #define BOUND_BYTES_MAX 512u
 
-/* A scan that has come so far reads much at once from there on, and leaves the cache to others. */
+/* After this many rows a scan switches to readahead and stops filling the block cache. */
 #define LONG_SCAN_ROWS       200u
 #define LONG_SCAN_READ_BYTES (256u * KIB)
 
 #define PAGE_ROWS 400u /* a mount lists 64 KiB at a time, and counts 160 bytes beside each name */
 
-/* A batch that has taken no more is used again: to get such memory anew takes longer than to fill it. */
+/* A batch up to this size is reused: allocating its memory takes longer than filling it. */
 #define BATCH_BYTES_KEPT (4u * MIB)
 
 #define STALL_TEXT "Write stall" /* in the status of a write that RocksDB would have held back */
@@ -41,14 +41,14 @@ struct database_cursor {
     rocksdb_t *db;
     rocksdb_readoptions_t *options;
     rocksdb_iterator_t *iterator;
-    size_t rows;                 /* that it has passed */
+    size_t rows;                 /* rows passed so far */
     char bound[BOUND_BYTES_MAX]; /* RocksDB keeps a pointer to it while the iterator lives */
 };
 
 _Noreturn void store_die(const char *event, const char *error)
 {
     log_error("store", event, "error=\"%s\"", error);
-    /* Not exit(): other threads of RocksDB run on, and nothing has to be saved that the log lacks. */
+    /* Not exit(): RocksDB's threads are still running, and the log already has everything. */
     _exit(1);
 }
 
@@ -120,7 +120,7 @@ bool database_get_persisted(const struct database *database, const void *key, si
     return get(database, database->persisted_options, key, key_len, out);
 }
 
-/* What is to be done about the error of a write, which is freed: wait for space or for RocksDB, or end. */
+/* Classifies and frees the error of a write: the caller waits for space or for RocksDB, or the process ends. */
 static enum err judge(const char *event, char *error)
 {
     if (error == NULL) {
@@ -135,7 +135,7 @@ static enum err judge(const char *event, char *error)
     return err;
 }
 
-/* Empties the batch. It keeps its memory, unless that is much. */
+/* Empties the batch. A small batch keeps its memory. */
 static void renew_batch(struct database *database)
 {
     size_t bytes = 0;
@@ -173,7 +173,7 @@ enum err database_write(struct database *database, const struct omap *map)
     return judge("write_failed", error);
 }
 
-/* Whether anything is in memory only. */
+/* True if any write is only in a memtable. */
 static bool has_unflushed(const struct database *database)
 {
     uint64_t active = 0;
@@ -196,7 +196,7 @@ enum err database_flush(struct database *database, bool wait)
     rocksdb_flush(database->db, options, &error);
     rocksdb_flushoptions_destroy(options);
     err = judge("flush_failed", error);
-    /* A flush that found the disk full while RocksDB was recovering from another is told as done
+    /* A flush that found the disk full while RocksDB was recovering from another is reported as successful
      * (facebook/rocksdb#8046). */
     return err == ERR_OK && wait && has_unflushed(database) ? ERR_NO_SPACE : err;
 }
@@ -234,7 +234,7 @@ struct database_cursor *database_cursor_open(const struct database *database, co
     /* Before 8.7 the code for removed ranges drops the error of a read between two table files,
      * and the scan skips rows. */
     rocksdb_readoptions_set_ignore_range_deletions(cursor->options, 1);
-    /* With the bound RocksDB does not walk over deleted rows behind the last one that we want. */
+    /* With the bound RocksDB does not walk over deleted rows after the last one that we want. */
     bound_len = bound_of_prefix(from, prefix_len, cursor->bound);
     if (bound_len != 0) {
         rocksdb_readoptions_set_iterate_upper_bound(cursor->options, cursor->bound, bound_len);
@@ -268,8 +268,8 @@ bool database_cursor_get(const struct database_cursor *cursor, struct omap_entry
     return true;
 }
 
-/* Goes on from the same row with an iterator for long scans. What was written since the first one was
- * made is in the overlay, too, which comes before it. */
+/* Continues from the same row with an iterator for long scans. Rows written since the first iterator was made are
+ * also in the overlay, which takes precedence. */
 static void become_long(struct database_cursor *cursor)
 {
     rocksdb_iterator_t *before = cursor->iterator;
@@ -305,7 +305,7 @@ bool database_read_page(const struct database *database, const void *from, size_
     while (cursor->rows < PAGE_ROWS && rocksdb_iter_valid(cursor->iterator)) {
         database_cursor_next(cursor);
     }
-    rocksdb_iter_get_error(cursor->iterator, &error); /* whoever needs the rows meets it again */
+    rocksdb_iter_get_error(cursor->iterator, &error); /* the real read will hit the error again */
     rocksdb_free(error);
     database_cursor_close(cursor);
     return !only_looks || !no_wait_end();

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * RocksDB as the store uses it: opened with our options, rows read one by one or in order, a map
- * written as one batch, checkpoints. What fails after the opening ends the process: the log has
- * what the store lacks, and a replica that cannot trust its disk must not go on. Only a full disk
- * is waited for.
+ * The store's interface to RocksDB: point reads, scans, batch writes and checkpoints. Any failure after the open
+ * ends the process, because a replica that cannot trust its disk must stop; the log has all that the store lacks.
+ * The exception is a full disk, which is waited out.
+ *
+ * A row is "near" if it can be read without waiting for the disk, else "far".
  */
 #ifndef QUORUMFS_STORE_DATABASE_H
 #define QUORUMFS_STORE_DATABASE_H
@@ -24,39 +25,38 @@ struct database_cursor;
 enum err database_open(const struct store_options *options, struct database **out,
                        struct buffer *error);
 
-/* Closes. What was not flushed may be lost. NULL is fine. */
+/* Closes the database. Unflushed writes may be lost. NULL is fine. */
 void database_close(struct database *database);
 
 /* Any thread. Appends the value to *out; false if there is no such key. */
 bool database_get(const struct database *database, const void *key, size_t key_len,
                   struct buffer *out);
 
-/* The same without waiting for the disk. False: it would have to, and *out_found says nothing. */
+/* The same without waiting for the disk. False if the read would block; *out_found is then meaningless. */
 bool database_get_near(const struct database *database, const void *key, size_t key_len,
                        struct buffer *out, bool *out_found);
 
-/* Any thread. Reads the first rows with a prefix, as many as a page of a listing has, into memory; or only looks whether
- * they are there. False: they are not. */
+/* Any thread. Loads the first rows with a prefix into memory, as many as one page of a listing has. With only_looks
+ * it only checks that they are in memory, and returns false if they are not. */
 bool database_read_page(const struct database *database, const void *from, size_t from_len,
                         size_t prefix_len, bool only_looks);
 
-/* Any thread. The same of what is durable: as of the last flush. */
+/* Any thread. Like database_get, but reads the durable state as of the last flush. */
 bool database_get_persisted(const struct database *database, const void *key, size_t key_len,
                             struct buffer *out);
 
 /* Any thread. Writes the whole map as one batch, tombstones as deletes. Not durable before a flush:
- * the WAL is off. ERR_NO_SPACE: nothing was changed, nothing of before is lost; RocksDB looks for
- * space every 5 s and then takes writes again. Never close it for that: its memory has what no file
- * has. ERR_BUSY: nothing was changed, as RocksDB is behind with its flushes or compactions. */
+ * the WAL is off. ERR_NO_SPACE: nothing was changed and no earlier write is lost; RocksDB checks for space every 5
+ * s and then accepts writes again. Never close it on this error: its memtables hold unflushed data. ERR_BUSY:
+ * nothing was changed, as RocksDB is behind with its flushes or compactions. */
 enum err database_write(struct database *database, const struct omap *map);
 
-/* Any thread. Makes durable what was written. Without `wait` only begins it, in the background.
- * ERR_NO_SPACE as above. */
+/* Any thread. Makes earlier writes durable. Without `wait` it only starts the flush in the background. ERR_NO_SPACE
+ * as above. */
 enum err database_flush(struct database *database, bool wait);
 
-/* Any thread, while no other writes. What was written up to now as a database in the new folder,
- * synced with its parent. An error leaves no folder (one that was there before stays, ERR_EXISTS):
- * ERR_NO_SPACE, ERR_IO. */
+/* Any thread, while no other thread writes. Creates a database with all writes so far in the new folder, and syncs
+ * the folder and its parent. ERR_NO_SPACE and ERR_IO leave no folder. ERR_EXISTS leaves the existing one. */
 enum err database_checkpoint(struct database *database, const char *folder);
 
 /* Rows with a key >= from that begin with the first prefix_len bytes of from. `from` must stay

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A checkpoint of RocksDB: a folder with links to its table files and a copy of what names them, a
- * database of its own. store_thread.c asks for it; snapshots are read from it.
+ * A checkpoint of RocksDB: a standalone database made of hard links to the table files and a copy of the MANIFEST.
+ * Snapshots are read from it.
  *
- * Made here and not by RocksDB: its own function waits for the end of purges under way, and misses
- * the signal of it if it comes at the wrong moment (version 7.8; the thread stands still for ever). It
- * takes no more than this: flush, as there is no WAL; keep all files from being deleted; copy the
- * MANIFEST, which only grows, so that what was copied names files that are whole; link all files.
- * What the copy does not name is removed by RocksDB when it opens the checkpoint.
+ * We do not use RocksDB's checkpoint function: it waits for running purges, can miss their signal and then hangs
+ * for ever (version 7.8). The steps are: flush, because there is no WAL; disable file deletions; copy the MANIFEST,
+ * which only grows, so the copy names only complete files; link all files. When RocksDB opens the checkpoint, it
+ * removes the files that the copy does not name.
  *
  * The folder gets its name last, when all files and the folder are synced, so that a checkpoint that
  * was reported survives power loss whole.
@@ -82,7 +81,7 @@ static void remove_folder(const char *path)
     if (fd < 0) {
         return;
     }
-    /* What cannot be removed stays; the caller has an error to report anyway. */
+    /* Ignore failures: the caller has an error to report anyway. */
     (void)for_each_file(fd, -1, remove_file);
     (void)close(fd);
     (void)rmdir(path);
@@ -105,7 +104,7 @@ static enum err sync_folder(const char *path)
     return err;
 }
 
-/* So that the name of the folder is not lost. */
+/* Makes the name of the folder durable. */
 static enum err sync_parent(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -117,7 +116,7 @@ static enum err sync_parent(const char *path)
     return err;
 }
 
-/* The error for what RocksDB said, which is freed. Logged, as the text goes no further. */
+/* Converts and frees an error of RocksDB. Logs the text, because the caller gets only the code. */
 static enum err take_error(char *error, const char *what, const char *folder)
 {
     enum err err = ERR_OK;
@@ -144,7 +143,7 @@ static enum err write_all(int fd, const uint8_t *bytes, size_t len)
     return ERR_OK;
 }
 
-/* Copies what a file holds now. */
+/* Copies the current content of a file. */
 static enum err copy_file(int from_folder, int to_folder, const char *name)
 {
     uint8_t bytes[64 * KIB];
@@ -177,7 +176,7 @@ static enum err copy_manifest(int from, int to)
     if (err != ERR_OK) {
         return err;
     }
-    /* The copy: the other one may name another by now. */
+    /* Read the copy: the original may name another MANIFEST by now. */
     fd = openat(to, "CURRENT", O_RDONLY | O_CLOEXEC);
     len = fd >= 0 ? read(fd, name, sizeof(name) - 1) : -1;
     err = len >= 0 ? ERR_OK : err_from_errno(errno);
@@ -199,7 +198,7 @@ static bool is_table(const char *name)
     return dot != NULL && (strcmp(dot, ".sst") == 0 || strcmp(dot, ".blob") == 0);
 }
 
-/* A file that is gone was on its way out before deletions were stopped: the copy does not name it. */
+/* A missing file was already being deleted when deletions were disabled; the copied MANIFEST does not name it. */
 static enum err link_table(int folder_fd, int to_fd, const char *name)
 {
     bool is_done =
@@ -208,7 +207,7 @@ static enum err link_table(int folder_fd, int to_fd, const char *name)
     return is_done ? ERR_OK : err_from_errno(errno);
 }
 
-/* Makes the files, while none is deleted. */
+/* Creates the checkpoint's files. File deletions must be disabled. */
 static enum err fill(const struct database *database, const char *folder)
 {
     int from = open(database->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -230,7 +229,7 @@ static enum err fill(const struct database *database, const char *folder)
 }
 
 /* RocksDB 9 dropped an argument of rocksdb_enable_file_deletions(): `force`, which was 0 here. Its C
- * header names no version, so the type of the function tells which of these calls it. */
+ * header names no version, so the type of the function selects the wrapper. */
 __attribute__((unused)) static void allow_deletions(void (*enable)(rocksdb_t *, char **),
                                                     rocksdb_t *db, char **error)
 {
@@ -281,7 +280,7 @@ enum err database_checkpoint(struct database *database, const char *folder)
     if (access(folder, F_OK) == 0) {
         return ERR_EXISTS;
     }
-    remove_folder(unfinished); /* of a process that ended in the middle */
+    remove_folder(unfinished); /* left by an interrupted process */
     err = create(database, unfinished);
     if (err == ERR_OK) {
         err = sync_folder(unfinished);
@@ -296,7 +295,7 @@ enum err database_checkpoint(struct database *database, const char *folder)
         log_warn("store", "checkpoint_failed", "folder=\"%s\" error=\"%s\"", folder, err_text(err));
         remove_folder(unfinished);
         remove_folder(folder);
-        err = err == ERR_NO_SPACE ? err : ERR_IO; /* of a file: not what the caller may know */
+        err = err == ERR_NO_SPACE ? err : ERR_IO; /* callers expect no other error */
     }
     return err;
 }

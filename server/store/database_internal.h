@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of the database share.
+ * Declarations shared by the database*.c files.
  */
 #ifndef QUORUMFS_STORE_DATABASE_INTERNAL_H
 #define QUORUMFS_STORE_DATABASE_INTERNAL_H
@@ -18,7 +18,7 @@ struct database {
     rocksdb_writebatch_t *batch;              /* owned; empty between two writes */
 };
 
-/* The error for a text of RocksDB, of which there are no numbers in C: ERR_NO_SPACE or ERR_IO. */
+/* Maps an error text of RocksDB, whose C API has no error codes, to ERR_NO_SPACE or ERR_IO. */
 enum err database_error(const char *text);
 
 #endif

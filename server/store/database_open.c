@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Opening RocksDB: the folder, the options, and sentences for what can go wrong. store.c calls it
- * once; afterwards database.c works on what this file made.
+ * Opens RocksDB: prepares the folder, sets the options and explains errors.
  *
  * The options keep an idle replica small (64 MiB in all) and the start independent of the size of
  * the tree: few threads, bounded caches, no file opened or measured before it is needed.
@@ -20,15 +19,15 @@
 #include "server/store/start_room.h"
 
 #define BLOCK_CACHE_BYTES_DEFAULT (16u * MIB)
-/* So large that as a rule the log asks for a flush before it is full (STORE_FLUSH_LOG_BYTES): each
- * flush makes a file more to look into and to merge with all others. */
+/* Large enough that the log usually triggers a flush first (STORE_FLUSH_LOG_BYTES): each flush adds a file to
+ * search and to compact. */
 #define WRITE_BUFFER_BYTES_DEFAULT (32u * MIB)
-#define WRITE_BUFFER_BYTES_MIN     (64u * KIB) /* what RocksDB itself raises it to */
+#define WRITE_BUFFER_BYTES_MIN     (64u * KIB) /* RocksDB's own minimum */
 #define WRITE_BUFFERS_MAX          3 /* one takes writes, one is flushed, one for bursts */
 #define ARENA_BLOCK_BYTES_MAX      (256u * KIB) /* RocksDB would take an eighth of the buffer */
 #define OPEN_FILES_MAX             256
 #define BLOOM_BITS_PER_KEY         10.0
-#define BLOB_BYTES_MIN             (4u * KIB)  /* larger values leave the sorted files */
+#define BLOB_BYTES_MIN             (4u * KIB)  /* larger values go to blob files */
 #define BLOB_CACHE_BYTES           (32u * MIB) /* large values that were read lately */
 #define BLOB_FILE_BYTES            (64u * MIB)
 #define MEMTABLE_BLOOM_PART        0.02       /* of a write buffer */
@@ -86,8 +85,8 @@ static void set_memory_options(rocksdb_options_t *options, size_t buffer_bytes)
     rocksdb_options_set_stats_persist_period_sec(options, 0);
 }
 
-/* Large values that were read lately: each time RocksDB checks a whole value, which takes a millisecond for 1 MiB. In one
- * piece: a part of a divided cache would be smaller than that. */
+/* Caches recently read large values, because RocksDB verifies a whole value at each read (a millisecond for 1 MiB).
+ * The cache has one shard: with several, a shard would be smaller than such a value. */
 static void set_blob_cache(rocksdb_options_t *options)
 {
     rocksdb_lru_cache_options_t *lru = rocksdb_lru_cache_options_create();
@@ -117,9 +116,8 @@ static void set_file_options(rocksdb_options_t *options)
     /* Both would make the start depend on the number of files. */
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
     rocksdb_options_set_skip_checking_sst_file_sizes_on_db_open(options, 1);
-    /* No more than a head. Debian's library has its assertions on, and one of them aborts the
-     * process when a line is to be written behind one that found the disk full; errors reach our
-     * own log anyway. */
+    /* Log only the header. Debian's library has assertions on, and one of them aborts the process at the next line
+     * after a line found the disk full. Errors reach our own log anyway. */
     rocksdb_options_set_info_log_level(options, INFO_LOG_LEVEL_FATAL);
     rocksdb_options_set_max_log_file_size(options, INFO_LOG_BYTES_MAX);
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES_MAX);
@@ -129,8 +127,8 @@ static void set_file_options(rocksdb_options_t *options)
 static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
 {
     static const char text[] =
-        /* The rows of a batch come in the order of their keys: within a space (the first byte) the
-         * memtable looks for the place of each from that of the one before. */
+        /* The rows of a batch are sorted by key. Within a key space (the first byte), the memtable uses the
+         * previous insert as a hint for the next. */
         "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.1;"
         /* RocksDB would reserve megabytes for a new file: on a nearly full disk all that is left. */
         "allow_fallocate=false;"
@@ -167,8 +165,8 @@ static rocksdb_options_t *make_options(const struct store_options *from)
     return with_text_options(options);
 }
 
-/* Whether the folder has table files but not the file that names the current state. RocksDB would
- * take it for new, make an empty database and delete the tables. */
+/* True if the folder has table files but no CURRENT. RocksDB would treat it as new, create an empty database and
+ * delete the tables. */
 static bool has_lost_current(int folder_fd)
 {
     bool has_tables = false;
@@ -195,7 +193,7 @@ static bool has_lost_current(int folder_fd)
     return has_tables;
 }
 
-/* Only what the callers of store_open know; another errno is told in the sentence. */
+/* Returns only errors that store_open documents; the message names the exact errno. */
 static enum err folder_error(int code)
 {
     return code == ENOSPC || code == EDQUOT ? ERR_NO_SPACE : code == ENOMEM ? ERR_MEMORY : ERR_IO;
@@ -216,7 +214,7 @@ static enum err sync_parent(int folder_fd)
     return err;
 }
 
-/* Makes the folder if it is missing and looks whether we may work in it. */
+/* Creates the folder if it is missing, and checks that it is usable. */
 static enum err prepare_folder(const char *path, struct buffer *error)
 {
     enum err err = ERR_OK;

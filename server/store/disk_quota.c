@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A disk quota that is used up is a full disk for RocksDB.
+ * Makes RocksDB treat an exceeded disk quota as a full disk.
  *
- * Behind ENOSPC it keeps its memory, looks for space every few seconds and goes on. Behind any other
- * error, EDQUOT with them, it takes no more writes until it is opened anew, and what only its memory
- * has is lost. Its C interface lets nobody stand between it and the files. So the functions below stand
- * in front of those of the C library, for the whole process: they do the same, but say ENOSPC for
- * EDQUOT, and make a call again that was only interrupted.
+ * After ENOSPC, RocksDB keeps its memtables, checks for space every few seconds and resumes. After any other error,
+ * including EDQUOT, it refuses writes until it is reopened, and unflushed data is lost. Its C API has no hook for
+ * file I/O. So the functions below interpose those of the C library for the whole process: they map EDQUOT to
+ * ENOSPC and retry interrupted calls.
  */
 #undef _FORTIFY_SOURCE /* its open() is inline and cannot be defined here */
 
@@ -31,7 +30,7 @@ static void find(const char *name, void *out_function)
     memcpy(out_function, &symbol, sizeof(symbol));
 }
 
-/* Calls the function that ours hides; it is looked up by each thread, so that none waits. */
+/* Calls the C library's function. Each thread looks it up itself, so that no thread waits. */
 #define PASS_ON(type, name, ...)                   \
     static _Thread_local __typeof__(&(name)) next; \
     ssize_t result = 0;                            \
@@ -51,7 +50,7 @@ int open(const char *file, int oflag, ...)
     va_list arguments;
     mode_t mode = 0;
 
-    /* RocksDB would keep a table whose filter it could not read, and do without. */
+    /* Otherwise RocksDB would keep the table open without the filter that it could not read. */
     if (no_wait_refuses()) {
         errno = EAGAIN;
         return -1;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Rows that the loop wants and that are on the disk only. Used by store.c.
+ * Prefetches rows that are only on disk. The states of a request:
  *
  *     FREE --fetch_row--> WANTED --a thread takes it--> READING --it was read--> READ --fetch_row, or its place is needed--> FREE
  *
- * What was read is in the caches of RocksDB and of the system. Nothing else is kept of it, as it may change before the
+ * A read only fills RocksDB's cache and the page cache. The value is not kept, because it may change before the
  * loop asks again.
  */
 #include "server/store/fetch.h"
@@ -17,7 +17,7 @@
 #include "common/check.h"
 #include "common/limits.h"
 
-#define THREADS   4u /* reads of a disk at the same time */
+#define THREADS   4u /* concurrent disk reads */
 #define KEY_BYTES 512u
 
 enum state {
@@ -29,7 +29,7 @@ enum state {
 
 struct wanted {
     enum state state;
-    uint64_t number; /* in the order in which they were wanted */
+    uint64_t number; /* the order of the requests */
     size_t key_len;
     size_t prefix_len; /* 0: one row */
     uint8_t key[KEY_BYTES];
@@ -40,7 +40,7 @@ struct fetch {
     void (*wake)(void *arg);
     void *wake_arg;
     pthread_t threads[THREADS];
-    size_t thread_count; /* of the loop */
+    size_t thread_count; /* loop only */
 
     pthread_mutex_t lock; /* for all below */
     pthread_cond_t changed;
@@ -49,7 +49,7 @@ struct fetch {
     bool ending;
 };
 
-/* The one of them that was wanted first. */
+/* Returns the oldest request in this state. */
 static struct wanted *find_state(struct fetch *fetch, enum state state)
 {
     struct wanted *first = NULL;
@@ -151,7 +151,7 @@ static bool fetch_locked(struct fetch *fetch, const void *key, size_t key_len, s
         }
     }
     place = find_state(fetch, FREE);
-    /* Perhaps nobody asks for it any more. Whoever does asks for it once more. */
+    /* Reuse a finished slot, whose row may no longer be wanted. If it is, it will be requested again. */
     place = place != NULL ? place : find_state(fetch, READ);
     if (place != NULL) {
         place->state = WANTED;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Rows that the loop wants and that are on the disk only: threads read them, so that they are in memory when it asks
+ * Prefetches rows that are only on disk. Worker threads read them, so that they are in memory when the loop asks
  * again.
  */
 #ifndef QUORUMFS_STORE_FETCH_H
@@ -13,14 +13,14 @@
 
 struct fetch;
 
-/* `wake` is called on any thread when a row has been read. The threads begin with the first row. NULL: no memory. */
+/* `wake` is called on any thread when a row has been read. The threads start at the first request. NULL: no memory. */
 struct fetch *fetch_new(const struct database *database, void (*wake)(void *arg), void *wake_arg);
 
 /* Waits for reads under way. NULL is fine. */
 void fetch_free(struct fetch *fetch);
 
-/* The loop misses this row, or with a prefix_len a page from there on (database_read_page). True: it was read meanwhile,
- * or cannot be fetched; go on and wait for the disk if need be. False: ask again after `wake`. */
+/* Requests a row that is not in memory or, with a prefix_len, a page of rows (database_read_page). True: the row
+ * has been read, or cannot be fetched; go on, and block on the disk if necessary. False: ask again after `wake`. */
 bool fetch_row(struct fetch *fetch, const void *key, size_t key_len, size_t prefix_len);
 
 #endif

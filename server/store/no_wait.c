@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads of files that do not wait for the disk. Used by database.c around a call of RocksDB, which tells apart only what
- * its own cache has from all else; but the page cache answers faster than another thread.
+ * Non-blocking file reads inside a RocksDB call. RocksDB can only tell whether its own cache has a row, but a read
+ * from the page cache is also faster than handing it to another thread.
  *
- * The pread() below stands in front of that of the C library, for the whole process (disk_quota.c says why).
+ * The pread() below interposes that of the C library for the whole process (disk_quota.c says why).
  */
 #undef _FORTIFY_SOURCE /* its pread() is inline and cannot be defined here */
 

@@ -7,14 +7,14 @@
 
 #include <stdbool.h>
 
-/* From now on pread() of this thread fails with EAGAIN when the page cache of the system has not all that is asked
- * for. File systems that cannot tell wait all the same. */
+/* From now on, pread() on this thread fails with EAGAIN unless the data is in the page cache. File systems that
+ * cannot tell still block. */
 void no_wait_begin(void);
 
-/* For what cannot do without waiting. True: it must not be done now, and counts as a read that has failed. */
+/* Call before an operation that always blocks. True: skip the operation; it counts as a failed read. */
 bool no_wait_refuses(void);
 
-/* Ends that. True: a read has failed so. */
+/* Ends the non-blocking mode. True if a read failed because it would have blocked. */
 bool no_wait_end(void);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The maps before RocksDB. store.c puts the results of entries here, reads here first, and hands
- * the frozen maps to store_thread.c, the oldest first.
+ * The in-memory maps in front of RocksDB. They take the results of entries and are read first. Frozen maps go to
+ * the store thread, oldest first.
  *
  * Invariants:
  *   1. A key in a newer map is newer than the same key in an older one, and that one is newer than
@@ -14,7 +14,7 @@
 
 #define MAPS (1u + OVERLAY_FROZEN_MAX)
 
-/* The maps from the newest on; NULL: there is none in this place. */
+/* Returns map i, counted from the newest; NULL if that slot is empty. */
 static const struct omap *map_at(const struct overlay *overlay, size_t i)
 {
     return i == 0 ? overlay->active : overlay->frozen[OVERLAY_FROZEN_MAX - i];
@@ -100,7 +100,7 @@ void overlay_seek(const struct overlay *overlay, const void *key, size_t key_len
     }
 }
 
-/* The order of two places; behind the last entry of a map is behind all keys. */
+/* Compares two positions. The end of a map (NULL) sorts after all keys. */
 static int compare(const struct omap_entry *a, const struct omap_entry *b)
 {
     if (a == NULL || b == NULL) {
@@ -121,7 +121,7 @@ const struct omap_entry *overlay_cursor_get(const struct overlay_cursor *cursor)
 
 void overlay_cursor_next(struct overlay_cursor *cursor)
 {
-    /* It stays where it is while the places move: the maps do not change. */
+    /* `first` stays valid while the positions advance, because the maps do not change. */
     const struct omap_entry *first = overlay_cursor_get(cursor);
 
     for (size_t i = 0; i < MAPS && first != NULL; i++) {

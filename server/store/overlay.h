@@ -14,20 +14,19 @@
 #include "common/limits.h"
 #include "common/omap.h"
 
-/* The active map is full at this size, so that it keeps with one frozen map to OVERLAY_BYTES_MAX. */
+/* The active map is full at this size, so that it and one frozen map stay within OVERLAY_BYTES_MAX. */
 #define OVERLAY_HALF_BYTES (OVERLAY_BYTES_MAX / 2)
 
-/* One that is being written, and one behind it for a checkpoint, which must not take in later
- * entries. */
+/* One map being written, and a second for a checkpoint, which must not include later entries. */
 #define OVERLAY_FROZEN_MAX 2u
 
 struct overlay {
     struct omap *active; /* owned */
-    /* Owned; the older one first, NULL behind the last. Nobody changes them until taken back. */
+    /* Owned; oldest first, unused slots are NULL. Immutable until overlay_take_frozen. */
     struct omap *frozen[OVERLAY_FROZEN_MAX];
 };
 
-/* A place in all maps together: where a key is in several, the newest one counts. */
+/* A position in the merged maps. If a key is in several maps, the newest wins. */
 struct overlay_cursor {
     const struct overlay *overlay;
     const struct omap_entry *place[1 + OVERLAY_FROZEN_MAX]; /* the newest map first */
@@ -39,7 +38,7 @@ enum err overlay_init(struct overlay *overlay);
 /* Frees all maps. Fine for a zeroed struct. */
 void overlay_done(struct overlay *overlay);
 
-/* The newest entry of this key, perhaps a tombstone, or NULL: then the layer below knows. */
+/* The newest entry of this key, perhaps a tombstone, or NULL: then ask the layer below. */
 const struct omap_entry *overlay_get(const struct overlay *overlay, const void *key,
                                      size_t key_len);
 
@@ -55,7 +54,7 @@ bool overlay_is_empty(const struct overlay *overlay);
 /* Keys, values and bookkeeping of all maps. */
 size_t overlay_bytes(const struct overlay *overlay);
 
-/* The first place with a key >= key. Valid until the next write. */
+/* Seeks to the first key >= `key`. The cursor is valid until the next write. */
 void overlay_seek(const struct overlay *overlay, const void *key, size_t key_len,
                   struct overlay_cursor *out);
 

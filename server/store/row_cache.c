@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Rows that were read or written lately. Used by store.c.
+ * A cache of recently read or written rows.
  *
- * A page has its slots at the begin, the oldest row first, and the rows at the end, one below the other:
+ * A page has its slots at the start, oldest first. The rows grow down from the end:
  *
  *     count, row_bytes | slot 0 | slot 1 | ... free ... | row 1 | row 0 |
  */
@@ -24,20 +24,20 @@
 #define AT_MASK         0x7fffu
 
 struct slot {
-    uint16_t tag; /* of the hash: most others are passed over without a look at their keys */
+    uint16_t tag; /* hash bits: lets a search skip most slots without comparing keys */
     uint16_t at : 15;
-    uint16_t is_read : 1; /* since it came, or since it was last spared */
+    uint16_t is_read : 1; /* read since it was added or since the clock hand last passed */
 };
 
 struct page {
     uint16_t count;
     uint16_t row_bytes; /* of all rows */
-    uint16_t depth;     /* so many of the lowest bits do the hashes of all rows share */
-    uint16_t hand;      /* the slot that is looked at next when room is needed */
+    uint16_t depth;     /* all rows share this many low hash bits */
+    uint16_t hand;      /* the clock hand: the next candidate for eviction */
     struct slot slots[];
 };
 
-/* The key comes behind it, then the value. */
+/* A row header, followed by the key and the value. */
 struct row {
     uint16_t key_len;
     uint16_t value_len;
@@ -56,7 +56,7 @@ static struct row *row_at(struct page *page, size_t i)
     return (struct row *)(void *)((uint8_t *)page + page->slots[i].at);
 }
 
-/* Even, so that the next one is aligned. */
+/* Rounded up to an even size, so that the next row is aligned. */
 static size_t bytes_of(size_t key_len, size_t value_len)
 {
     return (sizeof(struct row) + key_len + value_len + 1) & ~(size_t)1;
@@ -74,7 +74,7 @@ static uint16_t tag_of(uint64_t hash)
     return (uint16_t)(hash >> 48);
 }
 
-/* The slot of this key; page->count: it has none. */
+/* Returns the slot of this key, or page->count if it is absent. */
 static size_t find(struct page *page, uint64_t hash, const void *key, size_t key_len)
 {
     uint16_t tag = tag_of(hash);
@@ -91,7 +91,7 @@ static size_t find(struct page *page, uint64_t hash, const void *key, size_t key
     return i;
 }
 
-/* The rows below it move up. */
+/* Removes row i and closes the gap. */
 static void drop(struct page *page, size_t i)
 {
     const struct row *row = row_at(page, i);
@@ -107,7 +107,7 @@ static void drop(struct page *page, size_t i)
     page->row_bytes = (uint16_t)(page->row_bytes - bytes);
 }
 
-/* Drops a row that was not read since the last round. */
+/* Evicts a row that has not been read since the clock hand last passed it. */
 static void drop_one(struct page *page)
 {
     CHECK_OP(page->count, >, 0);
@@ -121,7 +121,7 @@ static void drop_one(struct page *page)
     }
 }
 
-/* Adds the row behind the others; it must not be there. */
+/* Appends a row. Its key must not be in the page. */
 static struct row *add(struct page *page, uint64_t hash, size_t key_len, size_t value_len)
 {
     size_t bytes = bytes_of(key_len, value_len);
@@ -166,13 +166,13 @@ static void move_rows(const struct row_cache *cache, struct page *from, struct p
     }
 }
 
-/* Half of the hashes of this page go to a new one. False: it must do with the room that it has. */
+/* Moves half of the page's hash range to a new page. False if the page cannot be split. */
 static bool split(struct row_cache *cache, struct page *page, uint64_t hash)
 {
     size_t places = (size_t)1 << cache->depth;
     size_t bit = (size_t)1 << page->depth;
 
-    /* Rows whose hashes have much in common would need places without end. */
+    /* Rows with many equal hash bits would make the directory grow without limit. */
     if (cache->pages_used == cache->pages_max || bit == cache->places_max ||
         bit > PLACES_OF_PAGE * cache->pages_used) {
         return false;
@@ -193,7 +193,7 @@ static bool split(struct row_cache *cache, struct page *page, uint64_t hash)
     return true;
 }
 
-/* So many that hardly a page has less than one: pages get full at different times. */
+/* The directory size. It is generous, because pages fill and split at different times. */
 static size_t places_for(size_t pages_max)
 {
     size_t places = PLACES_OF_PAGE;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files and renames of snapshots. Called by daemon.c at the start and by net/snapshot_*.c, which
- * move the bytes.
+ * The file operations of snapshots. net/snapshot_*.c transfer the bytes.
  */
 #include "server/store/snapshot.h"
 
@@ -20,7 +19,7 @@
 
 static void path_of(char to[PATH_BYTES], const char *folder, const char *name)
 {
-    /* Shortened only for a data folder beyond what the configuration takes: then nothing is found. */
+    /* Truncates only a folder name longer than the configuration allows; the path then does not exist. */
     (void)snprintf(to, PATH_BYTES, "%.600s/%.90s", folder, name);
 }
 
@@ -159,7 +158,7 @@ enum err snapshot_remove_folder(const char *folder)
     return rmdir(folder) == 0 || errno == ENOENT ? ERR_OK : err_from_errno(errno);
 }
 
-/* ---- taking ---- */
+/* ---- receiving ---- */
 
 static enum err remove_mark(const char *data)
 {
@@ -276,6 +275,6 @@ enum err snapshot_install_end(const char *data)
 
     path_of(old, data, "store.old");
     enum err err = snapshot_remove_folder(old);
-    /* Last: as long as the mark is there, a start comes here again. */
+    /* Remove the mark last: while it exists, the next start repeats this step. */
     return err == ERR_OK ? remove_mark(data) : err;
 }

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Snapshots as files in the data folder: what a checkpoint consists of, where one from another
- * replica is gathered, and how it takes the place of the store (docs/consensus.md, "Snapshots").
+ * Snapshots as files in the data folder: listing a checkpoint, receiving a snapshot from another replica, and
+ * replacing the store with it (docs/consensus.md, "Snapshots").
  *
  *     DATA/checkpoint/         a checkpoint of the own store that others read; gone after a start
  *     DATA/incoming/           files of a snapshot that is on its way
  *     DATA/incoming.complete   exists: all of them are there and synced
  *     DATA/store.old/          the store before an install
  *
- * A snapshot is installed at the start only, so that there is one way, whatever was cut off:
+ * A snapshot is installed only at start, so one code path handles every interruption:
  *     1. incoming.complete is durable             (before: the old store counts)
  *     2. store -> store.old, incoming -> store    (each a rename; done again after a crash)
- *     3. the log is made to begin behind it, if it does not hold the snapshot's last entry
+ *     3. the log is reset to begin after the snapshot, if it does not hold the snapshot's last entry
  *     4. incoming.complete and store.old are removed
  *
  * Thread: any, one at a time.
@@ -47,22 +47,21 @@ void snapshot_done(struct snapshot *snapshot);
  * ERR_MEMORY. */
 enum err snapshot_list(const char *folder, struct snapshot *out);
 
-/* Whether a name from another replica may be a file of ours: letters, digits, `-`, `_`, `.`, not
- * beginning with a dot. */
+/* True if a file name from another replica is acceptable: letters, digits, `-`, `_` and `.`, but no leading dot. */
 bool snapshot_name_is_good(const char *name, size_t len);
 
 /* Removes the folder with the files in it; one that is not there is fine. */
 enum err snapshot_remove_folder(const char *folder);
 
-/* An empty DATA/incoming, and no mark of a complete one. */
+/* Creates an empty DATA/incoming and removes incoming.complete. */
 enum err snapshot_take_begin(const char *data);
 
-/* All files of `snapshot` are written: checks their sizes, syncs them and sets the mark.
+/* Call when all files of `snapshot` are written: checks their sizes, syncs them and creates incoming.complete.
  * ERR_CORRUPT: a size is wrong. */
 enum err snapshot_take_end(const char *data, const struct snapshot *snapshot);
 
 /* At the start, before the store is opened: step 2. *out_installing: steps 3 and 4 are to follow.
- * Also removes what was cut off before step 1. `error` gets one sentence. */
+ * Also removes the remains of a transfer interrupted before step 1. `error` gets one sentence. */
 enum err snapshot_install(const char *data, bool *out_installing, struct buffer *error);
 
 /* At the start, when the log fits the store: step 4. */

@@ -29,14 +29,14 @@ static bool name_reserve(const char *folder, char path[static PATH_MAX])
     return len > 0 && len < PATH_MAX;
 }
 
-/* Lets the file have this much space, or all that is free. False: the disk is full. Other failures
- * are left to RocksDB, which meets them too and has a sentence for each. */
+/* Allocates `bytes` for the file, or all free space. False if the disk is full. Other failures are left to RocksDB,
+ * which hits them too and reports them. */
 static bool take_space(const char *path, size_t bytes)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     int code = fd >= 0 ? 0 : errno;
 
-    /* In steps: some file systems give all that is asked for or nothing. */
+    /* Allocate in steps, because some file systems allocate all or nothing. */
     for (size_t at = 0; at < bytes && code == 0; at += STEP_BYTES) {
         code = fallocate(fd, 0, (off_t)at, STEP_BYTES) == 0 ? 0 : errno;
     }

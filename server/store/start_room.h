@@ -8,11 +8,11 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-/* Before RocksDB is opened in `folder`: frees the space that was kept. ERR_NO_SPACE: even so there is
- * too little for a start; `error` gets a sentence. */
+/* Call before opening RocksDB in `folder`: frees the reserved space. ERR_NO_SPACE: there is still too little for a
+ * start; `error` gets a sentence. */
 enum err start_room_release(const char *folder, struct buffer *error);
 
-/* Afterwards, also after a failure: keeps space for the next start, as much of it as is free. */
+/* Call after the open, even a failed one: reserves space for the next start, as far as it is free. */
 void start_room_keep(const char *folder);
 
 #endif

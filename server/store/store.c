@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rows of the tree: the tree reads and writes through the struct kv, replica.c calls
- * store_poll between entries, frozen overlays go to store_thread.c.
+ * The rows of the tree: implements struct kv over the overlay, the row cache and RocksDB. "Near" and "far" are
+ * explained in database.h.
  *
  * Invariants:
  *   1. A frozen map holds the results of whole entries only, as it is frozen between two entries;
- *      so RocksDB always stands at the end of an entry, and its row of the applied index says of
- *      which.
+ *      so RocksDB always holds the state after some entry, and its applied index names that entry.
  *   2. The frozen map is dropped only after its batch is in RocksDB: a reader never misses it.
  *   3. A job is on its way exactly while store_thread_is_busy(); a frozen map implies that.
- *   4. Maps come to RocksDB in their order, without one left out: later results stand on earlier
- *      ones. If one cannot be written, none behind it is.
+ *   4. Maps reach RocksDB in order and without gaps, because later results depend on earlier ones. If a map cannot
+ *      be written, no later map is.
  *
- * A checkpoint, for which a map is frozen at once, behind one that may be on its way:
+ * A checkpoint freezes a map at once, even if another is still being written. Its states:
  *
  *     NONE --start--> WAITS --the job before is done--> RUNS --taken back--> ENDED --poll--> NONE
  */
@@ -33,14 +32,14 @@
 #include "server/store/store_thread.h"
 #include "server/store/warm.h"
 
-#define KEPT_IN_A_TURN 1024u  /* rows */
-#define FAR_MS         10000u /* so long a slow disk is expected again */
+#define KEPT_IN_A_TURN 1024u  /* rows copied to the cache per turn */
+#define FAR_MS         10000u /* after a far read, expect more for this long */
 
 enum checkpoint_state {
     CHECKPOINT_NONE,
     CHECKPOINT_WAITS, /* its map is frozen and not yet given to the thread */
     CHECKPOINT_RUNS,  /* the thread has it */
-    CHECKPOINT_ENDED, /* and nobody was told */
+    CHECKPOINT_ENDED, /* the result has not been polled yet */
 };
 
 struct store {
@@ -51,8 +50,8 @@ struct store {
     struct store_warm *warm;     /* owned; may be NULL */
     struct fetch *fetch;         /* owned */
     struct buffer near;          /* memory for a row */
-    bool has_far;                /* rows were on the disk only, */
-    uint64_t far_ms;             /* then for the last time */
+    bool has_far;                /* a far row was seen recently */
+    uint64_t far_ms;             /* when the last one was seen */
     bool only_looks;
     uint64_t now_ms;   /* of the last store_poll */
     uint64_t since_ms; /* when store_poll first saw rows in the active overlay */
@@ -60,7 +59,7 @@ struct store {
     uint64_t flushed_log_bytes;       /* log_bytes when the last flush was asked for */
     bool has_log_bytes;               /* store_poll was called */
     bool job_has_map;                 /* the thread writes the oldest frozen map */
-    const struct omap_entry *to_keep; /* the first row of that map that the cache does not know */
+    const struct omap_entry *to_keep; /* the first row of that map not yet copied to the cache */
     void (*wake)(void *arg);
     void *wake_arg;
     enum checkpoint_state checkpoint;
@@ -85,7 +84,7 @@ static void meet_far(struct store *store)
     store->far_ms = clock_monotonic_ms();
 }
 
-/* A row that is not in the overlay. */
+/* Reads a row that is not in the overlay. */
 static bool row_get_below(struct store *store, const void *key, size_t key_len, struct buffer *out)
 {
     size_t value_len;
@@ -279,7 +278,7 @@ static bool is_half_full(const struct store *store)
     return omap_bytes(store->overlay.active) >= OVERLAY_HALF_BYTES;
 }
 
-/* The active overlay, if it has rows, is frozen behind those that are. */
+/* Freezes the active overlay if it has rows. */
 static void freeze(struct store *store)
 {
     if (omap_count(store->overlay.active) > 0) {
@@ -310,7 +309,7 @@ static void begin_checkpoint(struct store *store)
     give(store, /* flush */ false, store->checkpoint_folder);
 }
 
-/* Gives rows that will leave the overlay to the cache: some at a time, as all could take longer than a turn may. */
+/* Copies the rows that will leave the overlay to the cache. Copies only some per call, to keep the turn short. */
 static void keep_rows(struct store *store)
 {
     const struct omap_entry *row = store->to_keep;
@@ -329,7 +328,7 @@ static void keep_rows(struct store *store)
     }
 }
 
-/* Takes back what the thread has done. False: it gave up, as we close. */
+/* Collects the thread's finished job. False if the thread gave up because the store is closing. */
 static bool take_back(struct store *store)
 {
     struct store_result result = {.is_written = true};
@@ -348,7 +347,7 @@ static bool take_back(struct store *store)
     return result.is_written;
 }
 
-/* Takes back what is done, and begins what waited for that. */
+/* Collects a finished job and starts a checkpoint that waited for it. */
 static void go_on(struct store *store)
 {
     keep_rows(store);
@@ -417,7 +416,7 @@ enum err store_checkpoint_start(struct store *store, const char *folder)
         return ERR_MEMORY;
     }
     go_on(store);
-    /* Now, so that nothing later is in it; perhaps behind one that is on its way. */
+    /* Freeze now, so that the checkpoint has no later entry. Another map may still be in flight. */
     freeze(store);
     store->checkpoint = CHECKPOINT_WAITS;
     if (!store_thread_is_busy(store->thread)) {
@@ -449,7 +448,7 @@ uint64_t store_deadline_ms(const struct store *store)
     if (!store->has_log_bytes) {
         return UINT64_MAX; /* consensus has not started: until then nobody calls store_poll */
     }
-    /* Rows that no store_poll has seen yet are at least not older than the last one. */
+    /* Rows that store_poll has not seen yet are no older than its last call. */
     return (store->has_since ? store->since_ms : store->now_ms) + OVERLAY_FREEZE_MS;
 }
 
@@ -492,7 +491,7 @@ enum err store_open(const struct store_options *options, struct store **out, str
     if (options->wake != NULL) {
         store->fetch = fetch_new(store->database, options->wake, options->wake_arg);
     }
-    meet_far(store); /* as they are after a start of the machine */
+    meet_far(store); /* rows are far after a reboot */
     store->warm = options->only_looks ? NULL : store_warm_begin(options->folder);
     *out = store;
     store = NULL;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store thread. store.c gives it a frozen overlay; it hands that on to RocksDB and wakes the
- * loop, whose store_poll takes the overlay back.
+ * The store thread. It writes a frozen overlay to RocksDB and wakes the loop, whose store_poll takes the overlay
+ * back.
  *
  *            give (loop)          written (thread)
  *     IDLE -------------> GIVEN -------------------> DONE
@@ -9,14 +9,14 @@
  *       +---------------------------------------------+
  *                      take_back (loop)
  *
- * IDLE: the thread looks at no map. GIVEN: it reads the map, which nobody may change. DONE: what
- * the map holds is in RocksDB, unless it was given up at the close.
+ * IDLE: the thread looks at no map. GIVEN: it reads the map, which nobody may change. DONE: the map's rows are in
+ * RocksDB, unless the thread gave up at close.
  *
- * A full disk or a stall is waited for as long as it takes, with the same job: later results must not
- * come to RocksDB before these, and the log holds them all.
+ * The thread retries the same job for as long as a full disk or a stall lasts: later results must not reach RocksDB
+ * first, and the log holds them all.
  *
  * Invariants:
- *   1. All below `lock` is read and written under it; `busy` belongs to the loop.
+ *   1. `lock` guards all fields below it; `busy` belongs to the loop.
  *   2. At most one job is on its way, and at most one map waits to be freed.
  *   3. `wake` is called without the lock, after the job is DONE, and never after a close began.
  */
@@ -40,13 +40,13 @@
 
 /* A full disk is tried again after so long. RocksDB itself looks for space every 5 s. */
 #define RETRY_MS 500
-/* If there is space, but RocksDB finds none for this long, only a start helps. */
+/* If RocksDB reports a full disk this many times although there is space, only a restart helps. */
 #define RETRIES_WITH_SPACE_MAX 120
-#define ENOUGH_SPACE_BYTES     (256u * MIB) /* a flush of all that RocksDB has in memory, and more */
+#define ENOUGH_SPACE_BYTES     (256u * MIB) /* more than a flush of all memtables needs */
 
 /* A write that RocksDB holds back is tried again after so long. */
 #define STALL_RETRY_MS 10
-/* A stall of so many tries is logged, and a close waits no longer for its end. */
+/* After this many retries a stall is logged, and a close stops waiting for it. */
 #define STALL_RETRIES_LONG 1000
 
 enum job_state {
@@ -64,8 +64,9 @@ struct store_thread {
     _Atomic uint64_t disk_free;
     bool busy;
     pthread_t thread;
-    bool is_full;                /* of the thread: the last attempt found no space */
-    unsigned retries_with_space; /* of the thread: in a row, though there seems to be space */
+    bool is_full; /* store thread only: the last attempt found no space */
+    /* store thread only: consecutive failures although space is free */
+    unsigned retries_with_space;
 
     pthread_mutex_t lock;
     pthread_cond_t changed; /* any change below; at most one waits on each side */
@@ -111,7 +112,7 @@ static void renew_disk_space(struct store_thread *thread)
     atomic_store(&thread->disk_free, (uint64_t)figures.f_bavail * (uint64_t)figures.f_bsize);
 }
 
-/* Under the lock: sleeps until something is to be done, or the figures of the disk are old. */
+/* Sleeps until there is work or the disk figures are stale. The caller holds the lock. */
 static void wait_for_work(struct store_thread *thread)
 {
     struct timespec until = time_after(DISK_SPACE_RENEW_S * 1000);
@@ -123,7 +124,7 @@ static void wait_for_work(struct store_thread *thread)
     CHECK(code == 0 || code == ETIMEDOUT);
 }
 
-/* Whether a file can have so much: free blocks are not ours where a quota is used up. */
+/* True if a file can really get ENOUGH_SPACE_BYTES: an exceeded quota can deny us free blocks. */
 static bool has_space(const struct store_thread *thread)
 {
     int fd = openat(thread->folder_fd, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
@@ -135,7 +136,7 @@ static bool has_space(const struct store_thread *thread)
     return !is_full;
 }
 
-/* Whether the step that ended with *err is to be tried again: after a wait, unless a close began. */
+/* True if the step that ended with `err` should be retried. Waits first; false once a close has begun. */
 static bool try_again(struct store_thread *thread, enum err err)
 {
     struct timespec until = time_after(RETRY_MS);
@@ -222,7 +223,7 @@ static struct store_result do_job(struct store_thread *thread, const struct stor
     return result;
 }
 
-/* Tells that the job is done. */
+/* Reports the job as done. */
 static void end_job(struct store_thread *thread, const struct store_result *result)
 {
     lock(thread);
@@ -412,7 +413,7 @@ void store_thread_dispose(struct store_thread *thread, struct omap *map)
         return;
     }
     lock(thread);
-    /* Only while the thread has not yet come to the last one. */
+    /* Not NULL only if the thread has not freed the previous map yet. */
     left_over = thread->waste;
     thread->waste = map;
     (void)pthread_cond_broadcast(&thread->changed);

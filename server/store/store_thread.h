@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The thread that writes frozen overlays to RocksDB, so that no stall of RocksDB stands before
- * votes and heartbeats. One job at a time. Functions from the loop, unless said.
+ * The thread that writes frozen overlays to RocksDB, so that a RocksDB stall never delays votes and heartbeats. It
+ * runs one job at a time. Call the functions from the loop unless noted.
  */
 #ifndef QUORUMFS_STORE_THREAD_H
 #define QUORUMFS_STORE_THREAD_H
@@ -16,7 +16,7 @@
 
 struct store_thread;
 
-/* What is to be done, in this order. */
+/* The steps of a job, in order. */
 struct store_job {
     const struct omap *map; /* NULL: none; written as one batch; not to change until taken back */
     bool flush;             /* begin a flush */
@@ -24,7 +24,7 @@ struct store_job {
 };
 
 struct store_result {
-    bool is_written; /* false: nothing was, as the disk was full or stalled at the close */
+    bool is_written; /* false: nothing was written, because of a full disk or a stall at close */
     enum err checkpoint_err;
 };
 
@@ -32,16 +32,16 @@ struct store_result {
 enum err store_thread_open(const struct store_options *options, struct database *database,
                            struct store_thread **out);
 
-/* It does not wake any more, and does not wait for a full disk any more. */
+/* From now on the thread neither calls `wake` nor waits for disk space. */
 void store_thread_begin_close(struct store_thread *thread);
 
 /* Ends the thread after the job that it has. Includes store_thread_begin_close. NULL is fine. */
 void store_thread_close(struct store_thread *thread);
 
-/* Gives a job; there must be none on its way. */
+/* Submits a job. No other job may be outstanding. */
 void store_thread_give(struct store_thread *thread, const struct store_job *job);
 
-/* Whether a job was given and not yet taken back. */
+/* True if a job was submitted and not yet taken back. */
 bool store_thread_is_busy(const struct store_thread *thread);
 
 /* True once for each job that is done. */
@@ -50,7 +50,7 @@ bool store_thread_take_back(struct store_thread *thread, struct store_result *ou
 /* Waits until the job on its way is done. */
 void store_thread_wait(struct store_thread *thread);
 
-/* Lets the thread free the map: that of many small rows takes milliseconds. */
+/* Frees the map on the store thread: freeing many small rows takes milliseconds. */
 void store_thread_dispose(struct store_thread *thread, struct omap *map);
 
 /* Any thread: the newest figures of the file system. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads files for what the system keeps of them. Begun and ended by store.c. A file that RocksDB removes meanwhile is
- * left out; errors are for those who need the bytes.
+ * Reads files only to fill the page cache. Skips a file that RocksDB removes meanwhile. Ignores errors: a real read
+ * will report them.
  */
 #include "server/store/warm.h"
 
@@ -37,7 +37,7 @@ static int64_t now_ns(void)
     return now.tv_sec * SECOND_NS + now.tv_nsec;
 }
 
-/* Pauses for as long as the step took that began then: the syncs of the log need the disk, too. */
+/* Pauses for as long as the step since begin_ns took, because the log's syncs need the disk too. */
 static void pause_after(struct store_warm *warm, int64_t begin_ns)
 {
     int64_t end_ns = now_ns();
@@ -67,7 +67,7 @@ static void read_file(struct store_warm *warm, const char *name, uint8_t *bytes)
 
 static void *run(void *arg)
 {
-    /* Rows first, then the values that do not lie with them. */
+    /* Table files first, then the blob files with the large values. */
     static const char *const kinds[] = {".sst", ".blob"};
     struct store_warm *warm = arg;
     const struct dirent *file = NULL;
