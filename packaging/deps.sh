@@ -20,7 +20,13 @@ to_build="gcc make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libr
 to_package="build-essential debhelper po-debconf"
 # Docker brings a runc of its own, which the package would remove.
 runc=$(command -v runc >/dev/null || echo runc)
-uml=$([ "$(uname -m)" != x86_64 ] || echo user-mode-linux) # Debian builds it for no arm64
+# Tests run on Linux 6.1 as a program, which only Debian 12 has, and not for arm64. Other releases unpack it.
+release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+uml='' kernel=''
+case $(uname -m)/$release in
+x86_64/bookworm) uml=user-mode-linux ;;
+x86_64/*) kernel=/usr/local/lib/quorumfs-tests/linux-6.1 ;;
+esac
 to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellcheck openssl
     faketime curl prometheus e2fsprogs iproute2 nftables procps rsync python3 jq nginx-light
     lockfile-progs procmail openssh-client
@@ -79,9 +85,12 @@ $package installed
 done
 # Tests compare with ZooKeeper 3.9. Debian 13 has it, and its classes run with the libraries of Debian 12.
 peer=/usr/local/lib/quorumfs-tests/zookeeper-3.9
-peer_missing=
+peer_missing='' kernel_missing=''
 case ${1:-test} in
-test | soak) [ -e "$peer/zookeeper.jar" ] || peer_missing=yes ;;
+test | soak)
+    [ -e "$peer/zookeeper.jar" ] || peer_missing=yes
+    [ -z "$kernel" ] || [ -e "$kernel" ] || kernel_missing=yes
+    ;;
 esac
 # Unpacked, not installed: some of these packages would remove their twins of this architecture.
 for_sysroot="libc6-dev libcmocka-dev $libraries"
@@ -89,7 +98,7 @@ sysroot_missing=
 if [ -n "$cross" ] && [ "$(cat "$QUORUMFS_SYSROOT/packages" 2>/dev/null)" != "$for_sysroot" ]; then
     sysroot_missing=yes
 fi
-if [ -z "$missing$peer_missing$sysroot_missing" ]; then
+if [ -z "$missing$peer_missing$kernel_missing$sysroot_missing" ]; then
     exit 0
 fi
 
@@ -126,11 +135,15 @@ if [ -n "$peer_missing" ]; then
     mv "$peer.package/usr/share/java" "$peer"
     rm -rf "$peer.package"
 fi
+if [ -n "$kernel_missing" ]; then
+    echo "deps.sh: unpacking Linux 6.1 of Debian 12 in $kernel" >&2
+    "$here/unpack.sh" --alone bookworm amd64 "$kernel" user-mode-linux
+fi
 if [ -n "$sysroot_missing" ]; then
     echo "deps.sh: unpacking the libraries of $cross in $QUORUMFS_SYSROOT" >&2
     rm -rf "$QUORUMFS_SYSROOT"
     # shellcheck disable=SC2086
-    "$here/unpack.sh" "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$cross" "$QUORUMFS_SYSROOT" $for_sysroot
+    "$here/unpack.sh" "$release" "$cross" "$QUORUMFS_SYSROOT" $for_sysroot
     echo "$for_sysroot" >"$QUORUMFS_SYSROOT/packages"
 fi
 if [ -z "$missing" ]; then

@@ -19,7 +19,12 @@ selection='one line in, one answer out|an event comes when the new state|before 
 if [ $# -eq 0 ]; then
     set -- -f "$selection" tests/mount/{ctl,inotify,kernels}.bats
 fi
-kernel=$(command -v linux.uml) || { echo "linux.uml is not installed: packaging/deps.sh" >&2 && exit 1; }
+
+# Debian 12 has it installed; on other releases packaging/deps.sh unpacks it.
+unpacked=/usr/local/lib/quorumfs-tests/linux-6.1
+[ -e "$unpacked" ] || unpacked=
+kernel=$unpacked/usr/bin/linux.uml
+[ -x "$kernel" ] || { echo "linux.uml is not installed: packaging/deps.sh" >&2 && exit 1; }
 
 # Not below /dev, where run.sh likes folders to be: that kernel has a /dev of its own.
 case ${TMPDIR:-} in
@@ -46,8 +51,8 @@ mount -t devpts pts /dev/pts
 ln -sfn /proc/self/fd /dev/fd
 ln -sf /proc/self/fd/{0,1,2} /run
 ip link set lo up
-insmod /usr/lib/uml/modules/*/kernel/fs/fuse/fuse.ko
-insmod /usr/lib/uml/modules/*/kernel/fs/overlayfs/overlay.ko
+insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/fuse/fuse.ko
+insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/overlayfs/overlay.ko
 mount -t fusectl fusectl /sys/fs/fuse/connections
 export READS=3 EVENTS=10 REPLICAS=1 PATH=$PATH HOME=/mnt TMPDIR=/mnt QUORUMFS_BIN=$QUORUMFS_BIN QUORUMFS_TESTS=${QUORUMFS_TESTS:-}
 cd "$PWD"

@@ -67,7 +67,8 @@ PYTHON
     wait_for 10 resolves db.example ''
     follow dnsmasq 2
     wait_for 10 resolves db.example 192.0.2.7
-    sed -i 's/2.7/2.8/' "$A/dns/db"
+    echo '192.0.2.8 db.example' >"$A/dns/.db"
+    mv "$A/dns/.db" "$A/dns/db"
     wait_for 10 resolves db.example 192.0.2.8
     rm "$A/dns/db"
     wait_for 10 resolves db.example ''
