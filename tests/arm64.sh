@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Builds for arm64 with Debian's cross compiler and tests the result under qemu-user, as root: the unit tests, a replica
+# Builds for arm64 with Debian's cross compiler and tests the result under qemu-user, as root: the unit tests, replicas
 # with two mounts from the Debian packages, and ensembles of both architectures.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -31,5 +31,5 @@ chmod +x "$work"/bin/*
 
 OTHER_QUORUMD=$work/bin/quorumd SLOWNESS=4 make mixed-tests
 # Under qemu-user the mount cannot execute itself, and it lacks openat2, by which it replays changes for inotify.
-QUORUMFS_BIN=$work/bin QUORUMFS_TESTS=$PWD/build/release/tests REPLICAS=1 SLOWNESS=4 \
+QUORUMFS_BIN=$work/bin QUORUMFS_TESTS=$PWD/build/release/tests SLOWNESS=4 \
     tests/bats.bash tests/mount/{publish,xattr}.bats
