@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The kernel decides whether two addresses overlap: both are bound to one spare port. That covers names, wildcards and
- * IPv4 inside IPv6 as this host has them set up.
+ * Lets the kernel decide whether two addresses overlap, by binding both to one spare port. That covers names,
+ * wildcards and IPv4-mapped IPv6 as this host has them set up.
  */
 #include "server/host/addresses.h"
 
@@ -16,7 +16,7 @@
 
 #define TRIES 3u /* another program may have the spare port on the second address */
 
-/* A descriptor, or -1. Takes the first address of the name, as listener.c does. */
+/* Returns a bound descriptor, or -1. Uses the first address of the name, as listener.c does. */
 static int bind_to(const char *host, const char *port, bool *out_is_used)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
@@ -36,7 +36,7 @@ static int bind_to(const char *host, const char *port, bool *out_is_used)
     return fd;
 }
 
-/* False also for an address that cannot be bound at all: listening on it tells why. */
+/* True if the hosts cannot share a port. False if an address cannot be bound at all: the later listen reports that. */
 static bool collide(const char *host, const char *other_host)
 {
     struct sockaddr_storage bound;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks a configuration against the limits of packaging/systemd/quorumd.service, then as the service's user. Files
- * that the unit will give to that user (owner.h) only have to be within its reach.
+ * Checks a configuration against the restrictions of packaging/systemd/quorumd.service, then as the service's user.
+ * Files that the unit will chown to that user (owner.h) only have to be reachable.
  */
 #include "server/host/as_service.h"
 
@@ -27,7 +27,7 @@ struct need {
     bool is_written;
     int access;          /* for access(2) */
     char path[PATH_MAX]; /* the value or its folder */
-    char real[PATH_MAX]; /* without links */
+    char real[PATH_MAX]; /* with symlinks resolved */
 };
 
 struct needs {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The part of `quorumd --check` that finds the obstacles which the service meets and root does not. Thread: the main
- * thread, while there is no other.
+ * The part of `quorumd --check` that finds problems which affect the systemd service but not root. Main thread only,
+ * before any other thread starts.
  */
 #ifndef QUORUMFS_SERVER_HOST_AS_SERVICE_H
 #define QUORUMFS_SERVER_HOST_AS_SERVICE_H
@@ -10,8 +10,8 @@
 #include "common/err.h"
 #include "server/host/config.h"
 
-/* Does nothing unless root checks a file in the service's folder. The process may be the service's user afterwards.
- * ERR_ACCESS: `error` gets the obstacle and its remedy. ERR_PERM: the process cannot become that user. */
+/* Does nothing unless root checks a file in the service's folder. May switch the process to the service's user.
+ * ERR_ACCESS: `error` gets the problem and its remedy. ERR_PERM: the process cannot become that user. */
 enum err as_service_check(const struct config *config, const char *config_path,
                           struct buffer *error);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes the file. Called by saver.c on a thread of its own.
+ * Writes a backup file (backup.h). Runs outside the event loop thread.
  */
 #include "server/host/backup.h"
 
@@ -18,7 +18,7 @@
 #include "server/log/log.h"
 #include "server/store/store.h"
 
-/* <fcntl.h> has macros of these names, which nobody uses. */
+/* <fcntl.h> defines unused macros with these names. */
 #undef LOCK_READ
 #undef LOCK_WRITE
 #include "server/tree/tree.h"
@@ -29,8 +29,8 @@
 struct writing {
     const struct backup_work *work;
     gzFile file;
-    int fd;           /* of the file, too */
-    size_t unchecked; /* bytes of rows since the disk was looked after */
+    int fd;           /* a second descriptor of the file */
+    size_t unchecked; /* row bytes written since the last free space check */
     uint64_t count;
     enum err err;
 };
@@ -51,7 +51,8 @@ static void write_bytes(struct writing *writing, const void *bytes, size_t len)
     }
 }
 
-/* The file ends long before the log has too little, as the ensemble would refuse changes then. */
+/* True while the disk has ample room. A backup gives up long before the log runs low on space, because the ensemble
+ * would then refuse changes. */
 static bool has_room(const struct writing *writing)
 {
     struct statvfs disk;
@@ -155,7 +156,7 @@ enum err backup_write(const struct backup_work *work)
 {
     struct writing writing = {.work = work};
     int fd = open(work->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    int synced = fd >= 0 ? dup(fd) : -1; /* gzclose closes the first one */
+    int synced = fd >= 0 ? dup(fd) : -1; /* gzclose closes `fd` */
     enum err err = ERR_OK;
 
     if (fd < 0) {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The tree in one file, from which a new ensemble can begin (docs/operations.md, "Backups"). A gzip stream, whose
- * checksum guards all of it:
+ * A backup: the tree in one file, from which a new ensemble can start (docs/operations.md, "Backups"). It is a gzip
+ * stream, so gzip's checksum covers all of it:
  *
  *     quorumfs-snapshot 1
- *     release 0.1.0                  lines of what is in it, for people; an empty line ends them
+ *     release 0.1.0                  human-readable header lines; an empty line ends them
  *     ...
  *     be32(length of the key) be32(length of the value) key value        for each row of the store
  *     be32(0) be32(0) be64(number of rows)
@@ -24,16 +24,16 @@
 
 struct backup_work {
     const char *store; /* folder of a checkpoint */
-    const char *path;  /* of the file, which must not exist; mode 0600 */
-    bool with_keys;    /* also those of hosts and their secrets */
-    atomic_bool *stop; /* set by another thread: ERR_CANCELED soon */
+    const char *path;  /* the output file, which must not exist; mode 0600 */
+    bool with_keys;    /* include the keys of hosts, with their secrets */
+    atomic_bool *stop; /* another thread sets this to abort with ERR_CANCELED */
 };
 
-/* Writes the file, durably. An error leaves none: ERR_NO_SPACE, ERR_IO, ERR_EXISTS, ERR_CANCELED. Any thread. */
+/* Writes the file durably. An error leaves no file: ERR_NO_SPACE, ERR_IO, ERR_EXISTS, ERR_CANCELED. Any thread. */
 enum err backup_write(const struct backup_work *work);
 
-/* Puts all rows of the file into an empty store, in order of their keys. `error` gets a sentence: ERR_CORRUPT, ERR_UNSUPPORTED (of a newer
- * release), ERR_IO. What was put by then is of no use. */
+/* Puts all rows of the file into an empty store, in key order. On an error, `error` gets a sentence and the rows
+ * already put are useless: ERR_CORRUPT, ERR_UNSUPPORTED (from a newer release), ERR_IO. */
 enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(void *arg), void *arg,
                      struct buffer *error);
 

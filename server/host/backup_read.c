@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the file. Called by restore.c, and by quorumctl, which has no store: fs/ctl/saved.c.
+ * Reads a backup file (backup.h). Separate from backup.c because quorumctl, which has no store, links it too.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -58,7 +58,7 @@ static enum err read_head(const struct reading *reading)
     return refuse(reading, ERR_CORRUPT, "its head is damaged");
 }
 
-/* False: it was the last one, or *out_err. */
+/* Reads one row into `to`. False: the end of the rows, or an error in *out_err. */
 static bool read_row(const struct reading *reading, const struct kv *to, uint64_t count,
                      enum err *out_err)
 {
@@ -74,7 +74,7 @@ static bool read_row(const struct reading *reading, const struct kv *to, uint64_
     key_len = get_be32(head);
     value_len = get_be32(head + 4);
     if (key_len == 0) {
-        /* Only behind the last byte the library compares the checksum; without one it tells an error. */
+        /* zlib verifies the checksum only on a read past the last byte, and reports an error if it is missing. */
         int code = Z_OK;
         bool is_whole = value_len == 0 && read_bytes(reading, end, sizeof(end)) &&
                         get_be64(end) == count && gzread(reading->file, end, 1) == 0 &&

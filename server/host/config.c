@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads and checks the configuration of a replica. Called by main.c; gets its lines from common/ini.c
- * and their meaning from config_keys.c, hands a checked struct on to daemon.c.
+ * Reads and checks the configuration of a replica. common/ini.c parses the lines; config_keys.c interprets them.
  *
- * Invariant: the first error counts; from then on nothing is read any more.
+ * Invariant: reading stops at the first error, which is the one reported.
  */
 #include "server/host/config.h"
 
@@ -24,15 +23,15 @@
 #include "common/version.h"
 #include "server/host/config_keys.h"
 
-#define KEPT_SEGMENTS 4u /* of the log at least, as only whole ones are removed */
+#define KEPT_SEGMENTS 4u /* minimum in the retained log, since only whole segments are removed */
 
 struct reading {
     const char *path;
     struct ini text;
     struct config *config;
-    struct buffer *error; /* what went wrong, without the place */
-    int error_line;       /* 0: no line has gone wrong */
-    bool in_members;      /* the section at hand is [members] */
+    struct buffer *error; /* the error message, without file and line */
+    int error_line;       /* 0: the error belongs to no line */
+    bool in_members;      /* the current section is [members] */
     bool seen[CONFIG_KEYS];
 };
 
@@ -64,7 +63,7 @@ void config_default(struct config *config)
 
 /* ---- lines ---- */
 
-/* Older releases took the whole value for a path. If that path exists, it is still the one that is meant. */
+/* Older releases took the whole value, with quotes and comment, as the path. If that path exists, it still wins. */
 static const char *value_meant(const struct ini_line *line, const struct config_key *key)
 {
     bool is_old = key->is_literal && line->literal[0] != '\0' &&
@@ -78,7 +77,7 @@ static const char *value_meant(const struct ini_line *line, const struct config_
     return is_old ? line->literal : line->value;
 }
 
-/* The place of a key in config_keys; CONFIG_KEYS: there is none of this name. */
+/* The index of a key in config_keys; CONFIG_KEYS: unknown name. */
 static size_t key_find(const char *name)
 {
     size_t i = 0;
@@ -137,9 +136,9 @@ static enum err read_lines(struct reading *reading)
     return err;
 }
 
-/* ---- the whole ---- */
+/* ---- checks across keys ---- */
 
-/* What is wrong with the whole; `format` names key and value. */
+/* Records an error that belongs to no single line; `format` names key and value. */
 __attribute__((format(printf, 2, 3))) static enum err complain(struct reading *reading,
                                                                const char *format, ...)
 {
@@ -153,9 +152,9 @@ __attribute__((format(printf, 2, 3))) static enum err complain(struct reading *r
     return ERR_CONFIG;
 }
 
-/* The file of a key, and where its content goes. */
+/* A key file, and the destination of its content. */
 struct key_file {
-    const char *name; /* of the line in the configuration */
+    const char *name; /* the configuration key */
     const char *path;
     uint8_t *key;
     size_t *len;
@@ -178,7 +177,8 @@ static enum err check_key_file(struct reading *reading, const struct key_file *f
     return ERR_OK;
 }
 
-/* All bytes of the file are the key. An editor may have added invisible ones, on one host only. */
+/* Warns of invisible bytes that an editor may have added on one host only. Every byte of the file is part of the
+ * key. */
 static void warn_of_editors(const struct key_file *file)
 {
     const char *what = NULL;
@@ -327,7 +327,7 @@ static enum err check_all(struct reading *reading)
     return err == ERR_OK ? read_key_files(reading) : err;
 }
 
-/* Puts "FILE: " or "FILE:LINE: " before what went wrong. */
+/* Prefixes the error message with "FILE: " or "FILE:LINE: ". */
 static enum err refused(struct reading *reading)
 {
     struct buffer text = {0};
@@ -356,13 +356,13 @@ enum err config_read(const char *path, struct config *config, struct buffer *err
     buffer_clear(error);
     err = read_lines(&reading);
     if (!reading.seen[key_find("listen")]) {
-        config->listen_count = 1; /* that of the defaults */
+        config->listen_count = 1; /* the default address */
     }
     err = err == ERR_OK ? check_all(&reading) : err;
     return err == ERR_OK ? ERR_OK : refused(&reading);
 }
 
-/* The address of `listen` that most clients can reach. */
+/* The `listen` address that most clients can reach. */
 static const struct config_address *widest_listen(const struct config *config)
 {
     for (size_t i = 0; i < config->listen_count; i++) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The keys of the configuration, a row each. A new key is a row here, a field of struct config and a
- * paragraph in quorumd(8). Called by config.c.
+ * The table of configuration keys. A new key needs a row here, a field in struct config and a paragraph in
+ * quorumd(8).
  */
 #include "server/host/config_keys.h"
 
@@ -27,9 +27,9 @@
 #define HOST_BYTES_MAX   240u /* so that [HOST]:PORT fits into ADDRESS_BYTES_MAX */
 #define SOCKET_BYTES_MAX (sizeof(((struct sockaddr_un *)0)->sun_path) - 1)
 
-/* ---- values of any key ---- */
+/* ---- generic parsers ---- */
 
-/* A bad value; returns false. */
+/* Reports a bad value; returns false. */
 static bool bad(struct buffer *error, const char *name, const char *value, const char *why)
 {
     (void)buffer_printf(error, "%s = %s: %s", name, value, why);
@@ -99,7 +99,7 @@ static bool parse_host_port(const char *name, const char *value, uint16_t defaul
 {
     struct config_address address = {.port = 0};
 
-    /* A host of the name unix would, with its port, be taken for the path of a socket. */
+    /* Refuse the host name "unix": with its port it would look like the address of a unix socket. */
     if (parse_address(value, default_port, address.host, HOST_BYTES_MAX + 1, &address.port) !=
             ERR_OK ||
         address.host[0] == '/' || strcmp(address.host, "unix") == 0) {
@@ -109,9 +109,9 @@ static bool parse_host_port(const char *name, const char *value, uint16_t defaul
     return true;
 }
 
-/* ---- values of one key ---- */
+/* ---- parsers for single keys ---- */
 
-/* The kernel takes no longer path for a unix socket. */
+/* The kernel limits the path of a unix socket to SOCKET_BYTES_MAX. */
 static bool take_socket(const struct config_key *key, const char *value, struct config *config,
                         struct buffer *error)
 {
@@ -163,7 +163,7 @@ static bool take_listen(const struct config_key *key, const char *value, struct 
     return true;
 }
 
-/* Without a port it has that of `listen`. */
+/* Without a port, the port of `listen` applies. */
 static bool take_advertise(const struct config_key *key, const char *value, struct config *config,
                            struct buffer *error)
 {
@@ -229,7 +229,7 @@ static bool take_packet_bytes(const struct config_key *key, const char *value,
     return true;
 }
 
-/* Words of four small letters, with commas between them, or a star. */
+/* Accepts a comma-separated list of four-letter lowercase words, or a star. */
 static bool take_words(const struct config_key *key, const char *value, struct config *config,
                        struct buffer *error)
 {
@@ -258,7 +258,7 @@ static bool take_super_user(const struct config_key *key, const char *value, str
     return take_text(key, value, config, error);
 }
 
-/* Kept as text: a replica without ZooKeeper clients has no use for it. */
+/* Validates the ACL but stores it as text: a replica without ZooKeeper clients never uses it. */
 static bool take_default_acl(const struct config_key *key, const char *value, struct config *config,
                              struct buffer *error)
 {

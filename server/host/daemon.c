@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The process of a replica: gives it its functions (struct replica_env) and one turn in each round of the
- * loop. Called by main.c; hands on to replica.c.
+ * The replica process. It implements struct replica_env, and gives the replica one turn in each iteration of the
+ * event loop.
  *
  * Invariants:
- *   1. Before the loop waits, frames that were held back are read, the replica has its turn, and all that it
- *      sends is written.
- *   2. Before the ensemble has formed, log and identity belong to this thread; the log thread starts
- *      with consensus.
+ *   1. Before the loop blocks, deferred frames are read, the replica has its turn, and all its output is written.
+ *   2. Until the ensemble has formed, the log and the identity belong to this thread. The log thread starts with
+ *      consensus.
  */
 #include "server/host/daemon.h"
 
@@ -38,7 +37,7 @@
 #include "server/replica.h"
 
 #define SWEEP_MS     1000u
-#define HAND_OVER_MS 1000u /* a leader that leaves waits this long for its successor */
+#define HAND_OVER_MS 1000u /* on shutdown, a leader waits this long for its successor */
 
 struct daemon {
     const char *path; /* of the configuration; NULL: none */
@@ -50,7 +49,7 @@ struct daemon {
     uv_prepare_t prepare;
     uv_idle_t again; /* active: another turn is due at once */
     uv_timer_t timer;
-    uv_async_t woken; /* by the log and the store thread */
+    uv_async_t woken; /* by the log thread and the store thread */
     uv_signal_t on_term;
     uv_signal_t on_int;
     uv_signal_t on_hup;
@@ -60,7 +59,7 @@ struct daemon {
     struct replica *replica;
     struct client_conns *clients;
     struct peer_conns *peers;
-    struct raft_members dialed; /* before there are peers: whom to dial */
+    struct raft_members dialed; /* the members to dial, kept here until `peers` exists */
     struct ports ports;
     struct http *http;
     struct snapshots *snapshots;
@@ -68,11 +67,11 @@ struct daemon {
     bool start_due; /* consensus starts in the next turn */
     bool is_serving;
     uint64_t sweep_ms;
-    uint64_t watchdog_ms; /* the service manager is told so often that the loop turns; 0: never */
+    uint64_t watchdog_ms; /* interval of systemd watchdog notifications; 0: none */
     uint64_t watchdog_due_ms;
-    uint64_t leave_ms; /* SIGTERM came; at the latest then */
+    uint64_t leave_ms; /* shutdown deadline, set by SIGTERM */
     bool is_leaving;
-    bool begin_anew; /* a snapshot is complete: to be installed by a new beginning */
+    bool begin_anew; /* a snapshot is complete: restart to install it */
     bool has_left;
     bool failed;
 };
@@ -172,7 +171,7 @@ static void env_members(void *context, const struct raft_members *members)
     if (daemon->peers != NULL) {
         peer_conns_set_members(daemon->peers, members);
     } else {
-        daemon->dialed = *members; /* not yet: open_replica */
+        daemon->dialed = *members; /* open_replica creates `peers` later */
     }
 }
 
@@ -201,7 +200,7 @@ static void env_disk_space(void *context, uint64_t *out_total, uint64_t *out_fre
     store_disk_space(((struct daemon *)context)->data.store, out_total, out_free);
 }
 
-/* A replica that must not go on stops at once: what it would send from here on may be wrong. */
+/* Exits at once after a fatal error, because anything the replica sent from here on might be wrong. */
 _Noreturn static void env_fail(void *context, enum err err, const char *what)
 {
     (void)context;
@@ -255,7 +254,7 @@ static void env_formed(void *context, const struct replica_identity *identity)
 
 /* ---- snapshots ---- */
 
-/* All files of a snapshot wait in the data folder: this replica begins anew and installs them. */
+/* All files of a snapshot are in the data folder. Restarts the replica, which installs them. */
 static void snapshot_complete(void *arg)
 {
     struct daemon *daemon = arg;
@@ -274,10 +273,10 @@ static void wake(void *arg)
 
 static void on_woken(uv_async_t *async)
 {
-    (void)async; /* it only ends the waiting */
+    (void)async; /* only wakes the loop */
 }
 
-/* Called without news too: a disk that hangs sends none, and must be noticed. */
+/* Reports the log's progress even if there is none, so that the replica notices a hung disk. */
 static void poll_log(struct daemon *daemon, uint64_t now_ms)
 {
     struct log_saved saved;
@@ -327,7 +326,8 @@ static void close_handle(uv_handle_t *handle)
     }
 }
 
-/* While no loop runs, as at a start: a SIGHUP ends no replica, and is heard when the loop does. */
+/* Records a SIGHUP that arrives while no loop runs, as during startup. It is handled when the loop starts, instead
+ * of killing the process. */
 static volatile sig_atomic_t has_hup;
 
 static void note_hup(int number)
@@ -336,7 +336,7 @@ static void note_hup(int number)
     has_hup = 1;
 }
 
-/* Closes all, so that the loop ends. */
+/* Closes all handles, so that the loop ends. */
 static void leave(struct daemon *daemon)
 {
     if (daemon->has_left) {
@@ -357,7 +357,7 @@ static void leave(struct daemon *daemon)
     (void)signal(SIGHUP, note_hup);
 }
 
-/* A leader leaves when another has taken over, or when the time for that is up. */
+/* True if the loop may end now. On shutdown, a leader waits until another has taken over or the deadline passes. */
 static bool may_leave(const struct daemon *daemon, uint64_t now_ms)
 {
     struct raft_status status;
@@ -375,12 +375,12 @@ static uint64_t least(uint64_t a, uint64_t b)
 
 static void on_timer(uv_timer_t *timer)
 {
-    (void)timer; /* it only ends the waiting */
+    (void)timer; /* only wakes the loop */
 }
 
 static void on_again(uv_idle_t *idle)
 {
-    (void)idle; /* the same */
+    (void)idle; /* only keeps the loop from blocking */
 }
 
 static void turn(uv_prepare_t *prepare)
@@ -427,7 +427,7 @@ static void on_signal(uv_signal_t *signal, int number)
 
     log_info("daemon", "leaving", "signal=%d", number);
     if (daemon->is_leaving) {
-        daemon->leave_ms = 0; /* asked twice: at once */
+        daemon->leave_ms = 0; /* a second signal: stop at once */
         return;
     }
     daemon->is_leaving = true;
@@ -447,7 +447,7 @@ static void take_keys(struct daemon *daemon)
         .key_count = config->old_key_len != 0 ? 2 : 1};
 }
 
-/* Also when only the files have changed: certificates are renewed in place. */
+/* Rereads the certificates even if their paths are unchanged, because certificates are renewed in place. */
 static void renew_certificates(struct daemon *daemon)
 {
     const struct config *config = daemon->config;
@@ -584,7 +584,7 @@ static enum err open_http(struct daemon *daemon)
                                 : ERR_MEMORY;
 }
 
-/* The handles of the loop itself. */
+/* Initialises the loop and its own handles. */
 static enum err open_loop(struct daemon *daemon)
 {
     if (uv_loop_init(&daemon->loop) != 0 ||
@@ -611,7 +611,7 @@ static enum err open_all(struct daemon *daemon, struct buffer *error)
     const struct config *config = daemon->config;
     enum err err = open_loop(daemon);
 
-    /* The lock before the sockets, which may lie in the folder; threads only when all else is sure. */
+    /* Take the lock before the sockets, which may be in the data folder. Start threads only after that succeeded. */
     err = err == ERR_OK ? identity_lock(config->data, &daemon->lock_fd, error) : err;
     err = err == ERR_OK ? ports_open(&daemon->ports, &daemon->loop, config, daemon->lock_fd, error)
                         : err;
@@ -634,7 +634,7 @@ static enum err open_all(struct daemon *daemon, struct buffer *error)
     return err == ERR_OK && config->http.host[0] != '\0' ? open_http(daemon) : err;
 }
 
-/* Every descriptor that we may have, for CONNECTIONS_MAX and the files of the store. */
+/* Raises the descriptor limit to its maximum, for CONNECTIONS_MAX and the files of the store. */
 static void raise_limits(void)
 {
     struct rlimit files = {0};
@@ -649,7 +649,7 @@ static void raise_limits(void)
 
 /* ---- running ---- */
 
-/* After the loop. The threads finish what they were given before the files are closed. */
+/* Runs after the loop has ended. The threads finish their queued work before the files are closed. */
 static void close_all(struct daemon *daemon)
 {
     replica_free(daemon->replica);
@@ -657,7 +657,7 @@ static void close_all(struct daemon *daemon)
         log_thread_stop(daemon->log_thread);
     }
     data_close(&daemon->data);
-    uv_close((uv_handle_t *)&daemon->woken, NULL); /* only now nobody can wake it */
+    uv_close((uv_handle_t *)&daemon->woken, NULL); /* safe now: no thread can signal it */
     (void)uv_run(&daemon->loop, UV_RUN_DEFAULT);
     client_conns_free(daemon->clients);
     snapshots_free(daemon->snapshots);
@@ -674,7 +674,7 @@ static void run(struct daemon *daemon)
     uint64_t watchdog_us = 0;
 
     if (sd_watchdog_enabled(0, &watchdog_us) > 0) {
-        daemon->watchdog_ms = watchdog_us / 4000 + 1; /* a turn comes once a second at least */
+        daemon->watchdog_ms = watchdog_us / 4000 + 1; /* there is at least one turn per second */
     }
     uv_prepare_start(&daemon->prepare, turn);
     uv_signal_start(&daemon->on_term, on_signal, SIGTERM);
@@ -695,7 +695,7 @@ static void run(struct daemon *daemon)
 
 int daemon_run(const char *path, struct config *config)
 {
-    /* On failure the end of the process closes threads and files: nothing is half written. */
+    /* On failure, process exit cleans up threads and files; nothing is left half written. */
     static struct daemon daemon;
     struct buffer error = {0};
     enum err err = ERR_OK;

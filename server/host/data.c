@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Opens what a replica keeps on disk, and writes the beginning of an ensemble. Called by daemon.c; hands on
- * to identity.c, snapshot.c, log and store.
+ * Opens the on-disk state of a replica, and writes the first entry of a new ensemble.
  *
  * Invariants:
  *   1. The identity says "formed" only when the log holds its entry 1.
- *   2. The log fits the tree before consensus starts, also after a snapshot was installed.
+ *   2. The log matches the tree before consensus starts, also after a snapshot was installed.
  */
 #include "server/host/data.h"
 
@@ -19,7 +18,7 @@
 #include "server/store/snapshot.h"
 
 #define CACHE_MEMORY_PART \
-    8 /* of the memory: several replicas and their clients may share a machine */
+    8 /* use 1/8 of the memory: several replicas and their clients may share a machine */
 
 /* ---- opening ---- */
 
@@ -82,9 +81,9 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
     return err;
 }
 
-/* The log begins anew behind a snapshot: what it held is in the snapshot, or contradicts it and was never
- * committed. A log that begins behind the snapshot is not given up, as it has entries that this replica has
- * acknowledged and the snapshot lacks. snapshots_compactable keeps it from getting there. */
+/* Resets the log to start after a snapshot. Its old entries are in the snapshot, or conflict with it and were never
+ * committed. A log that starts later than that is not discarded: it has acknowledged entries that the snapshot
+ * lacks. snapshots_compactable prevents this case. */
 static enum err begin_log_anew(struct data *data, uint64_t index, uint64_t term)
 {
     struct log_state *state = &data->log_state;
@@ -100,8 +99,8 @@ static enum err begin_log_anew(struct data *data, uint64_t index, uint64_t term)
     return err;
 }
 
-/* The log goes on behind a snapshot that was installed, if it holds its last entry; else it begins
- * anew there. {term, vote} stay in any case. A log that cannot be read is left as it is. */
+/* Keeps the log if it holds the last entry of the installed snapshot; otherwise resets it to start there. {term,
+ * vote} stay in any case. An unreadable log is left as it is. */
 enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct buffer *error)
 {
     uint64_t term_in_log = 0;
@@ -135,7 +134,7 @@ void data_close(struct data *data)
 
 /* ---- forming ---- */
 
-/* Entry 1 into the log, which may hold one of a forming that was cut off. */
+/* Writes entry 1 to the log, replacing any left by an interrupted attempt to form. */
 static enum err log_found(struct data *data, const struct replica_identity *identity)
 {
     struct buffer members = {0};

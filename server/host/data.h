@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a replica keeps on disk: identity, log and store, as one thing that is opened and closed. Thread:
- * that of the loop, before consensus starts and after its end.
+ * Opens and closes the on-disk state of a replica as one unit: identity, log and store. Event loop thread only,
+ * before consensus starts and after it ends.
  */
 #ifndef QUORUMFS_SERVER_HOST_DATA_H
 #define QUORUMFS_SERVER_HOST_DATA_H
@@ -17,17 +17,17 @@ struct data {
     struct log *log;
     struct log_state log_state;
     struct store *store;
-    bool installing; /* a snapshot was installed: the log must be made to fit it */
+    bool installing; /* a snapshot was installed: the log must be adjusted to it */
 };
 
-/* Opens all for the holder of the folder's lock; a snapshot that waits there is installed. A new folder
- * gets an identity with this incarnation. `wake` is called by the thread of the store. `error` gets one
- * sentence; what is open stays so. */
+/* Opens everything, and installs a pending snapshot. The caller holds the folder's lock. A new folder gets an
+ * identity with this incarnation. The store thread calls `wake`. On failure, `error` gets one sentence, and the
+ * parts already opened stay open. */
 enum err data_open(struct data *data, const struct config *config, uint64_t incarnation,
                    void (*wake)(void *arg), void *arg, struct buffer *error);
-/* Once the tree is known, with its last applied entry. */
+/* Adjusts the log to an installed snapshot. `index` and `term` are those of the tree's last applied entry. */
 enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct buffer *error);
-/* The ensemble has formed: its first entry goes to the log, then the identity is written. */
+/* Records that the ensemble has formed: writes its first entry to the log, then the identity. */
 enum err data_form(struct data *data, const struct replica_identity *identity,
                    struct buffer *error);
 void data_close(struct data *data);

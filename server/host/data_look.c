@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whether log and tree of a replica are whole and fit together. Changes no file. Called by preflight.c.
+ * Checks that the log and the tree of a replica are intact and match each other. Changes no file.
  */
 #include "server/host/data_look.h"
 
@@ -18,7 +18,7 @@
 
 static void on_wake(void *arg)
 {
-    (void)arg; /* by the store thread: nobody polls here */
+    (void)arg; /* called by the store thread; nothing polls here */
 }
 
 static enum err judge_tree(const struct config *config, const struct tree *tree, struct log *log,
@@ -81,7 +81,7 @@ enum err data_look_vote(const char *folder, const struct replica_identity *ident
     return err;
 }
 
-/* A folder without a store gets one; a snapshot that waits to be installed takes its place. */
+/* Skips the check if there is no store, which a start would create, or if a pending snapshot will replace it. */
 static enum err try_store(const struct config *config, const struct replica_identity *identity,
                           struct log *log, const struct log_state *state, struct buffer *error)
 {

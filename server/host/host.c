@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asks the kernel what the four-letter words tell. Called by daemon.c.
+ * Collects from the kernel the host information that the four-letter words report.
  */
 #include "server/host/host.h"
 
@@ -16,7 +16,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#define FILES_MAX 100000u /* looked at in a folder */
+#define FILES_MAX 100000u /* scanned per folder */
 
 /* Counts the entries of a folder, and the bytes of its files. */
 static void look_into(const char *path, uint64_t *out_count, uint64_t *out_bytes)
@@ -56,7 +56,7 @@ static void describe_data(const struct config *config, struct replica_host *out)
     look_into(folder, &count, &out->log_bytes);
 }
 
-/* How many descriptors are open. Since Linux 6.2 the size of the folder says it; to list tens of thousands
+/* Counts the open descriptors. Since Linux 6.2 the size of the folder gives the count; listing tens of thousands
  * would block the loop. */
 static uint64_t count_open_files(void)
 {

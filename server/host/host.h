@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the process and its machine are, for people who ask a replica (the four-letter words).
- * Thread of the loop; it asks the kernel and looks into two folders, which takes less than a
- * millisecond with some hundred files.
+ * Describes the process and its machine, for the four-letter words. Event loop thread only. It queries the kernel
+ * and scans two folders, which takes less than a millisecond with a few hundred files.
  */
 #ifndef QUORUMFS_SERVER_HOST_HOST_H
 #define QUORUMFS_SERVER_HOST_HOST_H
@@ -10,10 +9,10 @@
 #include "server/host/config.h"
 #include "server/replica.h"
 
-/* Once, before the loop runs: asks the name service, which may take seconds, for the user's name. */
+/* Looks up the user's name. Call once before the loop runs, because the name service may take seconds. */
 void host_find_user(void);
 
-/* What cannot be found out stays as it is. */
+/* Fills in `out`. Fields that cannot be determined stay unchanged. */
 void host_describe(const struct config *config, struct replica_host *out);
 
 #endif

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The data folder and who it belongs to. Called by daemon.c.
+ * The lock and the identity file of a data folder.
  *
- * The identity file is text of `key value` lines, for whoever looks; the last one is the checksum
- * over the bytes before it:
+ * The identity file is human-readable text of `key value` lines. The last line is the checksum of the bytes before
+ * it:
  *
  *     quorumfs-identity 1
  *     id 2
  *     incarnation 0123456789abcdef
  *     formed 1
- *     ensemble 00112233445566778899aabbccddeeff     (formed only, as the next two)
+ *     ensemble 00112233445566778899aabbccddeeff     (only if formed, like the next two)
  *     founded 1790000000000000000
  *     founders 0103...                              (raft_members_encode, hexadecimal)
  *     checksum 0123456789abcdef
@@ -43,7 +43,7 @@ static enum err failed(struct buffer *error, const char *what, const char *path,
     return errno_value == EWOULDBLOCK ? ERR_BUSY : err_from_errno(errno_value);
 }
 
-/* Makes durable which files the folder has. */
+/* Makes the folder's entries durable. */
 static enum err sync_folder(const char *folder, struct buffer *error)
 {
     int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -58,8 +58,8 @@ static enum err sync_folder(const char *folder, struct buffer *error)
     return err;
 }
 
-/* Makes the folder's own entry durable. A parent that may be passed but not read (mode 0711) cannot
- * be synced by itself: then all of its file system is. */
+/* Makes the folder's own entry durable. A parent that is searchable but not readable (mode 0711) cannot be opened
+ * for fsync; then the whole file system is synced. */
 static enum err sync_parent(const char *data, struct buffer *error)
 {
     char parent[PATH_BYTES];
@@ -90,7 +90,7 @@ static enum err make_folder(const char *path, struct buffer *error)
     return ERR_OK;
 }
 
-/* The lock file is also written to, so that a folder that cannot be written is found now. */
+/* Also writes to the lock file, to detect an unwritable folder now. */
 static enum err take_lock(const char *path, int *out_fd, struct buffer *error)
 {
     char pid[32];
@@ -148,7 +148,7 @@ void identity_note_ports(int lock_fd, const uint16_t *ports, size_t count)
     for (size_t i = 0; i < count; i++) {
         len += snprintf(text + len, sizeof(text) - (size_t)len, "%u ", (unsigned)ports[i]);
     }
-    /* If that fails, --check takes every used port for one of this replica. */
+    /* If this fails, --check assumes that every port in use belongs to this replica. */
     (void)!pwrite(lock_fd, text, (size_t)len, 0);
 }
 
@@ -168,7 +168,7 @@ static enum err print_identity(const struct replica_identity *identity, struct b
     struct buffer founders = {0};
     enum err err = ERR_OK;
 
-    /* All memory at once: no line can be missing under a good checksum. */
+    /* Reserve all memory first, so that no line can be missing under a valid checksum. */
     if (buffer_reserve(out, FILE_BYTES) == NULL) {
         return ERR_MEMORY;
     }
@@ -199,9 +199,8 @@ static enum err write_file(const char *path, const struct buffer *text, struct b
     if (fd < 0) {
         return failed(error, "write", path, errno);
     }
-    while (
-        done <
-        text->len) { /* A write that a full disk cuts short fails in the next round, with the reason. */
+    while (done <
+           text->len) { /* After a short write on a full disk, the next write reports the error. */
         ssize_t len = write(fd, text->data + done, text->len - done);
         if (len < 0) {
             err = failed(error, "write", path, errno);
@@ -238,7 +237,7 @@ enum err identity_save(const char *data, const struct replica_identity *identity
     return err == ERR_OK ? sync_folder(data, error) : err;
 }
 
-/* ---- a wrong tree ---- */
+/* ---- divergence ---- */
 
 static void path_of_diverged(const char *data, char path[static PATH_BYTES])
 {
@@ -259,7 +258,7 @@ enum err identity_note_diverged(const char *data, uint64_t index, struct buffer 
     written = write_file(path, &text, error);
     buffer_done(&text);
     err = sync_folder(data,
-                      error); /* On a full disk there is the name at least, which is what counts. */
+                      error); /* On a full disk the file may be empty, but only its name matters. */
     return written != ERR_OK && written != ERR_NO_SPACE ? written : err;
 }
 
@@ -300,7 +299,7 @@ enum err identity_forgive_diverged(const char *data, struct buffer *error)
 
 /* ---- reading ---- */
 
-/* The hexadecimal digits of a line as bytes; false: not such. */
+/* Decodes hexadecimal digits. False: they are invalid or too many. */
 static bool parse_hex(const char *digits, uint8_t *to, size_t bytes_max, size_t *out_len)
 {
     size_t len = strlen(digits);
@@ -321,7 +320,7 @@ static bool parse_hex(const char *digits, uint8_t *to, size_t bytes_max, size_t 
     return true;
 }
 
-/* The value of the next line, which must have this key; NULL: it has not. In place. */
+/* Returns the value of the next line, or NULL if that line has another key. Modifies the text in place. */
 static char *next_value(char **rest, const char *key)
 {
     char *line = strsep(rest, "\n");
@@ -370,7 +369,7 @@ static bool parse_formed(char **rest, struct replica_identity *out)
     return true;
 }
 
-/* `text` is the content with a NUL behind it. */
+/* `text` is the file's content, NUL-terminated. */
 static bool parse_identity(char *text, size_t len, struct replica_identity *out)
 {
     char checksum[CHECKSUM_BYTES + 1];
@@ -423,7 +422,7 @@ static enum err read_identity(int fd, const char *path, struct replica_identity 
     return err;
 }
 
-/* A folder that holds anything, or that cannot be looked into, is refused; a missing one is fine. */
+/* Refuses a subfolder that is not empty or not readable; a missing one is fine. */
 static enum err refuse_files(const char *data, const char *name, struct buffer *error)
 {
     char path[PATH_BYTES];
@@ -449,7 +448,7 @@ static enum err refuse_files(const char *data, const char *name, struct buffer *
     return any ? ERR_CORRUPT : ERR_OK;
 }
 
-/* The folder that holds `data`, with a dot behind it, and the name there. */
+/* Splits `data` into its parent folder, with "." appended, and its name. */
 static void split(const char *data, char parent[PATH_BYTES], char name[PATH_BYTES])
 {
     size_t end = strlen(data);
@@ -465,7 +464,7 @@ static void split(const char *data, char parent[PATH_BYTES], char name[PATH_BYTE
     (void)snprintf(name, PATH_BYTES, "%.*s", (int)(end - begin), data + begin);
 }
 
-/* "q # tree" beside "q". */
+/* True if `entry` is `name` plus a comment, like "q # tree" for "q". */
 static bool has_comment(const char *entry, const char *name)
 {
     size_t len = strlen(name);
@@ -474,8 +473,8 @@ static bool has_comment(const char *entry, const char *name)
     return blanks > 0 && entry[len + blanks] == '#';
 }
 
-/* Older releases took a comment behind `data = FOLDER` for a part of the name. When such a comment is removed,
- * the replica must not begin with an empty folder beside the old one. */
+/* Older releases took a comment after `data = FOLDER` as part of the name. When such a comment is removed, the
+ * replica must not start with an empty folder beside the old one. */
 static enum err refuse_namesake(const char *data, struct buffer *error)
 {
     char folder[PATH_BYTES];
@@ -503,7 +502,7 @@ static enum err refuse_namesake(const char *data, struct buffer *error)
     return err;
 }
 
-/* What keeps a folder without an identity from getting one. */
+/* Checks that a folder without an identity may get one. */
 static enum err refuse_old(const char *data, struct buffer *error)
 {
     enum err err = refuse_files(data, "log", error);
@@ -525,7 +524,7 @@ static enum err make_identity(const char *data, uint64_t id, uint64_t incarnatio
     return identity_save(data, out, error);
 }
 
-/* ERR_NO_NODE: there is none. */
+/* Reads DATA/identity and checks its id. ERR_NO_NODE: there is no such file. */
 static enum err read_own(const char *data, uint64_t id, struct replica_identity *out,
                          struct buffer *error)
 {
@@ -556,9 +555,9 @@ enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,
     return err == ERR_NO_NODE ? make_identity(data, id, incarnation, out, error) : err;
 }
 
-/* ---- looking ---- */
+/* ---- read-only checks ---- */
 
-/* Whether `path` could be written, or made in its folder if it is missing. */
+/* Checks that `path` could be written, or created in its folder if it is missing. */
 static enum err try_writing(const char *path, const char *folder, const char *what,
                             struct buffer *error)
 {
@@ -568,7 +567,7 @@ static enum err try_writing(const char *path, const char *folder, const char *wh
     return may ? ERR_OK : failed(error, what, path, errno);
 }
 
-/* Whether somebody has the lock, and what is noted there. */
+/* Finds out whether the lock is held, and reads the pid and the ports from the lock file. */
 static void look_at_lock(const char *data, struct identity_found *out)
 {
     char path[PATH_BYTES];

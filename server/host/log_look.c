@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The log of a replica as a start would recover it, without a change of its files. Called by preflight.c.
+ * Opens the log of a replica as a start would recover it, without changing its files.
  */
 #include "server/host/log_look.h"
 
@@ -9,7 +9,7 @@
 
 #define PATH_BYTES (CONFIG_PATH_BYTES + 8u)
 
-/* A recovery writes the end of the log anew. Here all that it writes goes to /dev/null. */
+/* Recovery rewrites the end of the log. Here those writes go to /dev/null. */
 static int look_open(void *context, const char *path, int flags, mode_t mode)
 {
     bool is_written = (flags & (O_CREAT | O_TRUNC)) != 0;

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * SASL by libsasl2 for the ZooKeeper clients of a replica. Begun by daemon.c; zk_sasl.c hands over the tokens of
- * clients and is told who they are.
+ * Authenticates ZooKeeper clients with libsasl2.
  *
- * The names of the service and, for DIGEST-MD5, of the host are those that ZooKeeper's clients use. That of
- * the host for Kerberos is taken from the keytab, so nobody has to write it twice and no name server is asked.
+ * The service name and, for DIGEST-MD5, the host name are the ones that ZooKeeper's clients use. For Kerberos the
+ * host name comes from the keytab, so it need not be configured twice and no name server is asked.
  */
 #include "server/host/login.h"
 
@@ -20,8 +19,8 @@
 #include "common/logging.h"
 
 #define SERVICE     "zookeeper"
-#define DIGEST_HOST "zk-sasl-md5" /* what clients call every server there */
-#define LOOKUP      "quorumfs"    /* how libsasl2 knows our list of users */
+#define DIGEST_HOST "zk-sasl-md5" /* the host name that clients use for every server */
+#define LOOKUP      "quorumfs"    /* name of our user lookup plugin in libsasl2 */
 #define USERS_MAX   10000u
 #define HOST_BYTES  256u
 
@@ -39,8 +38,8 @@ static struct {
     const struct config *config;
     struct user *users;
     size_t user_count;
-    char host[HOST_BYTES];  /* that of the keytab's key */
-    char realm[HOST_BYTES]; /* the default of Kerberos */
+    char host[HOST_BYTES];  /* from the keytab's principal */
+    char realm[HOST_BYTES]; /* the default Kerberos realm */
 } service;
 
 /* ---- users ---- */
@@ -94,7 +93,7 @@ static enum err read_users(const char *path, struct buffer *error)
         err = add_user(&line, &why);
     }
     if (err == ERR_OK && why.len != 0) {
-        err = ERR_CONFIG; /* a line that is none */
+        err = ERR_CONFIG; /* a syntax error */
     }
     if (err != ERR_OK) {
         (void)buffer_printf(error, "%s:%d: %.*s", path, text.line, (int)why.len,
@@ -105,7 +104,7 @@ static enum err read_users(const char *path, struct buffer *error)
     return err;
 }
 
-/* Gives libsasl2 the password of a user, whom it may name with our realm. */
+/* Gives libsasl2 the password of a user. The name may have our realm appended. */
 static int on_lookup(void *context, sasl_server_params_t *params, unsigned flags, const char *name,
                      unsigned len)
 {
@@ -139,7 +138,7 @@ static int on_lookup_begin(const sasl_utils_t *utils, int version_max, int *out_
 
 /* ---- Kerberos ---- */
 
-/* The host of the first key of our service. */
+/* Sets service.host from the keytab's first key for our service. */
 static bool find_host(krb5_context krb5, krb5_keytab keytab)
 {
     krb5_kt_cursor cursor;
@@ -195,7 +194,7 @@ static enum err read_keytab(const char *path, struct buffer *error)
     return err;
 }
 
-/* PRIMARY/HOST@REALM, without what the options remove. */
+/* Removes HOST and REALM from PRIMARY/HOST@REALM, as the options demand. */
 static void shorten(char *name)
 {
     char *realm = strrchr(name, '@');
@@ -213,8 +212,8 @@ static void shorten(char *name)
 
 /* ---- the exchange ---- */
 
-/* Who has proved it. libsasl2 leaves out the default realm of Kerberos, which ACLs name, and may name ours of
- * DIGEST-MD5, which they do not. */
+/* Gets the authenticated user's name in the form that ACLs use. Adds the default Kerberos realm, which libsasl2
+ * omits, and removes our DIGEST-MD5 realm, which it may add. */
 static bool name_of(const struct login *login, char *to, size_t to_bytes)
 {
     const void *found = NULL;
@@ -308,7 +307,7 @@ void login_free(void *context, struct login *login)
     }
 }
 
-/* ---- what all logins share ---- */
+/* ---- global setup ---- */
 
 static int on_option(void *context, const char *plugin, const char *name, const char **out,
                      unsigned *out_len)
@@ -344,7 +343,7 @@ static bool is_own_realm(const char *text, size_t len)
            memcmp(text + 1, service.realm, realm_len) == 0;
 }
 
-/* A client may ask to be known as itself only. Java's names its realm, which libsasl2 leaves out. */
+/* A client may only ask to be authorized as itself. The Java client appends its realm, which libsasl2 omits. */
 /* NOLINTNEXTLINE(readability-function-size): libsasl2 wants these parameters */
 static int on_wish(sasl_conn_t *sasl, void *context, const char *wanted, unsigned wanted_len,
                    const char *proved, unsigned proved_len, const char *realm, unsigned realm_len,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How ZooKeeper clients prove who they are by SASL: DIGEST-MD5 with a file of names and passwords, and
- * GSSAPI (Kerberos) with a keytab. Thread of the loop.
+ * SASL authentication of ZooKeeper clients: DIGEST-MD5 with a file of names and passwords, and GSSAPI (Kerberos)
+ * with a keytab. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_HOST_LOGIN_H
 #define QUORUMFS_SERVER_HOST_LOGIN_H
@@ -13,10 +13,10 @@
 #include "common/err.h"
 #include "server/host/config.h"
 
-/* Whether one of them is configured. */
+/* True if a SASL mechanism is configured. */
 bool login_is_wanted(const struct config *config);
 
-/* Reads the files. Once for the process, which `config` outlives: libsasl2 keeps what is the same for all logins.
+/* Reads the files. Call once per process, because libsasl2 has global state; `config` must stay valid until exit.
  * ERR_CONFIG: `error` gets a sentence; ERR_MEMORY. */
 enum err login_begin(const struct config *config, struct buffer *error);
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumd: the command line. Hands a checked configuration on to daemon.c or
- * recover.c.
+ * The command line of quorumd: parses the options, reads the configuration, and runs the requested task.
  */
 #include <getopt.h>
 #include <stdbool.h>
@@ -54,8 +53,8 @@ struct arguments {
     bool check;
     bool join;
     bool recover_alone;
-    const char *restore; /* NULL: no */
-    const char *give_to; /* NULL: no */
+    const char *restore; /* NULL: not given */
+    const char *give_to; /* NULL: not given */
     bool yes;
 };
 
@@ -79,7 +78,7 @@ static bool fit_together(const struct arguments *arguments)
     return wrong == NULL;
 }
 
-/* True: go on; false: *out_status is the exit status. */
+/* True: continue. False: exit with *out_status. */
 static bool parse_arguments(int argc, char **argv, struct arguments *out, int *out_status)
 {
     static const struct option options[] = {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How much memory this process may use. Asked by data.c for the size of the cache.
+ * Finds the memory limit of this process.
  *
- * A control group is bound by its own limits and by those of all above it. In a container the path of the group may be
- * that of the host, of which only the end of the way up is to be seen.
+ * A cgroup is bound by its own limits and by those of all its ancestors. In a container the cgroup's path may be the
+ * host's, of which only the last steps of the walk to the root exist.
  */
 #include "server/host/memory.h"
 
@@ -17,8 +17,8 @@
 
 #define LINE_BYTES (PATH_MAX + 128)
 
-/* The number in a file of a group; UINT64_MAX: there is none, or it says "max". `mount`: the folder of its
- * hierarchy. */
+/* Reads the limit in a cgroup's file; UINT64_MAX: the file is missing or says "max". `mount` is the folder of the
+ * cgroup's hierarchy. */
 static uint64_t read_limit(const char *root, const char *mount, const char *group, const char *name)
 {
     char path[3 * LINE_BYTES];
@@ -46,7 +46,7 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* Whether the controller of the memory is among `names`: it can share its hierarchy with others. */
+/* True if the memory controller is among `names`. It can share its hierarchy with other controllers. */
 static bool has_memory(const char *names)
 {
     char all[LINE_BYTES + 2];
@@ -55,7 +55,8 @@ static bool has_memory(const char *names)
     return strstr(all, ",memory,") != NULL;
 }
 
-/* Of the group and all above it. Shortens the path. `names`: the controllers of its hierarchy; "": version 2. */
+/* The lowest limit of the cgroup and its ancestors. Truncates `group`. `names` lists the controllers of the
+ * hierarchy; "": cgroup v2. */
 static uint64_t limit_of_group(const char *root, const char *names, char *group)
 {
     static const char old[] = "memory.limit_in_bytes";
@@ -68,7 +69,7 @@ static uint64_t limit_of_group(const char *root, const char *names, char *group)
             limit = least(limit, read_limit(root, "", group, "memory.max"));
             limit = least(limit, read_limit(root, "", group, "memory.high"));
         } else {
-            /* A shared hierarchy is mounted by all its names; the single ones are links, if they are there. */
+            /* A shared hierarchy is mounted under its joined names. Single names are symlinks, which may be missing. */
             limit = least(limit, read_limit(root, names, group, old));
             limit = least(limit, read_limit(root, "memory", group, old));
         }

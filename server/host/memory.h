@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How much memory this process may use: that of the machine, or less in a container or a systemd unit with a limit.
+ * The memory that this process may use: the machine's, or less in a container or a systemd unit with a limit.
  */
 #ifndef QUORUMFS_SERVER_HOST_MEMORY_H
 #define QUORUMFS_SERVER_HOST_MEMORY_H
 
 #include <stdint.h>
 
-/* In bytes. `root`: the folder that has proc and sys, "" but for tests. */
+/* Returns the limit in bytes. `root` is the folder that contains proc and sys; "" except in tests. */
 uint64_t memory_limit(const char *root);
 
 #endif

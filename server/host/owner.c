@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Gives files to the user of the service. Follows no link: the data folder belongs to a user whom root does not trust.
+ * Chowns files to the service's user. Follows no symlink: the data folder belongs to a user that root does not
+ * trust.
  */
 #include "server/host/owner.h"
 
@@ -31,7 +32,8 @@ static struct {
 static int give(const char *path, const struct stat *found, int kind, struct FTW *place)
 {
     (void)kind;
-    /* By its name in the current folder: the running replica could replace a folder of the path with a link. */
+    /* Use the name relative to the current folder: the running replica could swap a folder of the path for a
+     * symlink. */
     if (found->st_uid == walk.user->pw_uid ||
         lchown(path + place->base, walk.user->pw_uid, walk.user->pw_gid) == 0 || errno == ENOENT) {
         return 0;
@@ -41,7 +43,8 @@ static int give(const char *path, const struct stat *found, int kind, struct FTW
     return -1;
 }
 
-/* A new disk has lost+found, and a start that failed leaves the lock and the folder of the log. */
+/* True for an entry that an unused data folder would not have. A new disk has lost+found, and a failed start leaves
+ * the lock and the log folder. */
 static bool is_foreign(const struct dirent *entry)
 {
     static const char *const names[] = {".", "..", "lost+found", "lock", "log"};
@@ -97,7 +100,8 @@ static enum err give_all(const char *path)
     return ERR_IO;
 }
 
-/* A replica of `make install` runs as root without capabilities: it would lose its files and end. */
+/* Refuses while a replica of another user runs. One from `make install` runs as root without capabilities, so it
+ * would lose access to its files and exit. */
 static enum err refuse_running(const struct config *config)
 {
     struct identity_found found;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumd --give-to USER: makes the service's user the owner of the files that root has made for the replica. Units run
- * it as root before each start and reload. Thread: any.
+ * quorumd --give-to USER: makes the service's user the owner of the files that root has made for the replica. The
+ * systemd units run it as root before each start and reload. Thread: any.
  */
 #ifndef QUORUMFS_SERVER_HOST_OWNER_H
 #define QUORUMFS_SERVER_HOST_OWNER_H
@@ -13,11 +13,11 @@
 #define OWNER_FILES 7u
 
 struct owner_file {
-    const char *key; /* of the configuration */
+    const char *key; /* the configuration key */
     const char *path;
 };
 
-/* The keys and certificates that the configuration names. Returns how many. */
+/* Lists the key and certificate files that the configuration names. Returns the count. */
 size_t owner_list_files(const struct config *config, struct owner_file out[OWNER_FILES]);
 /* True for a regular file beside the configuration, or further below if that folder is named quorumfs. Other files may
  * belong to other services. */
@@ -25,8 +25,8 @@ bool owner_gives_file(const char *path, const char *config_path);
 /* False for a folder that holds files but no replica: `data = /` by mistake must change nothing. */
 bool owner_gives_folder(const char *data);
 
-/* Gives these files, and the data folder with all in it; a missing data folder is made. ERR_CONFIG: no such user.
- * ERR_BUSY: a replica of another user runs on the folder, and nothing was changed. ERR_IO: one file cannot be given.
+/* Chowns these files, and the data folder with its contents; creates a missing data folder. ERR_CONFIG: no such
+ * user. ERR_BUSY: a replica of another user runs on the folder, and nothing was changed. ERR_IO: a chown failed.
  * `error` gets a sentence. */
 enum err owner_give(const struct config *config, const char *config_path, const char *user,
                     struct buffer *error);

@@ -31,7 +31,7 @@ static enum err open_unix(struct ports *ports, uv_loop_t *loop, const char *path
     return err;
 }
 
-/* Without a word of the configuration this is a service that others may be in the way of. */
+/* A failure is no error if the HTTP port is only the default: another program may have it. */
 static enum err open_http(struct ports *ports, uv_loop_t *loop, const struct config *config,
                           struct buffer *error)
 {
@@ -46,7 +46,7 @@ static enum err open_http(struct ports *ports, uv_loop_t *loop, const struct con
     return err;
 }
 
-/* For --check, which must tell our ports from those of others. */
+/* Records the ports for --check, which must tell them from the ports of other programs. */
 static void note_ports(const struct ports *opened, const struct config *config, int lock_fd)
 {
     uint16_t ports[PORTS_MAX];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Where a replica listens: one row for each socket, of every kind. Thread: that of the loop.
+ * The listening sockets of a replica, of all kinds, in one table. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_HOST_PORTS_H
 #define QUORUMFS_SERVER_HOST_PORTS_H
@@ -27,8 +27,8 @@ struct ports {
     } port[PORTS_MAX];
 };
 
-/* Binds all that the configuration names, and notes the TCP ports in the lock file. No connection is
- * taken yet. `error` gets one sentence; what is open stays so. */
+/* Binds all configured addresses, and records the TCP ports in the lock file. Accepts no connection yet. On failure,
+ * `error` gets one sentence, and the sockets already opened stay open. */
 enum err ports_open(struct ports *ports, uv_loop_t *loop, const struct config *config, int lock_fd,
                     struct buffer *error);
 /* `ready` gets the descriptors of new connections of that kind (listener_start). */

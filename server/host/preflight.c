@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Does what daemon.c does at a start, in the same order, but changes nothing. Called by main.c; asks
- * identity.c, listener.c, log, store and tree whether they would refuse.
+ * Makes the checks of a start (daemon.c), in the same order, but changes nothing.
  */
 #include "server/host/preflight.h"
 
@@ -18,7 +17,7 @@
 
 /* ---- addresses ---- */
 
-/* Whether the replica that runs on the data folder has this port. Older ones did not note theirs. */
+/* True if the replica running on the data folder has this port. Older releases did not record their ports. */
 static bool has_port(const struct identity_found *found, uint16_t port)
 {
     char text[16];
@@ -70,8 +69,8 @@ static enum err try_addresses(const struct config *config, const struct identity
     return err;
 }
 
-/* A first start would wait for ever. Later the log says who the members are, and a host that is gone from the DNS must
- * not make a reload fail. */
+/* An unresolvable member would make a first start wait forever. Later it is only a warning: the log defines the
+ * members, and a host that has left the DNS must not make a reload fail. */
 static enum err try_members(const struct config *config, const struct identity_found *found,
                             struct buffer *error)
 {

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One survivor as an ensemble of its own. Called by main.c in place of the daemon; hands on to
- * identity.c, log, tree and store, which it opens as a start would.
+ * Turns one surviving replica into an ensemble of its own. Opens identity, log, tree and store as a start would.
  *
  * Invariants:
- *   1. Nothing is changed before all that could refuse has been looked at.
+ *   1. Nothing is changed until all checks have passed.
  *   2. The log never gets the new members while the identity still names the old ensemble.
  */
 #include "server/host/recover.h"
@@ -45,10 +44,10 @@ static void path_of(char to[PATH_BYTES], const struct survivor *survivor, const 
 
 static void on_wake(void *arg)
 {
-    (void)arg; /* by the store thread: nobody polls here */
+    (void)arg; /* called by the store thread; nothing polls here */
 }
 
-/* Before anything is opened, as opening makes what is missing. */
+/* Must run before anything is opened, because opening creates missing files. */
 static enum err check_folder(const struct survivor *survivor, struct buffer *error)
 {
     char path[PATH_BYTES];
@@ -72,7 +71,7 @@ static enum err check_folder(const struct survivor *survivor, struct buffer *err
 static enum err open_identity(struct survivor *survivor, struct buffer *error)
 {
     const struct config *config = survivor->config;
-    enum err err = identity_open(config->data, config->id, 1 /* not used: there is one */,
+    enum err err = identity_open(config->data, config->id, 1 /* unused: the identity exists */,
                                  &survivor->identity, error);
 
     if (err == ERR_OK && !survivor->identity.formed) {
@@ -93,8 +92,8 @@ static enum err new_ensemble(struct survivor *survivor, struct buffer *error)
     return identity_save(survivor->config->data, identity, error);
 }
 
-/* A log that has lost entries must not go on under the id of an ensemble that counts on them: the new id
- * comes before the cut. */
+/* Saves the new ensemble id before it truncates a damaged log: a log that has lost entries must not continue under
+ * the id of an ensemble that relies on them. */
 static enum err open_log(struct survivor *survivor, bool yes, struct buffer *error)
 {
     char folder[PATH_BYTES];
@@ -135,7 +134,7 @@ static enum err open_tree(struct survivor *survivor, struct buffer *error)
     return ERR_OK;
 }
 
-/* A damaged log may end in front of what the tree has, which is whole: then it begins anew there. */
+/* A truncated log may end before the applied index of the intact tree. The log is then reset to start there. */
 static enum err fit_cut_log(struct survivor *survivor)
 {
     struct log_state *state = &survivor->state;
@@ -152,7 +151,7 @@ static enum err fit_cut_log(struct survivor *survivor)
     return log_reset(survivor->log, applied, term);
 }
 
-/* What a start would refuse: it could not serve as an ensemble of one either. */
+/* Refuses a log that does not match the tree, as a start would: it could not serve an ensemble of one either. */
 static enum err check_fit(struct survivor *survivor, struct buffer *error)
 {
     const struct log_state *state = &survivor->state;
@@ -193,7 +192,7 @@ static void close_all(struct survivor *survivor)
     }
 }
 
-/* ---- the members until now ---- */
+/* ---- the old members ---- */
 
 static enum err read_log(void *context, uint64_t index, size_t bytes_max, size_t count_max,
                          struct raft_entry **out, size_t *out_count)
@@ -214,7 +213,7 @@ static enum err find_members(struct survivor *survivor, struct buffer *error)
     return err;
 }
 
-/* NULL: it was removed, or the member with its id had another folder. */
+/* This replica among the members. NULL: it was removed, or the member with its id had another data folder. */
 static const struct raft_member *find_self(const struct survivor *survivor)
 {
     const struct raft_member *self =
@@ -225,7 +224,7 @@ static const struct raft_member *find_self(const struct survivor *survivor)
                : NULL;
 }
 
-/* ---- saying ---- */
+/* ---- the report ---- */
 
 static void say_ensemble(struct buffer *text, const char *before, const struct survivor *survivor)
 {
@@ -290,9 +289,9 @@ static void say_what_comes(struct buffer *text, const struct survivor *survivor)
                         survivor->state.last_index);
 }
 
-/* ---- doing ---- */
+/* ---- the recovery ---- */
 
-/* This replica as the only voter. Ids that were used stay used. */
+/* The membership with this replica as the only voter. Used ids stay reserved. */
 static struct raft_members alone(const struct survivor *survivor)
 {
     const struct replica_identity *identity = &survivor->identity;

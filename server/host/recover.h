@@ -1,22 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumd --recover-alone: a majority of an ensemble is lost for good, and one survivor is made an
- * ensemble of its own (docs/operations.md, "A majority is lost"). Offline, on a data folder that no
- * replica runs on.
+ * quorumd --recover-alone: turns one survivor into an ensemble of its own after a majority is lost for good
+ * (docs/operations.md, "A majority is lost"). Works offline, on a data folder that no replica runs on.
  *
- * What it does, in this order, each durable before the next:
- *     1. the identity gets a new random ensemble id
- *     2. the record {term, vote}: a term above all of the log, voted for itself
- *     3. the log gets one more entry in that term: members, this replica alone
+ * The steps, each durable before the next:
+ *     1. The identity gets a new random ensemble id.
+ *     2. The record {term, vote} gets a term above all terms in the log, and a vote for this replica.
+ *     3. The log gets one more entry in that term, which makes this replica the only member.
  *
- * The identity comes first: from then on every other replica of the old ensemble is a stranger, so
- * that no two histories ever go on under one id. Whoever starts a replica that was cut off before 3
- * has one that finds no majority and does no harm; asking again ends it. At the start behind 3 the
- * replica elects itself, and all that its log holds is committed by that, also what no majority ever
- * had.
+ * The identity comes first so that two histories never continue under one id: from then on, the other replicas of
+ * the old ensemble are strangers. If the command is interrupted before step 3, the replica finds no majority and
+ * does no harm; running the command again completes it. At the first start after step 3 the replica elects itself.
+ * That commits its whole log, including entries that no majority ever had.
  *
- * A damaged log, which no start accepts, is cut in front of the damage after 1; the replica may then be
- * the only voter of its ensemble, too.
+ * A damaged log, which no start accepts, is truncated before the damage after step 1. This is also done if the
+ * replica is already the only voter.
  */
 #ifndef QUORUMFS_SERVER_HOST_RECOVER_H
 #define QUORUMFS_SERVER_HOST_RECOVER_H
@@ -28,15 +26,15 @@
 #include "server/host/config.h"
 
 enum recover_result {
-    RECOVER_NEEDED,     /* not asked to do it: nothing was changed */
-    RECOVER_NOT_NEEDED, /* it is the only voter already: nothing was changed */
+    RECOVER_NEEDED,     /* --yes was not given: nothing was changed */
+    RECOVER_NOT_NEEDED, /* already the only voter: nothing was changed */
     RECOVER_DONE,
 };
 
-/* Opens the folder as a start would, says in `text` what is there and what is lost, and does it if
- * `yes`. The process is to end afterwards. ERR_OK, or `error` has one sentence: ERR_CONFIG: the
- * folder is of another id; ERR_INVALID: it holds no ensemble, or a snapshot waits in it; ERR_BUSY: a
- * replica runs on it; ERR_CORRUPT, ERR_IO, ERR_NO_SPACE, ERR_MEMORY: ask again when that is solved. */
+/* Opens the folder as a start would, describes in `text` what it holds and what will be lost, and recovers if `yes`.
+ * The process must exit afterwards. On failure `error` has one sentence. ERR_CONFIG: the folder has another id.
+ * ERR_INVALID: it holds no ensemble, or a pending snapshot. ERR_BUSY: a replica runs on it. ERR_CORRUPT, ERR_IO,
+ * ERR_NO_SPACE, ERR_MEMORY: fix the cause and run it again. */
 enum err recover_alone(const struct config *config, bool yes, enum recover_result *out,
                        struct buffer *text, struct buffer *error);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Compares a configuration with the one that is in use. Called by daemon.c, which puts to use what has changed.
+ * Compares a reread configuration with the one in use, and copies the settings that can change at run time.
  */
 #include "server/host/reload.h"
 
@@ -10,7 +10,7 @@
 #include "common/logging.h"
 #include "server/host/config_keys.h"
 
-/* All others need a restart. */
+/* The keys that can change at run time. All others need a restart. */
 static const char *const live[] = {"log_level", "key_file", "old_key_file",
                                    "tls_cert",  "tls_key",  "tls_ca"};
 
@@ -24,7 +24,7 @@ static bool is_live(const struct config_key *key)
     return false;
 }
 
-/* Without a certificate at the start there is nobody to use one. */
+/* True if the new configuration turns certificates on or off, which needs a restart. */
 static bool switches_tls(const struct config *config, const struct config *fresh)
 {
     return (config->tls_cert[0] == '\0') != (fresh->tls_cert[0] == '\0');

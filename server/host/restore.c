@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Makes a data folder of a snapshot. Called by main.c in place of the daemon; hands on to backup.c for the rows and to
- * recover.c for the new ensemble.
+ * Builds a data folder from a snapshot. backup_read loads the rows; recover_alone makes the new ensemble.
  *
- * Invariant: the identity comes last but one, so a folder that is half made is no replica.
+ * Invariant: the identity is written after the store and the log, so a half-built folder is no replica.
  */
 #include "server/host/restore.h"
 
@@ -25,7 +24,7 @@
 
 #define PATH_BYTES (CONFIG_PATH_BYTES + 32u)
 
-/* What the tree stands at. */
+/* The last applied entry of the restored tree. */
 struct restored {
     uint64_t index;
     uint64_t term;
@@ -34,10 +33,10 @@ struct restored {
 
 static void on_wake(void *arg)
 {
-    (void)arg; /* by the store thread: make_room looks */
+    (void)arg; /* called by the store thread; make_room polls instead */
 }
 
-/* Rows come faster than the disk takes them. */
+/* Blocks while the store is full: rows arrive faster than the disk can write them. */
 static void make_room(void *arg)
 {
     struct store *store = arg;
@@ -77,7 +76,7 @@ static enum err restore_store(const struct config *config, const char *path, str
     return err != ERR_OK ? err : tree != NULL ? ERR_OK : ERR_MEMORY;
 }
 
-/* Begins behind the snapshot. */
+/* Creates an empty log that starts after the snapshot. */
 static enum err restore_log(const struct config *config, const struct restored *at,
                             struct buffer *error)
 {
@@ -110,7 +109,7 @@ static enum err make_identity(const struct config *config, const struct restored
         return ERR_IO;
     }
     identity.id = config->id;
-    identity.incarnation = random.incarnation | 1; /* 0 is none */
+    identity.incarnation = random.incarnation | 1; /* 0 means none */
     memcpy(identity.ensemble, random.ensemble, ENSEMBLE_ID_BYTES);
     identity.founders = (struct raft_members){.count = 1, .last_id = config->id};
     identity.founders.member[0] = *self;
@@ -135,7 +134,7 @@ static enum err check_empty(const struct config *config, struct buffer *error)
     return ERR_OK;
 }
 
-/* An error leaves nothing of it. */
+/* Creates the store and the log. Removes both on an error. */
 static enum err fill(const struct config *config, const char *path, struct restored *out,
                      struct buffer *error)
 {
@@ -167,7 +166,7 @@ enum err restore(const struct config *config, const char *path, struct buffer *t
     if (lock_fd >= 0) {
         (void)close(lock_fd);
     }
-    /* The members of the snapshot are those of the old ensemble: this one leaves it. */
+    /* The snapshot names the members of the old ensemble, so this replica must leave it. */
     err = err == ERR_OK ? recover_alone(config, /* yes */ true, &result, &report, error) : err;
     buffer_done(&report);
     if (err != ERR_OK) {

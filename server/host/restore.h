@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumd --restore FILE: an empty data folder gets the tree of a snapshot (backup.h), and the replica is a new
- * ensemble of one from then on. Offline.
+ * quorumd --restore FILE: loads the tree of a snapshot (backup.h) into an empty data folder, and makes the replica a
+ * new ensemble of one. Works offline.
  */
 #ifndef QUORUMFS_SERVER_HOST_RESTORE_H
 #define QUORUMFS_SERVER_HOST_RESTORE_H
@@ -10,8 +10,8 @@
 #include "common/err.h"
 #include "server/host/config.h"
 
-/* `text` says what there is now. ERR_EXISTS: the folder holds a replica; errors of backup_read, which leave nothing in
- * the folder; `error` has one sentence. */
+/* `text` describes the result. ERR_EXISTS: the folder holds a replica. The errors of backup_read leave nothing in
+ * the folder. `error` has one sentence. */
 enum err restore(const struct config *config, const char *path, struct buffer *text,
                  struct buffer *error);
 

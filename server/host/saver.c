@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handed questions by server/native, and the end of checkpoints by snapshots.c; hands on to backup.c.
+ * Saves a snapshot to a file for a client, which polls for the result.
  *
- *     IDLE --begin--> CHECKPOINT --done--> WRITES --done--> READY --taken, or too late--> IDLE
+ *     IDLE --begin--> CHECKPOINT --done--> WRITES --done--> READY --taken, or timeout--> IDLE
  *                         |                  |
- *                         +------ error -----+--> FAILED --told, or too late--> IDLE
+ *                         +------ error -----+--> FAILED --reported, or timeout--> IDLE
  *
- * Whoever comes while a client asks no more takes its place: then all begins anew, as soon as what is under way has
- * ended.
+ * A new client replaces one that has stopped polling. The save then restarts as soon as the running step has ended.
  */
 #include "server/host/saver.h"
 
@@ -22,8 +21,8 @@
 #include "server/host/backup.h"
 #include "server/store/snapshot.h"
 
-#define ALONE_MS  30000u /* the client has not asked for so long: it is gone */
-#define SILENT_MS 1000u  /* the same, if another one is there; they ask ten times a second */
+#define ALONE_MS  30000u /* a client that has not polled for this long is gone */
+#define SILENT_MS 1000u  /* the same if another client waits; clients poll ten times a second */
 
 enum saver_state {
     SAVER_IDLE,
@@ -37,12 +36,12 @@ struct saver {
     uv_loop_t *loop;
     struct store *store;
     enum saver_state state;
-    uint64_t id;       /* of the client's wish */
+    uint64_t id;       /* of the client's request */
     uint64_t now_ms;   /* of the newest turn */
-    uint64_t heard_ms; /* of the client */
+    uint64_t heard_ms; /* time of the client's last poll */
     enum err err;
     bool with_keys;
-    bool again; /* another client has come: what is under way is of no use */
+    bool again; /* another client took over: discard the running step */
     atomic_bool stop;
     uv_work_t work;
     char checkpoint[SAVE_PATH_BYTES]; /* folder */
@@ -93,7 +92,7 @@ static enum err start(struct saver *saver)
     return err;
 }
 
-/* What was under way has ended. */
+/* Restarts the save after the discarded step has ended. */
 static void start_again(struct saver *saver)
 {
     enum err err = ERR_OK;
@@ -114,7 +113,7 @@ static void write_file(uv_work_t *work)
                                        .stop = &saver->stop};
 
     saver->err = backup_write(&wanted);
-    /* Here, as the loop must not wait: the store has left files to us alone, and to free them takes long. */
+    /* Do this here, off the loop: the checkpoint may hold the last links to files, and deleting those is slow. */
     (void)snapshot_remove_folder(saver->checkpoint);
 }
 
@@ -156,7 +155,7 @@ bool saver_checkpointed(struct saver *saver, enum err err)
     return true;
 }
 
-/* ---- questions ---- */
+/* ---- requests ---- */
 
 static enum err begin(struct saver *saver, const Wire__Save *wanted)
 {
@@ -173,7 +172,7 @@ static enum err begin(struct saver *saver, const Wire__Save *wanted)
         atomic_store(&saver->stop, true);
         saver->again = true;
     } else {
-        forget(saver); /* Who copies the file has it open. */
+        forget(saver); /* A client that is copying the file has it open. */
         err = start(saver);
     }
     if (err == ERR_OK) {
@@ -208,7 +207,7 @@ enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_st
     return ERR_OK;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void saver_turn(struct saver *saver, uint64_t now_ms)
 {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The way of a snapshot: the replica says who needs one, the store makes a checkpoint,
- * net/snapshot_send.c sends its files, net/snapshot_take.c of the other replica gathers them, and daemon.c
- * begins anew there and installs them.
+ * The path of a snapshot: the replica reports which peer needs one, the store makes a checkpoint, and
+ * net/snapshot_send.c sends its files. On the peer, net/snapshot_take.c collects them, and daemon.c restarts the
+ * replica to install them.
  *
- * Invariant: entries above a snapshot under way stay in the log: above `pinned`, the one that is given, as
- * its takers will go on there, and above the one that is taken, as this replica will.
+ * Invariant: the entries above a snapshot in transfer stay in the log, because its receiver continues from there.
+ * This holds for the snapshot being sent (`pinned`) and for the one being received.
  */
 #include "server/host/snapshots.h"
 
@@ -18,7 +18,7 @@
 #include "server/net/snapshot_send.h"
 #include "server/net/snapshot_take.h"
 
-#define BYTES_PER_S ((uint64_t)64 * MIB) /* to one taker */
+#define BYTES_PER_S ((uint64_t)64 * MIB) /* rate limit per receiver */
 
 struct snapshots {
     const char *data;
@@ -29,7 +29,7 @@ struct snapshots {
     struct snapshot_sender *sender;
     struct snapshot_taker *taker;
     struct saver *saver;
-    uint64_t pinned; /* UINT64_MAX: nothing is */
+    uint64_t pinned; /* UINT64_MAX: nothing is pinned */
     bool started;
 };
 
@@ -54,7 +54,7 @@ static void ended(void *context, uint64_t replica, uint64_t index)
     replica_snapshot_ended(((struct snapshots *)context)->replica, replica, index);
 }
 
-/* Names a snapshot: two of one replica must differ. */
+/* A random snapshot id. Two snapshots of one replica must have different ids. */
 static uint64_t random_name(void *context)
 {
     uint64_t name = 0;
@@ -120,7 +120,7 @@ struct bulk_events snapshots_events(struct snapshots *snapshots)
     };
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct snapshots *snapshots_new(const char *data, void (*complete)(void *arg), void *arg)
 {

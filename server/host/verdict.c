@@ -11,7 +11,7 @@
 #include "common/logging.h"
 #include "server/ensemble/health.h"
 
-/* Leaves out the figures of disks, clocks and lag, which change all the time. 0: the ensemble works. */
+/* Hashes the health without the disk, clock and lag figures, which change all the time. 0: the ensemble is healthy. */
 static uint64_t fingerprint(const struct health *health)
 {
     uint64_t hash = XXH3_64bits(health->refusal, strlen(health->refusal));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells the log and the service manager when the health of the ensemble changes. Thread of the loop.
+ * Reports changes in the health of the ensemble to the log and to systemd. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_HOST_VERDICT_H
 #define QUORUMFS_SERVER_HOST_VERDICT_H
@@ -9,13 +9,13 @@
 
 struct replica;
 
-/* All zeros: the ensemble works. */
+/* All zeros means that the ensemble is healthy. */
 struct verdict {
-    uint64_t seen; /* fingerprints of the health: at the last look, */
-    uint64_t told; /* and in the last message */
+    uint64_t seen; /* fingerprint of the health at the last call */
+    uint64_t told; /* fingerprint of the health last logged */
 };
 
-/* To be called once a second. A state is told when two calls in a row have found it, so an election is not. */
+/* Call once a second. A state is reported only after two consecutive calls find it, so an election is not reported. */
 void verdict_tell(struct verdict *verdict, const struct replica *replica);
 
 #endif
