@@ -2,7 +2,7 @@
  *
  * Prefetches rows that are only on disk. The states of a request:
  *
- *     FREE --fetch_row--> WANTED --a thread takes it--> READING --it was read--> READ --fetch_row, or its place is needed--> FREE
+ *     FREE --fetch_row--> WANTED --a thread takes it--> READING --done--> READ --fetch_row, or slot reused--> FREE
  *
  * A read only fills RocksDB's cache and the page cache. The value is not kept, because it may change before the
  * loop asks again.
