@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What several pages need. Called by them.
+ * Helpers that several pages share.
  */
 #include "server/http/answer.h"
 
@@ -35,7 +35,7 @@ json_t *json_of_name(const void *bytes, size_t len)
 
 struct tree_identity anonymous(void)
 {
-    static struct buffer ids; /* world:anyone, which no ACL takes for anybody else */
+    static struct buffer ids; /* world:anyone, which matches only ACL entries for everybody */
 
     if (ids.len == 0) {
         (void)acl_append(&ids, &acl_open);

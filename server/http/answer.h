@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What http.c asks of the pages: one function each. Whoever asks is anonymous: they are told of no node that others
- * may not reach. Thread of the loop; an answer must be quick, as the replica waits for it.
+ * The handlers of the HTTP pages, one function each. Requests are anonymous, so a reply must not reveal a node that
+ * other users cannot reach. Event loop thread only; a handler blocks the replica, so it must be quick.
  */
 #ifndef QUORUMFS_HTTP_ANSWER_H
 #define QUORUMFS_HTTP_ANSWER_H
@@ -17,37 +17,37 @@ struct tree_identity;
 struct question {
     struct replica *replica;
     const struct past *past;
-    const char *rest; /* of the path, behind the name of the page */
-    /* An argument of the URL; NULL: it is not there. */
+    const char *rest; /* the path after the name of the page */
+    /* Returns a query parameter of the URL; NULL: not present. */
     const char *(*argument)(const struct question *question, const char *name);
     void *connection;
 };
 
 struct answer {
-    unsigned status;  /* 200 */
-    const char *type; /* of the content */
+    unsigned status;  /* HTTP status; preset to 200 */
+    const char *type; /* Content-Type */
     struct buffer body;
 };
 
 typedef enum err answer_fn(const struct question *question, struct answer *answer);
 
 answer_fn answer_health;   /* health.c: this replica answers reads */
-answer_fn answer_ready;    /* it takes changes, too */
+answer_fn answer_ready;    /* health.c: this replica accepts changes too */
 answer_fn answer_metrics;  /* metrics.c: for Prometheus */
-answer_fn answer_commands; /* commands.c: those of ZooKeeper's AdminServer */
-answer_fn answer_status;   /* status.c: what the page shows */
+answer_fn answer_commands; /* commands.c: the commands of ZooKeeper's AdminServer */
+answer_fn answer_status;   /* status.c: the data of the status page */
 answer_fn answer_tree;     /* browse.c: a node, its children, its data */
-answer_fn answer_page;     /* page.c: the page itself */
-answer_fn answer_script;   /* and its script */
+answer_fn answer_page;     /* page.c: the status page */
+answer_fn answer_script;   /* page.c: its script */
 
-/* Takes over `json`; NULL: no memory. ERR_MEMORY. */
+/* Makes `json` the body, and releases it. ERR_MEMORY, also if `json` is NULL. */
 enum err answer_json(struct answer *answer, json_t *json);
-/* A name or a path as text, with \xNN for what is none (common/text.h). NULL: no memory. */
+/* A name or path as a JSON string, with \xNN for bytes that are not text (common/text.h). NULL: no memory. */
 json_t *json_of_name(const void *bytes, size_t len);
 
-/* Who looks: a client of whom nothing is known. */
+/* The identity of an HTTP request: an unauthenticated client. */
 struct tree_identity anonymous(void);
-/* The path of a node; json_null if others may not reach it, or it is gone. */
+/* The path of a node; json_null if an anonymous client cannot reach it, or it is gone. */
 json_t *json_of_path(struct replica *replica, uint64_t ino);
 
 #endif

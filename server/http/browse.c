@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A node of the tree for the page: /tree?path=/a/b&after=COOKIE. Read as an anonymous ZooKeeper client reads.
+ * One node of the tree for the status page: /tree?path=/a/b&after=COOKIE. Reads with the rights of an anonymous
+ * ZooKeeper client.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -10,13 +11,13 @@
 #include "server/base/state.h"
 #include "server/http/answer.h"
 
-#define CHILDREN_SHOWN 500u /* in one answer; the next ones: after= */
+#define CHILDREN_SHOWN 500u /* per reply; after= fetches the next ones */
 #define DATA_SHOWN     65536u
 
 struct listing {
     json_t *children;
     size_t count;
-    uint64_t cookie; /* of the last one */
+    uint64_t cookie; /* of the last child listed */
 };
 
 static const char *kind_of(const struct node_attr *attr)
@@ -44,13 +45,13 @@ static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     return true;
 }
 
-/* Bytes of a character of UTF-8 that begins so. */
+/* The length of the UTF-8 character that starts with this byte. */
 static size_t character_bytes(uint8_t first)
 {
     return first >= 0xF0 ? 4 : first >= 0xE0 ? 3 : first >= 0xC0 ? 2 : 1;
 }
 
-/* The length without the character in which the data was cut. */
+/* The length without a final character that is cut in the middle. */
 static size_t whole_characters(const uint8_t *data, size_t len)
 {
     size_t tail = 1; /* bytes of the last character */
@@ -61,7 +62,7 @@ static size_t whole_characters(const uint8_t *data, size_t len)
     return len != 0 && character_bytes(data[len - tail]) > tail ? len - tail : len;
 }
 
-/* Data that is text as it is, the first DATA_SHOWN bytes; null: it is none, or others may not read it. */
+/* The first DATA_SHOWN bytes of the data; null if they are not UTF-8, or an anonymous client may not read them. */
 static json_t *data_json(struct replica *replica, const struct tree_address *at, size_t *out_shown)
 {
     const struct tree_identity who = anonymous();

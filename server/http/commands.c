@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The commands of ZooKeeper 3.8's AdminServer that only read, with its names and keys: dashboards and scripts made for
- * it find here what they look for. Most tell the same as a four-letter word, whose text is made JSON.
+ * The read-only commands of ZooKeeper 3.8's AdminServer, with the same names and keys, so that existing dashboards
+ * and scripts work. Most convert the output of a four-letter word to JSON.
  */
 #include <ctype.h>
 #include <inttypes.h>
@@ -16,9 +16,9 @@
 #include "server/http/answer.h"
 #include "server/zk/zk.h"
 
-/* ---- text of the words ---- */
+/* ---- output of four-letter words ---- */
 
-/* dataDirSize is data_dir_size here, and zk_uptime is uptime. */
+/* Converts a key: dataDirSize becomes data_dir_size, and zk_uptime becomes uptime. */
 static void put_key(char *to, size_t to_bytes, const char *key, size_t len)
 {
     size_t at = 0;
@@ -47,7 +47,7 @@ static json_t *value_of(const char *text)
     return json_of_name(text, strlen(text));
 }
 
-/* What a four-letter word tells, as a C string; "" if it does not answer. `memory` owns it. */
+/* The output of a four-letter word as a C string, owned by `memory`; "" on an error. */
 static char *text_of(struct replica *replica, const char *word, struct buffer *memory)
 {
     static char none[1];
@@ -57,7 +57,7 @@ static char *text_of(struct replica *replica, const char *word, struct buffer *m
     return err == ERR_OK ? (char *)memory->data : none;
 }
 
-/* Adds what it tells: each line is a key, what parts it from the value, and the value. */
+/* Adds the output of a four-letter word to `to`. Each line is a key, a separator and a value. */
 static void add_word(struct replica *replica, json_t *to, const char *word)
 {
     struct buffer memory = {0};
@@ -80,7 +80,7 @@ static void add_word(struct replica *replica, json_t *to, const char *word)
     buffer_done(&memory);
 }
 
-/* ---- the others ---- */
+/* ---- commands ---- */
 
 static void put_ruok(struct replica *replica, json_t *to)
 {
@@ -138,7 +138,7 @@ static json_t *sizes_of(const json_t *monitor)
                      json_object_get(monitor, "max_client_response_size"));
 }
 
-/* The same figures as those of monitor, under other names. */
+/* The figures of the command `monitor`, under other names. */
 static void put_stats(struct replica *replica, json_t *to)
 {
     static const char *const same[] = {
@@ -192,7 +192,7 @@ static void put_voters(struct replica *replica, json_t *to)
     (void)json_object_set_new(to, "current_config", config);
 }
 
-/* The next number in the text. */
+/* Parses the next number in *text, and advances *text past it. */
 static json_t *take_number(const char **text)
 {
     char *end = NULL;
@@ -219,8 +219,8 @@ static void put_watches(struct replica *replica, json_t *to)
 
 static const struct command {
     const char *name;
-    const char *others[2]; /* names that mean the same */
-    bool always;           /* also before this replica serves */
+    const char *others[2]; /* aliases */
+    bool always;           /* also answered before this replica serves */
     void (*put)(struct replica *replica, json_t *to);
 } commands[] = {
     {"configuration", {"conf", "config"}, false, put_configuration},

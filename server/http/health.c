@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * For those who send clients to a replica, or restart it: does it answer? Without a majority replicas still answer
- * reads that may be old, but take no change.
+ * Health checks for load balancers and supervisors. Without a majority a replica still answers reads, which may be
+ * stale, but accepts no change.
  */
 #include "server/ensemble/health.h"
 #include "server/http/answer.h"

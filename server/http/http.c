@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs libmicrohttpd on the loop of the replica and finds the page that is asked for. Handed connections by
- * server/host/ports.c; hands on to the functions of answer.h.
+ * Runs libmicrohttpd on the replica's event loop, and routes requests to the handlers of answer.h.
  */
 #include "server/http/http.h"
 
@@ -20,23 +19,23 @@
 #include "server/http/past.h"
 
 #define CONNECTIONS_HTTP_MAX 64u
-#define CONNECTIONS_LEAVING  64u /* that make room, and are closed when the library is called */
-#define CONNECTION_SECONDS   10u /* that says nothing */
+#define CONNECTIONS_LEAVING  64u /* evicted connections, which the next run of the library closes */
+#define CONNECTION_SECONDS   10u /* idle timeout */
 #define CONNECTION_BYTES     32768u
-#define RUN_NS               UINT64_C(10000000) /* long answers that begin later have to wait */
+#define RUN_NS               UINT64_C(10000000) /* this far into a run, slow pages are refused */
 
 struct visitor {
-    int fd;          /* -1: none, or it has been sent away */
-    uint64_t ask_ns; /* when it came, or asked last */
+    int fd;          /* -1: unused, or evicted */
+    uint64_t ask_ns; /* time of the connect or the last request */
 };
 
 struct http {
     struct replica *replica;
     struct MHD_Daemon *daemon;
     uv_poll_t poll;
-    uint64_t run_ns;     /* when the library was called */
-    uv_timer_t timer;    /* when the library wants to be called at the latest */
-    uv_timer_t recorder; /* PAST_STEP_MS */
+    uint64_t run_ns;     /* start of the library's current run */
+    uv_timer_t timer;    /* the library's next deadline */
+    uv_timer_t recorder; /* fires every PAST_STEP_MS */
     struct past past;
     size_t visitor_count;
     struct visitor visitors[CONNECTIONS_HTTP_MAX + CONNECTIONS_LEAVING];
@@ -44,7 +43,7 @@ struct http {
     char memory[HTTP_NAMES_MAX][ADDRESS_BYTES_MAX + 1];
 };
 
-/* ---- who may ask ---- */
+/* ---- the Host header ---- */
 
 bool http_host_is_known(const struct http_names *names, const char *host)
 {
@@ -69,7 +68,7 @@ bool http_host_is_known(const struct http_names *names, const char *host)
 
 /* ---- connections ---- */
 
-/* The library tells of each one when it comes and when it goes. *context is what is known of it. */
+/* The library calls this when a connection opens or closes. *context is its struct visitor. */
 static void on_connection(void *arg, struct MHD_Connection *connection, void **context,
                           enum MHD_ConnectionNotificationCode what)
 {
@@ -82,7 +81,7 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **c
         *visitor = (struct visitor){.fd = -1};
         return;
     }
-    while (visitor->ask_ns != 0) { /* The library has no more than there is room for. */
+    while (visitor->ask_ns != 0) { /* The library's connection limit guarantees a free slot. */
         visitor++;
     }
     *visitor = (struct visitor){
@@ -93,7 +92,7 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **c
     *context = visitor;
 }
 
-/* Some may have come only to keep others out. */
+/* Evicts the connection that has been idle longest, so that idle connections cannot lock others out. */
 static void send_oldest_away(struct http *http)
 {
     struct visitor *oldest = NULL;
@@ -115,8 +114,8 @@ static void send_oldest_away(struct http *http)
 
 struct page {
     const char *path;
-    bool has_more; /* what follows belongs to the page */
-    bool is_long;  /* to make it takes a millisecond or more */
+    bool has_more; /* the page also handles subpaths */
+    bool is_long;  /* takes a millisecond or more to build */
     answer_fn *answer;
 };
 
@@ -132,7 +131,7 @@ static const char *argument(const struct question *question, const char *name)
     return MHD_lookup_connection_value(question->connection, MHD_GET_ARGUMENT_KIND, name);
 }
 
-/* What follows the name of the page in the path; NULL: it is another page. */
+/* The part of `path` after the name of the page; NULL: the path belongs to another page. */
 static const char *rest_of(const struct page *page, const char *path)
 {
     size_t len = strlen(page->path);
@@ -202,7 +201,7 @@ static enum MHD_Result send_answer(struct MHD_Connection *connection, struct ans
     return result;
 }
 
-/* The library calls it once for the headers, and again when all has come. */
+/* The library calls this once for the headers, and again when the request is complete. */
 /* NOLINTNEXTLINE(readability-function-size): libmicrohttpd wants these parameters */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *path,
                                   const char *method, const char *version, const char *body,
@@ -225,7 +224,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         return MHD_YES;
     }
     if (*body_len != 0) {
-        *body_len = 0; /* nobody wants it */
+        *body_len = 0; /* discard the body */
         return MHD_YES;
     }
     if (find_answer(http, &question, method, path, &answer) != ERR_OK) {
@@ -246,7 +245,7 @@ static void run(struct http *http)
     http->run_ns = uv_hrtime();
     (void)MHD_run(http->daemon);
     if (MHD_get_timeout(http->daemon, &ms) == MHD_YES) {
-        /* Not 0: libuv would call it again at once, and again, before anything else. */
+        /* With a timeout of 0, libuv would call this repeatedly and starve everything else. */
         uv_timer_start(&http->timer, on_timer, ms != 0 ? ms : 1, 0);
     } else {
         uv_timer_stop(&http->timer);
@@ -285,13 +284,13 @@ void http_accept(void *arg, int fd)
     if (http->visitor_count >= CONNECTIONS_HTTP_MAX) {
         send_oldest_away(http);
     }
-    /* The library closes it in any case. */
+    /* The library closes the descriptor, also on failure. */
     (void)MHD_add_connection(http->daemon, fd, (struct sockaddr *)&address, len);
-    /* Once for all that come in this turn of the loop: each call may take RUN_NS. */
+    /* Run once for all connections accepted in this turn: each run may take RUN_NS. */
     uv_timer_start(&http->timer, on_timer, 1, 0);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void copy_names(struct http *http, const struct http_names *names)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Figures of a replica for Prometheus: a row each. packaging/monitoring has a dashboard and alerts for them.
+ * The Prometheus metrics of a replica, one table row each. packaging/monitoring has a dashboard and alerts for them.
  */
 #include <inttypes.h>
 #include <protobuf-c/protobuf-c.h>
@@ -16,7 +16,7 @@
 #include "server/http/metrics_health.h"
 #include "server/native/native.h"
 
-/* What the rows are taken from, asked for once. */
+/* The sources of the metrics, collected once per request. */
 struct scene {
     struct replica *replica;
     struct raft_status raft;
@@ -27,7 +27,7 @@ struct scene {
 };
 
 struct metric {
-    const char *name; /* behind quorumfs_ */
+    const char *name; /* without the prefix quorumfs_ */
     const char *type;
     const char *help;
     uint64_t (*value)(const struct scene *scene);
@@ -99,7 +99,7 @@ static const struct metric metrics[] = {
 
 /* ---- text ---- */
 
-/* One histogram for each kind that there was: `kinds` are the fields of `of`. */
+/* Writes one histogram for each kind of request that has occurred. `kinds` is indexed by the field numbers of `of`. */
 static enum err put_kinds(struct buffer *out, const char *name,
                           const ProtobufCMessageDescriptor *of, const struct histogram *kinds,
                           unsigned count)

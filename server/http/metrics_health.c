@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A row for each figure of a member. Every replica shows all members, so one target is enough for the alerts.
+ * The metrics of the members, one table row each. Every replica shows all members, so one scrape target is enough
+ * for the alerts.
  */
 #include "server/http/metrics_health.h"
 
@@ -8,7 +9,7 @@
 
 #include "common/prometheus.h"
 
-/* False: the figure is unknown. */
+/* False: the value is unknown. */
 typedef bool figure_fn(const struct health_member *member, double *out);
 
 #define FIGURE(name, is_known, value)                                 \

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The health and the figures of each member, for Prometheus.
+ * Prometheus metrics for the health of the ensemble and of each member.
  */
 #ifndef QUORUMFS_HTTP_METRICS_HEALTH_H
 #define QUORUMFS_HTTP_METRICS_HEALTH_H
@@ -8,7 +8,7 @@
 #include "common/buffer.h"
 #include "server/ensemble/health.h"
 
-/* Appends them. A figure that a member does not report has no line. ERR_MEMORY. */
+/* Appends the metrics to `out`, omitting values that a member does not report. ERR_MEMORY. */
 enum err metrics_put_health(struct buffer *out, const struct health *health);
 
 #endif

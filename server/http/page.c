@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The page at / and its script: files of this folder as they are, linked into the program. They ask for /status
- * and /tree.
+ * The status page at / and its script. Both are files of this folder, embedded unchanged in the program. The script
+ * fetches /status and /tree.
  */
 #include "server/http/answer.h"
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Takes a step every few seconds, by the timer of http.c. Read by status.c.
+ * Records the rates and latencies since the previous step in a ring.
  */
 #include "server/http/past.h"
 
 #include "server/base/state.h"
 
-/* The changes of all kinds. */
+/* Merges the histograms of all kinds of changes. */
 static struct histogram changes_of(const struct figures *figures)
 {
     struct histogram all = {.total_us = 0};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Rates and latencies of the last minutes, for the plots of the page.
+ * Rates and latencies of the last minutes, for the plots of the status page.
  */
 #ifndef QUORUMFS_HTTP_PAST_H
 #define QUORUMFS_HTTP_PAST_H
@@ -16,21 +16,21 @@ struct replica;
 #define PAST_STEPS   120u /* ten minutes */
 
 struct past_step {
-    uint64_t changes; /* of our clients in this step */
+    uint64_t changes; /* by this replica's clients in this step */
     uint64_t reads;
-    uint64_t change_us; /* 99 % of the changes took at most this */
+    uint64_t change_us; /* 99th percentile of the latency of changes */
     uint64_t sync_us;
 };
 
 struct past {
-    struct past_step step[PAST_STEPS]; /* a ring: the next one goes to `count` */
-    size_t count;                      /* ever taken */
-    struct histogram changes;          /* as of the last step */
+    struct past_step step[PAST_STEPS]; /* a ring; the next slot is count % PAST_STEPS */
+    size_t count;                      /* steps recorded so far */
+    struct histogram changes;          /* totals as of the last step */
     struct histogram sync;
     uint64_t reads;
 };
 
-/* To be called every PAST_STEP_MS. */
+/* Records a step. Call every PAST_STEP_MS. */
 void past_take(struct past *past, const struct replica *replica);
 
 #endif

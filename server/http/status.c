@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the page shows, as JSON: the state of this replica, the members, the last minutes, sessions, locks, slow
- * changes, large directories. Long lists are cut: `more` is set then.
+ * The data of the status page, as JSON: the state of this replica, the members, the last minutes, sessions, locks,
+ * slow changes, large directories. Long lists are truncated, and `more` is then set.
  */
 #include <inttypes.h>
 #include <protobuf-c/protobuf-c.h>
@@ -127,7 +127,7 @@ struct lock_list {
     } lock[LOCKS_SHOWN];
     size_t count;
     bool has_more;
-    uint64_t session; /* whose locks are being listed */
+    uint64_t session; /* the session whose locks are being listed */
 };
 
 static bool add_lock(void *arg, uint64_t ino, enum lock_space space, bool waits)
@@ -144,7 +144,7 @@ static bool add_lock(void *arg, uint64_t ino, enum lock_space space, bool waits)
     return !list->has_more;
 }
 
-/* Only the replica of a client knows where it is. */
+/* Address and read count are known only for clients connected to this replica. */
 static json_t *session_json(struct replica *replica, const struct tree_session *from)
 {
     const struct session *session = sessions_find(replica->sessions, from->id);
@@ -203,7 +203,7 @@ static void put_sessions(struct replica *replica, json_t *to)
     free(sessions);
 }
 
-/* ---- what stands out ---- */
+/* ---- slow changes and large directories ---- */
 
 static json_t *slow_json(struct replica *replica)
 {
