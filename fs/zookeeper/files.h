@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The files of a ZooKeeper server: snapshots (snapshot.ZXID) and the log of transactions (log.ZXID) in the folder
- * version-2 of its dataDir, as 3.4 to 3.9 write them. Any thread.
+ * Reads and writes the files of a ZooKeeper server: snapshots (snapshot.ZXID) and transaction logs
+ * (log.ZXID) in the folder version-2 of its dataDir, in the format of 3.4 to 3.9. Any thread.
  */
 #ifndef QUORUMFS_ZOOKEEPER_FILES_H
 #define QUORUMFS_ZOOKEEPER_FILES_H
@@ -11,35 +11,37 @@
 
 #include "fs/zookeeper/image.h"
 
-/* The newest whole snapshot, and all that the log says since. `folder` is the dataDir, its version-2, or one snapshot;
- * `log_folder` (NULL: the same) that of the log, if it has one of its own. The server may run meanwhile. ERR_NO_NODE,
- * ERR_MALFORMED, those of a disk: `said` gets a sentence. So it does with ERR_OK if there is no log behind the
- * snapshot, as in most backups. `out` is to be given to image_done in any case. */
+/* Loads the newest complete snapshot and replays the log after it. `folder` is the dataDir, its version-2, or a single
+ * snapshot. `log_folder` holds the log; NULL: the same as `folder`. The server may be running. ERR_NO_NODE,
+ * ERR_MALFORMED, disk errors: `said` gets a message. With ERR_OK, `said` gets a warning if no log follows the snapshot,
+ * as in most backups. The caller must call image_done on `out`, even after an error. */
 enum err files_read(const char *folder, const char *log_folder, struct image *out,
                     struct buffer *said);
 
-/* ---- a new snapshot, from which a server starts ---- */
+/* ---- writing a snapshot from which a server can start ---- */
 
 struct files_writer;
 
-/* Makes FOLDER/version-2. ERR_NOT_EMPTY: it is there; those of a disk: `error` gets a sentence; ERR_MEMORY. */
+/* Creates FOLDER/version-2. ERR_NOT_EMPTY (it exists) and disk errors: `error` gets a message. ERR_MEMORY. */
 enum err files_write_begin(const char *folder, struct files_writer **out, struct buffer *error);
-/* The next node, behind its parent. The first one is the root, whose path is empty. `acl`: common/acl.h. */
+/* Writes a node, which must come after its parent. The first node is the root, whose path is empty. `acl`:
+ * common/acl.h. */
 enum err files_write_node(struct files_writer *writer, const char *path,
                           const struct jute_bytes *data, const struct buffer *acl,
                           const struct image_stat *stat);
-/* Makes snapshot.ZXID of it, durably, and frees the writer in any case. */
+/* Writes snapshot.ZXID durably. Frees the writer, even after an error. */
 enum err files_write_end(struct files_writer *writer, uint64_t zxid, struct buffer *error);
-/* Leaves nothing but FOLDER. NULL is fine. */
+/* Frees the writer and removes everything it created except FOLDER. NULL is fine. */
 void files_write_drop(struct files_writer *writer);
 
 /* ---- the content of one file ---- */
 
-/* The bytes have to live as long as the image. ERR_MALFORMED: no whole snapshot; ERR_MEMORY; those of scratch_take. */
+/* Loads a snapshot into the image. The bytes must outlive the image. ERR_MALFORMED: not a complete snapshot;
+ * ERR_MEMORY; errors of scratch_take. */
 enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *image);
 
-/* Applies what is behind image->zxid. What the last write has left unfinished ends the file. ERR_MALFORMED: not a log,
- * or a damaged entry; else as above. */
+/* Applies the transactions after image->zxid. An incomplete entry counts as the end of the file.
+ * ERR_MALFORMED: not a log, or a damaged entry; otherwise as files_take_snapshot. */
 enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A tree of nodes by path, each with a list of its children. Filled by snapshot.c and log.c, read by quorumctl.
+ * The nodes of an image, indexed by path and by owning session. Each node lists its children.
  */
 #include "fs/zookeeper/image.h"
 
@@ -8,7 +8,8 @@
 
 #include "common/omap.h"
 
-#define TTL_MARK 0xff0000u /* the upper 24 bits of such an owner (ZooKeeper's EphemeralType) */
+/* upper 24 bits of an owner that holds a TTL (ZooKeeper's EphemeralType) */
+#define TTL_MARK 0xff0000u
 #define TTL_BITS 40u
 
 static int compare_paths(const struct image_node *a, const struct image_node *b)
@@ -118,7 +119,7 @@ void image_remove(struct image *image, struct image_node *node)
 {
     struct image_node *at = node;
 
-    /* The deepest first, without a stack: a damaged file may nest as deep as it likes. */
+    /* Remove the deepest nodes first, without recursion: a damaged file may nest to any depth. */
     while (at != NULL) {
         struct image_node *child = LIST_FIRST(&at->children);
         struct image_node *parent = at == node ? NULL : at->parent;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The content of a log of ZooKeeper (FileTxnLog): a header, then for each transaction its Adler-32, its bytes and a
- * 'B'. Zeros behind them are room for more.
+ * Replays a ZooKeeper transaction log (FileTxnLog). The file has a header, then for each transaction its Adler-32, its
+ * bytes and a 'B'. Trailing zeros are preallocated space.
  *
- * A snapshot is taken while transactions go on, so it may hold what the log behind it tells again: each of
- * them may be applied twice (DataTree.processTxn).
+ * ZooKeeper takes a snapshot while transactions continue, so the snapshot may already contain some that the log
+ * repeats. Applying a transaction twice must therefore be harmless (DataTree.processTxn).
  */
 #include <string.h>
 
@@ -18,7 +18,7 @@
 #define END_OF_ENTRY 'B'
 #define PART_LEAST   8u
 
-/* ZooKeeper's ZooDefs.OpCode, of what stands in logs. */
+/* The values of ZooKeeper's ZooDefs.OpCode that occur in logs. */
 enum type {
     ERROR = -1,
     CREATE = 1,
@@ -42,7 +42,7 @@ struct header {
     int32_t type;
 };
 
-/* The one that a path names, or NULL. */
+/* Returns the node at `path`, or NULL. */
 static struct image_node *node_at(struct image *image, const struct jute_bytes *path)
 {
     return path->is_null ? NULL : image_find(image, (const char *)path->data, path->len);
@@ -57,7 +57,7 @@ static enum err create(const struct header *header, int32_t type, struct jute_in
     struct image_node *node = NULL;
     enum err err = record_take_acl(in, &image->scratch, &acl);
     bool is_ephemeral = type != CREATE_CONTAINER && type != CREATE_TTL && jute_bool(in);
-    int32_t parent_cversion = in->left >= 4 ? jute_int(in) : -1; /* older ones do not tell */
+    int32_t parent_cversion = in->left >= 4 ? jute_int(in) : -1; /* absent in older logs */
     int64_t ttl_owner = type == CREATE_TTL ? image_owner_of_ttl((uint64_t)jute_long(in)) : 0;
 
     if (err == ERR_OK && !in->bad) {
@@ -140,7 +140,8 @@ static enum err remove_node(const struct header *header, struct jute_in *in, str
 static enum err apply(const struct header *header, int32_t type, struct jute_in *in,
                       struct image *image);
 
-/* A transaction that failed is logged, too: the parts that would have succeeded as they are, all others as errors. */
+/* True for a failed multi. ZooKeeper logs these too: parts that would have succeeded unchanged, the others as
+ * errors. */
 static bool has_failed(struct jute_in in)
 {
     bool has_error = false;
@@ -152,7 +153,7 @@ static bool has_failed(struct jute_in in)
     return has_error && !in.bad;
 }
 
-/* Its parts have no headers of their own. One that holds another is none. */
+/* The parts of a multi have no headers of their own. A nested multi is malformed. */
 static enum err multi(const struct header *header, struct jute_in *in, struct image *image)
 {
     enum err err = ERR_OK;
@@ -192,7 +193,7 @@ static enum err apply(const struct header *header, int32_t type, struct jute_in 
         image_end_session(image, header->session);
         return ERR_OK;
     case ERROR:
-    default: /* checks, and sessions that begin: they change no node */
+    default: /* checks and new sessions change no node */
         return ERR_OK;
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which files of a ZooKeeper server tell its newest state. Their content goes to snapshot.c and log.c.
+ * Selects and reads the snapshot and the logs that hold the newest state of a ZooKeeper server.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -34,7 +34,7 @@ static int compare(const void *a, const void *b)
     return first->zxid < second->zxid ? -1 : first->zxid > second->zxid;
 }
 
-/* The zxid in KIND.ZXID, which may have the ending of a packed file. */
+/* Parses a name KIND.ZXID, which may have the suffix of a compressed file. */
 static bool take_name(const char *name, const char *kind, struct found *out)
 {
     size_t len = strlen(kind);
@@ -77,7 +77,7 @@ static enum err list_files(const char *folder, const char *kind, struct list *ou
     return err;
 }
 
-/* `path`: where it lies, for errors. */
+/* `path` gets the file's path, for error messages. */
 static enum err read_file(const char *folder, const struct found *file, struct scratch *scratch,
                           struct jute_bytes *out, struct buffer *path)
 {
@@ -90,7 +90,7 @@ static enum err read_file(const char *folder, const struct found *file, struct s
 
 /* ---- the snapshot ---- */
 
-/* One that was copied alone, maybe from the admin server, may have any name. */
+/* Reads a single snapshot file of any name, such as a download from the admin server. */
 static enum err read_one(const char *path, struct image *out, struct buffer *said)
 {
     struct jute_bytes bytes = {0};
@@ -104,7 +104,7 @@ static enum err read_one(const char *path, struct image *out, struct buffer *sai
     return err;
 }
 
-/* The newest that is whole: a server may have died while it wrote one. `path`: where it lies. */
+/* Reads the newest complete snapshot: a server may have crashed while writing one. `path` gets its path. */
 static enum err read_snapshot(const char *folder, struct image *out, struct buffer *path,
                               struct buffer *said)
 {
@@ -127,7 +127,7 @@ static enum err read_snapshot(const char *folder, struct image *out, struct buff
         }
         image_done(out);
         if (err == ERR_MALFORMED && i > 1) {
-            err = ERR_OK; /* the one before it */
+            err = ERR_OK; /* try the previous snapshot */
         } else {
             (void)buffer_printf(said, "%s: %s", (const char *)path->data,
                                 err == ERR_MALFORMED ? "no whole snapshot" : err_text(err));
@@ -139,8 +139,8 @@ static enum err read_snapshot(const char *folder, struct image *out, struct buff
 
 /* ---- its logs ---- */
 
-/* Transactions between the snapshot and the first log are missing. What comes behind them would make a tree that there
- * never was. */
+/* True if transactions are missing between the snapshot and the first log. Replaying the later ones
+ * would give a tree that never existed. */
 static bool has_gap(const struct list *logs, uint64_t zxid)
 {
     uint64_t first = logs->count != 0 ? logs->files[0].zxid : 0;
@@ -168,10 +168,10 @@ static enum err read_logs(const char *folder, struct image *image, struct buffer
     }
     for (size_t i = 0; i < list.count && err == ERR_OK; i++) {
         if (i + 1 < list.count && list.files[i + 1].zxid <= first) {
-            continue; /* the snapshot has all of it */
+            continue; /* the snapshot covers this whole log */
         }
         err = read_file(folder, &list.files[i], &image->scratch, &bytes, &path);
-        /* One that was just begun is empty. */
+        /* A newly created log is empty. */
         err = err == ERR_OK && bytes.len != 0 ? files_take_log(bytes.data, bytes.len, image) : err;
         if (err == ERR_MALFORMED) {
             (void)buffer_printf(said, "%s: the log is damaged behind zxid 0x%llx",
@@ -185,16 +185,16 @@ static enum err read_logs(const char *folder, struct image *image, struct buffer
     return err;
 }
 
-/* Whether logs that are here reach the snapshot. The first one of an epoch needs none: such snapshots have new servers,
- * and those that write.c makes. */
+/* True if the logs reach the snapshot's zxid. A snapshot at the start of an epoch needs no log: new
+ * servers and write.c create such snapshots. */
 static bool is_followed(const struct image *image, uint64_t snapshot_zxid)
 {
     return (uint32_t)snapshot_zxid == 0 || image->logged_zxid >= snapshot_zxid;
 }
 
-/* ---- all ---- */
+/* ---- snapshot and logs together ---- */
 
-/* The folder itself, or the version-2 in it. *out_is_file: it is no folder. */
+/* Sets `out` to FOLDER/version-2 if that exists, else to `folder`. *out_is_file: `out` is a regular file. */
 static enum err version_folder(const char *folder, char out[PATH_MAX], bool *out_is_file)
 {
     struct stat attr;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Used by snapshot.c, log.c and write.c.
+ * Reads file headers, and converts ACLs between ZooKeeper's encoding and common/acl.h.
  */
 #include "fs/zookeeper/record.h"
 

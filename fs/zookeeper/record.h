@@ -14,10 +14,12 @@
 
 #define RECORD_VERSION 2
 
-/* FileHeader: the four letters of the kind of file, a version that is known, a number that means nothing. */
+/* Reads a FileHeader: four letters for the file type, a version and an unused number. True if type and version
+ * match. */
 bool record_take_header(struct jute_in *in, const char letters[4]);
 
-/* A vector of ACLs, as a list of common/acl.h in the scratch. ERR_MALFORMED, ERR_MEMORY; those of scratch_take. */
+/* Reads a vector of ACLs into the scratch, as a list of common/acl.h. ERR_MALFORMED, ERR_MEMORY; errors of
+ * scratch_take. */
 enum err record_take_acl(struct jute_in *in, struct scratch *scratch, struct jute_bytes *out);
 /* The ACL of nodes that are open to everybody. */
 enum err record_open_acl(struct scratch *scratch, struct jute_bytes *out);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A file without a name, mapped as a whole and taken from its beginning to its end. Used by image.c and its callers.
+ * A bump allocator on an unlinked file that is mapped as a whole.
  *
- * Pages that were touched count as memory of the process until they are given back (MADV_DONTNEED). Then they are only
- * the kernel's cache of the file, which it writes and drops as it needs memory.
+ * Touched pages count as memory of the process until they are released (MADV_DONTNEED). After that
+ * they are only in the page cache, which the kernel writes back and evicts when it needs memory.
  */
 #include "fs/zookeeper/scratch.h"
 
@@ -73,7 +73,7 @@ enum err scratch_take(struct scratch *scratch, size_t len, void **out)
     len = (len + ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT;
     if (scratch->len + len > scratch->room) {
         size_t more = len > GROWTH ? len : GROWTH;
-        /* A page without room on the disk would end the process when it is touched. */
+        /* Reserve the disk space now: touching an unbacked page on a full disk raises SIGBUS. */
         int error = posix_fallocate(scratch->file, (off_t)scratch->room, (off_t)more);
         if (error != 0) {
             return err_from_errno(error);
@@ -101,7 +101,7 @@ size_t scratch_held(const struct scratch *scratch)
                       : -1;
 
     text[len > 0 ? len : 0] = '\0';
-    for (int i = 0; i < 3; i++) { /* size, resident, of files */
+    for (int i = 0; i < 3; i++) { /* fields: size, resident, file-backed */
         pages = strtoul(at, &at, 10);
     }
     return pages * (size_t)sysconf(_SC_PAGESIZE);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The content of a snapshot of ZooKeeper (FileSnap, DataTree.serialize): a header, sessions, the ACLs with
- * their numbers, the nodes in any order but parents first, the path "/" as their end, and an Adler-32 of all
- * this. What newer versions write behind it is not needed.
+ * Parses a ZooKeeper snapshot (FileSnap, DataTree.serialize): a header, the sessions, a table of
+ * numbered ACLs, the nodes in any order with parents first, the path "/" as end marker, and an
+ * Adler-32 of all this. Data that newer versions append is ignored.
  */
 #include <string.h>
 
@@ -14,11 +14,11 @@
 #include "fs/zookeeper/record.h"
 
 #define SESSION_BYTES 12u
-#define ACLS_LEAST    12u  /* of the number of a list, and its count */
-#define OPEN_ACL      (-1) /* the number of what is open to everybody, which no table has */
+#define ACLS_LEAST    12u  /* minimum bytes of a table entry: number and count */
+#define OPEN_ACL      (-1) /* the number of the open ACL, which is not in the table */
 #define SUM_BYTES     (128u * 1024)
 
-/* A list of the table at the beginning. */
+/* An entry of the snapshot's ACL table. */
 struct numbered_acl {
     RB_ENTRY(numbered_acl) links;
     int64_t number;
@@ -95,7 +95,7 @@ static enum err take_node(struct jute_in *in, struct acl_table *acls, const stru
         .owner = jute_long(in),
         .pzxid = jute_long(in),
     };
-    /* The root may have a number that no ACL gets. */
+    /* The root may have a number that is never assigned to an ACL. */
     const struct numbered_acl *acl = find_acl(acls, number > 0 ? number : OPEN_ACL);
     struct image_node *node = NULL;
     enum err err =
@@ -106,7 +106,7 @@ static enum err take_node(struct jute_in *in, struct acl_table *acls, const stru
     }
     node->stat = stat;
     node->data = data;
-    /* The table is written before the nodes, so it lacks the ACLs that came meanwhile. The log tells them. */
+    /* The table is written before the nodes, so it lacks ACLs created in between. The log supplies them. */
     node->acl = acl != NULL ? acl->acl : (struct jute_bytes){.data = NULL, .is_null = true};
     image->zxid = newest(image->zxid, &stat);
     if (stat.owner != 0 && stat.owner != IMAGE_CONTAINER && image_ttl_ms(stat.owner) == 0) {
@@ -115,7 +115,7 @@ static enum err take_node(struct jute_in *in, struct acl_table *acls, const stru
     return ERR_OK;
 }
 
-/* The Adler-32 behind the nodes. */
+/* True if the Adler-32 after the nodes matches. */
 static bool is_whole(struct jute_in *in, const uint8_t *bytes, struct scratch *scratch)
 {
     size_t len = (size_t)(in->at - bytes);

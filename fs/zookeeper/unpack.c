@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See unpack.h. zlib reads both plain files and those of gzip.
+ * Decompresses files into the scratch. zlib reads both plain and gzip files.
  *
- * Java's snappy library packs block by block: a header of 16 bytes, then for each block the be32 length of its packed
- * bytes, and these.
+ * Java's snappy library writes a header of 16 bytes, then for each block its compressed length
+ * (be32) and its compressed bytes.
  */
 #include "fs/zookeeper/unpack.h"
 
@@ -15,14 +15,14 @@
 #include <zlib.h>
 
 #define READ_BYTES      (256u * 1024)
-#define BLOCK_BYTES_MAX (64u * 1024 * 1024) /* packed or not: Java makes blocks of 32 KiB */
+#define BLOCK_BYTES_MAX (64u * 1024 * 1024) /* compressed or not; Java uses 32 KiB */
 
-/* Where unpacked bytes go. They lie without gaps, so room that was not filled is given back. */
+/* The output buffer: contiguous space in the scratch. The unused rest is freed at the end. */
 struct sink {
     struct scratch *scratch;
     uint8_t *begin;
     size_t len;
-    size_t room; /* taken from the scratch */
+    size_t room; /* bytes allocated from the scratch */
 };
 
 /* ERR_NO_SPACE, ERR_IO, ERR_MEMORY. */
@@ -65,7 +65,7 @@ static enum err read_gzip(gzFile file, struct sink *sink)
 
 /* ---- snappy ---- */
 
-/* False: the file has not so many bytes any more. */
+/* Returns false if fewer than `len` bytes remain. */
 static bool read_exactly(gzFile file, void *room, size_t len)
 {
     return gzread(file, room, (unsigned)len) == (int)len;
@@ -90,7 +90,7 @@ static enum err unpack_block(const struct buffer *packed, struct sink *sink)
     return err;
 }
 
-/* Its header; else the file is at its beginning again. */
+/* Consumes a snappy header and returns true, or rewinds the file and returns false. */
 static bool is_snappy(gzFile file)
 {
     static const uint8_t magic[] = {0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0};
@@ -103,7 +103,7 @@ static bool is_snappy(gzFile file)
     return false;
 }
 
-/* The blocks behind the header. */
+/* Reads the blocks after the header. */
 static enum err read_snappy(gzFile file, struct sink *sink)
 {
     struct buffer packed = {.max = BLOCK_BYTES_MAX};

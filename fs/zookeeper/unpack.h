@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads files of a ZooKeeper server, which may be packed (zookeeper.snapshot.compression.method). One thread.
+ * Reads files of a ZooKeeper server, which may be compressed (zookeeper.snapshot.compression.method). One thread.
  */
 #ifndef QUORUMFS_ZOOKEEPER_UNPACK_H
 #define QUORUMFS_ZOOKEEPER_UNPACK_H
@@ -8,8 +8,8 @@
 #include "common/jute.h"
 #include "fs/zookeeper/scratch.h"
 
-/* The unpacked content of a file, which lies in the scratch: plain, or packed by gzip or snappy. ERR_MALFORMED: it is
- * damaged; ERR_MEMORY; those of a disk and of scratch_take. */
+/* Reads a plain, gzip or snappy file into the scratch, uncompressed. ERR_MALFORMED: the file is
+ * damaged; ERR_MEMORY; disk errors and errors of scratch_take. */
 enum err unpack_file(const char *path, struct scratch *scratch, struct jute_bytes *out);
 
 #endif

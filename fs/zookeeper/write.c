@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes a snapshot as ZooKeeper's FileSnap does: snapshot.c says what stands in it. Nodes go to the disk as they come.
- * Their ACLs stand before them in the snapshot, so both are written to files without a name, and put together at the
- * end.
+ * Writes a snapshot as ZooKeeper's FileSnap does; snapshot.c describes the format. Nodes are
+ * streamed to disk. The ACL table precedes them in the snapshot, so ACLs and nodes go to two
+ * unlinked files, which are concatenated at the end.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -21,9 +21,9 @@
 #include "fs/zookeeper/files.h"
 #include "fs/zookeeper/record.h"
 
-#define OPEN_ACL (-1) /* its number, which no table has */
-#define ACLS_KNOWN \
-    1024u /* with their numbers. One that comes back later gets another number, which ZooKeeper allows */
+#define OPEN_ACL (-1) /* the number of the open ACL, which is not in the table */
+/* Size of the cache of numbered ACLs. An evicted ACL gets a new number when it recurs, which ZooKeeper allows. */
+#define ACLS_KNOWN 1024u
 #define COPY_BYTES (256u * 1024)
 
 /* An ACL with its number, from 1. */
@@ -36,16 +36,16 @@ struct known_acl {
 
 struct files_writer {
     char folder[PATH_MAX];
-    char version[PATH_MAX + 16]; /* the version-2 in it */
+    char version[PATH_MAX + 16]; /* FOLDER/version-2 */
     FILE *acls;
     FILE *nodes;
     int32_t acl_count;
     struct known_acl *known;
     struct buffer record;
-    struct jute_out out; /* into the record */
+    struct jute_out out; /* writes into `record` */
 };
 
-/* Hands over the record, and begins the next. */
+/* Writes the record to `file` and starts the next record. */
 static enum err put(struct files_writer *writer, FILE *file)
 {
     struct buffer *record = &writer->record;
