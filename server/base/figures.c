@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps the largest directories. Called by replica.c for those that change.
+ * Keeps the list of the largest directories.
  */
 #include "server/base/figures.h"
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Looks for the newest members in the log and the tree of a replica that is not running yet. Called at each
- * start, by --check and by --recover-alone.
+ * Finds the newest members in the log and the tree of a replica that is not running yet.
  */
 #include "server/base/newest_members.h"
 
@@ -10,7 +9,7 @@
 #define READ_BYTES (1u * MIB)
 #define READ_COUNT 512u
 
-/* The members in an entry take the place of those before. */
+/* Replaces the current members with those of an entry. */
 static enum err take(struct newest_members *newest, uint64_t index, const void *data, size_t len)
 {
     newest->before = newest->members;
@@ -19,7 +18,7 @@ static enum err take(struct newest_members *newest, uint64_t index, const void *
     return raft_members_decode(data, len, &newest->members);
 }
 
-/* Entries that the tree has not applied. */
+/* Searches the entries that the tree has not applied. */
 static enum err find_in_log(uint64_t next, uint64_t last_index, log_read_fn *read, void *context,
                             struct newest_members *out)
 {
@@ -53,7 +52,7 @@ enum err newest_members_find(struct tree *tree, const struct raft_members *found
         err = take(out, index, bytes.data, bytes.len);
     }
     buffer_done(&bytes);
-    out->before.count = 0; /* Applied entries are never taken back. */
+    out->before.count = 0; /* Applied entries are never truncated. */
     return err == ERR_OK ? find_in_log(tree_applied_index(tree) + 1, last_index, read, context, out)
                          : err;
 }

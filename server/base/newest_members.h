@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The members that a data folder knows, before consensus runs on it.
+ * Finds the newest members in a data folder before consensus starts.
  */
 #ifndef QUORUMFS_SERVER_BASE_NEWEST_MEMBERS_H
 #define QUORUMFS_SERVER_BASE_NEWEST_MEMBERS_H
@@ -11,8 +11,8 @@
 struct newest_members {
     struct raft_members members;
     uint64_t index; /* of their entry */
-    struct raft_members
-        before; /* of the entry before, should that one be removed; count 0: it is committed */
+    /* the previous members, restored if that entry is truncated; count 0: it is committed */
+    struct raft_members before;
     uint64_t before_index;
 };
 
@@ -26,7 +26,7 @@ enum err newest_members_find(struct tree *tree, const struct raft_members *found
                              uint64_t last_index, log_read_fn *read, void *context,
                              struct newest_members *out);
 
-/* Whether this folder is that of the only voter: nobody else counts on its promises. */
+/* True if this folder belongs to the only voter, so that no other replica relies on its promises. */
 bool newest_members_is_alone(const struct newest_members *newest,
                              const struct replica_identity *identity);
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The way from the parts of a replica to the consensus core.
+ * Gives the parts of a replica access to the consensus core.
  */
 #include "server/base/state.h"
 
 #include "common/check.h"
 #include "common/version.h"
 
-#define READS_FOR_ONE 16u /* that is measured */
+#define READS_FOR_ONE 16u /* one read in this many is timed */
 
 enum err replica_step(const struct replica *replica, struct raft_event *event)
 {
