@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of this folder share: replica_life.c (new, start, free), replica_peer.c (what other
- * replicas say), replica.c (the turn) and telling.c (what applied entries tell) and losses.c (what disks have lost). Nobody else includes this.
+ * Private to the files of this folder, which are together called the conductor: replica_life.c (new, start, free),
+ * replica_peer.c (messages of other replicas), replica.c (the turn), telling.c and losses.c (lost log data).
+ * "Telling" is notifying clients of the changes of an applied entry.
  */
 #ifndef QUORUMFS_SERVER_CONDUCTOR_H
 #define QUORUMFS_SERVER_CONDUCTOR_H
@@ -9,37 +10,37 @@
 #include "server/base/newest_members.h"
 #include "server/base/state.h"
 
-/* Of the log, in one go. */
+/* Limits of one read from the log. */
 #define LOG_READ_BYTES (1u * MIB)
 #define LOG_READ_COUNT 512u
 
-/* An entry whose changes are being told. */
+/* An applied entry whose notifications are being sent. */
 struct telling {
     uint64_t index; /* of the entry; 0: there is none */
     struct tree_result result;
-    uint64_t maker; /* session that knows the changes by the answer; 0: none */
-    size_t told;    /* changes */
+    uint64_t maker; /* the session that learns the changes from its answer; 0: none */
+    size_t told;    /* changes notified so far */
 };
 
-/* What no part needs to know. */
+/* The conductor's private state. */
 struct conductor {
-    uint64_t deadline_ms;      /* that the last turn gave */
-    int64_t clock_ns;          /* what the clock of this machine shows */
+    uint64_t deadline_ms;      /* returned by the last turn */
+    int64_t clock_ns;          /* the wall clock of this machine */
     uint64_t apply_index;      /* apply up to here when the store has room */
     size_t work_left;          /* of this turn (TURN_WORK_MAX) */
-    uint64_t log_bytes;        /* data of applied entries, running */
-    uint64_t serving_asked_ms; /* 0: not */
+    uint64_t log_bytes;        /* running total of the applied entries' bytes */
+    uint64_t serving_asked_ms; /* when the read index was requested; 0: not yet */
     uint64_t serving_index;    /* UINT64_MAX: not known yet */
-    bool has_left;             /* the clients have been told */
-    uint64_t leaderless_ms;    /* they are told then that there is no leader; 0: not */
-    uint64_t sample_index;     /* entry whose way to a majority is measured; 0: none */
+    bool has_left;             /* this replica was removed and has closed its clients */
+    uint64_t leaderless_ms;    /* when to tell clients that there is no leader; 0: not due */
+    uint64_t sample_index;     /* the entry whose commit latency is being measured; 0: none */
     uint64_t sample_us;        /* when it was appended */
     struct telling telling;
 };
 
 /* ---- replica.c ---- */
 
-/* Notes a change of role, leader or term, and tells the parts that it concerns. */
+/* Records a change of role, leader or term, and notifies the affected parts. */
 void conductor_follow_role(struct replica *replica);
 /* Stops serving if this replica was removed from the ensemble. */
 void conductor_follow_members(struct replica *replica);
@@ -48,20 +49,21 @@ void conductor_formed(struct replica *replica, const struct replica_identity *id
 
 /* ---- losses.c ---- */
 
-/* The log has lost entries or the vote: decides what this replica may do, and says so. Sets start->lost_index.
- * ERR_CORRUPT: it must not start. */
+/* Decides and logs what this replica may do if the log has lost entries or the vote. Sets start->lost_index.
+ * ERR_CORRUPT: the replica must not start. */
 enum err losses_judge(const struct replica *replica, const struct log_state *state,
                       const struct newest_members *newest, struct raft_start *start);
-/* The leader knows of lost entries. */
+/* Logs a loss of entries that the leader has reported. */
 void losses_told(const struct replica *replica, const struct raft_effects *effects);
 
 /* ---- telling.c ---- */
 
-/* The tree has applied a command, and applies nothing more until all is told (replica_is_telling). */
+/* Call after the tree has applied a command. No further entry is applied until all notifications are sent
+ * (replica_is_telling). */
 void telling_begin(struct replica *replica, uint64_t index, const struct tree_result *result);
-/* An entry is applied, and there is nothing to tell, or no more. */
+/* Marks an entry as applied, once no notifications remain. */
 void telling_end(struct replica *replica, uint64_t index);
-/* Tells so much of it as a turn may. Returns how much work that was, in changes. */
+/* Sends as many notifications as one turn allows. Returns the work done, counted in changes. */
 size_t telling_go_on(struct replica *replica);
 
 #endif

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a replica does that has promised more than its disk still knows (docs/consensus.md, "Damaged and old
- * disks"). Called by replica_life.c with what the log found at the start, and by replica.c when the leader
- * knows of a loss.
+ * Handles a disk that has lost data that the replica had acknowledged (docs/consensus.md, "Damaged and old disks").
  *
  *     lost              others vote                               the only voter
- *     entries           votes only for those that have them       continues without them
+ *     entries           votes only for replicas that have them    continues without them
  *     term and vote     does not start                            continues: its vote was always for itself
  */
 #include <inttypes.h>
@@ -13,7 +11,7 @@
 #include "common/logging.h"
 #include "server/conductor.h"
 
-/* A snapshot may have brought them since the log was opened. */
+/* A snapshot may have replaced the lost entries since the log was opened. */
 static bool lacks_entries(const struct log_state *state)
 {
     return state->last_term != state->lost_term ? state->last_term < state->lost_term
@@ -26,7 +24,7 @@ enum err losses_judge(const struct replica *replica, const struct log_state *sta
     bool is_alone = newest_members_is_alone(newest, &replica->identity);
 
     if (state->vote_is_lost && !is_alone) {
-        return ERR_CORRUPT; /* The host has refused it before, with a sentence. */
+        return ERR_CORRUPT; /* The host has already refused this case with a message. */
     }
     if (state->vote_is_lost) {
         log_error("replica", "vote_lost",

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The turn of a replica: events of the rim go to the consensus core, its effects to log and network, and
- * committed entries to the tree; then each part has its turn. What one part has to tell another goes
- * through here.
+ * committed entries to the tree; then each part has its turn. The parts communicate through this file.
  *
  * Invariants:
  *   1. Entries are applied in order, each once: applied_index + 1 is always the next.
- *   2. Nothing is applied that the own log does not hold durably (the core's apply_index).
+ *   2. An entry is applied only when it is durable in the local log (the core's apply_index).
  *   3. Events of an entry go out before its answer and before anything of a later entry.
  */
 #include "server/replica.h"
@@ -45,12 +44,12 @@
 #include "server/native/watch.h"
 #include "server/zk/zk.h"
 
-#define TURN_WORK_MAX   1000u /* entries and their changes in one turn, and at most one entry more */
-#define WORK_BYTES      (4u * KIB) /* and bytes of an entry */
+#define TURN_WORK_MAX   1000u      /* entries plus changes per turn; one entry may overshoot */
+#define WORK_BYTES      (4u * KIB) /* entry bytes per unit of work */
 #define TURN_STEPS_MAX  64u        /* rounds of effects in one turn */
-#define LEADERLESS_MS   100u /* most elections are over by then, and no client has to hear of them */
-#define STALL_MS        250u /* later than asked by this: the process stood still */
-#define FORMING_MS      500u /* an ensemble that has not formed is looked after so often */
+#define LEADERLESS_MS   100u       /* most elections end sooner, unnoticed by clients */
+#define STALL_MS        250u       /* a turn this late means that the process was stalled */
+#define FORMING_MS      500u       /* turn interval until the ensemble has formed */
 #define FETCH_COUNT_MAX APPEND_ENTRIES_MAX
 
 /* ---- events of the rim ---- */
@@ -109,7 +108,7 @@ static void spend(struct replica *replica, size_t work)
     *left -= work < *left ? work : *left;
 }
 
-/* The newest entry is applied, and all is told of it, unless that takes more turns. */
+/* Sends notifications of the newest entry. If some remain, no more entries are applied in this turn. */
 static void go_on_telling(struct replica *replica)
 {
     spend(replica, telling_go_on(replica));
@@ -134,7 +133,7 @@ static void apply_entry(struct replica *replica, const struct raft_entry *entry)
     }
     struct tree_result result;
     if (!tree_apply(replica->tree, &tree_entry, &result)) {
-        replica->conductor->work_left = 0; /* The next turn goes on with it. */
+        replica->conductor->work_left = 0; /* The next turn continues this entry. */
         return;
     }
     replica->conductor->log_bytes += entry->len + sizeof *entry;
@@ -183,7 +182,7 @@ static size_t apply_from_log(struct replica *replica, uint64_t last)
     return applied;
 }
 
-/* Applies what the core allows and the store has room for. */
+/* Applies committed entries while the store has room. */
 static void apply_committed(struct replica *replica)
 {
     uint64_t first = replica->applied_index;
@@ -192,7 +191,7 @@ static void apply_committed(struct replica *replica)
     while (may_apply(replica, replica->conductor->apply_index)) {
         if (replica_is_telling(replica)) {
             go_on_telling(replica);
-            replica->conductor->work_left = 0; /* The clients have waited, and are heard first. */
+            replica->conductor->work_left = 0; /* Serve the waiting clients first. */
             break;
         }
         if (replica->env.store_is_full(replica->env.context)) {
@@ -218,7 +217,7 @@ static void apply_committed(struct replica *replica)
 
 /* ---- effects ---- */
 
-/* Measures one entry after the other, not all: to look at a clock for each would cost too much. */
+/* Measures one entry at a time: reading the clock for every entry would cost too much. */
 static void sample_commit(struct replica *replica, const struct raft_effects *effects)
 {
     struct conductor *own = replica->conductor;
@@ -403,8 +402,7 @@ static void follow_serving(struct replica *replica)
     }
 }
 
-/* Notices also when this process stood still: old ticks must not start an election, nor end
- * sessions. */
+/* Also detects a stall of this process, which must neither start an election nor expire sessions. */
 void replica_time(struct replica *replica, uint64_t now_ms)
 {
     uint64_t late =
@@ -461,7 +459,7 @@ static void form(struct replica *replica)
     }
 }
 
-/* Events lead to effects, and these to events: one round. True: there may be more. */
+/* Runs one round of events and effects. True if there may be more work. */
 static bool turn_once(struct replica *replica, uint64_t *out_deadline)
 {
     conductor_follow_role(replica);

@@ -4,7 +4,7 @@
  * and server/net; in tests the simulator) hands events in and gives it functions (replica_env).
  *
  * The rim calls any of the event functions below, then once per turn of its loop replica_turn(),
- * which has all effects: entries are saved and sent, then applied, then answers and events go out. All
+ * which carries out all effects: entries are saved and sent, then applied, then answers and events go out. All
  * functions are called by the thread of the loop.
  */
 #ifndef QUORUMFS_REPLICA_H
@@ -27,35 +27,34 @@ void replica_free(struct replica *replica);
  * ERR_UNSUPPORTED: the tree has a feature level that this program does not know. */
 enum err replica_start(struct replica *replica, const struct log_state *state, uint64_t now_ms);
 
-/* Time has come to `now_ms` (monotonic). To be called before events are handed in: they are judged
- * by this time. */
+/* Advances the monotonic time to `now_ms`. Call it before handing in events, which use this time. */
 void replica_time(struct replica *replica, uint64_t now_ms);
 
 /* ---- events: log ---- */
 void replica_log_saved(struct replica *replica, const struct log_saved *saved);
 
-/* The snapshot for that peer has been taken as of entry `index`, or not (0). */
+/* The peer has installed a snapshot as of entry `index`, or has failed to (0). */
 void replica_snapshot_ended(struct replica *replica, uint64_t id, uint64_t index);
 
-/* What the tree holds: the last applied entry and its term. */
+/* Returns the index and term of the last applied entry. */
 uint64_t replica_applied(const struct replica *replica, uint64_t *out_term);
 
 /* ---- events: peers ---- */
 
-/* What this replica tells of itself. */
+/* Fills in this replica's hello. */
 void replica_own_hello(const struct replica *replica, struct replica_hello *out);
 
-/* Another replica has proved the key and says who it is. ERR_OK: go on; ERR_STRANGER: close (another
- * ensemble; not among the members, unless it knows newer ones than we do). What it says counts as
- * that of a member only if the members name its incarnation. *out_why (may be NULL): why it was refused, what
- * its operator can do. */
+/* Handles the hello of a replica that has proved the key. ERR_OK: go on. ERR_STRANGER: close the connection; the
+ * peer is of another ensemble, or is not a member and knows no newer members than we do. A peer counts as a member
+ * only if the members list its incarnation. *out_why (may be NULL) gets the reason for a refusal and advice for the
+ * operator. */
 enum err replica_peer_hello(struct replica *replica, const struct replica_hello *hello,
                             const char **out_why);
 
-/* Whether replicas that do not encrypt what they send are refused: all members are able to. */
+/* True if unencrypted peers are refused, because all members can encrypt. */
 bool replica_must_encrypt(const struct replica *replica);
 
-/* The connection TO that peer is up: what waits for it can be sent (forwarded commands again). */
+/* The connection TO that peer is up: pending messages can be sent, and forwarded commands resent. */
 void replica_peer_connected(struct replica *replica, uint64_t id);
 
 /* The connection FROM that peer is gone. */
@@ -69,16 +68,15 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
 
 /* ---- events: clients ----
  *
- * Those of their connections are in server/clients/client.h, their messages go to server/native/native.h or
- * server/zk/zk.h. */
+ * Connection events are in server/clients/client.h. Messages go to server/native/native.h or server/zk/zk.h. */
 
 /* ---- the turn ---- */
 
-/* Time has come to `now_ms` (monotonic), `time_ns` (CLOCK_REALTIME). Does all that the events of
- * this turn ask for. Returns when it wants to be called again at the latest (monotonic ms). */
+/* Runs one turn at `now_ms` (monotonic) and `time_ns` (CLOCK_REALTIME): does all the work that the events require.
+ * Returns the deadline for the next call (monotonic ms). */
 uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns);
 
-/* True while it tells of an entry that takes several turns: no request of a client may be handed over. */
+/* True while the notifications of an entry span several turns. No client request may be handed in meanwhile. */
 bool replica_is_telling(const struct replica *replica);
 
 /* True once this replica serves clients: caught up with a commit index that the current leader

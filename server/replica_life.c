@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How a replica is made of its parts, and how it starts from what log and tree hold. Called by the rim; from
- * then on replica.c turns it.
+ * Creates a replica from its parts, starts it from the log and the tree, and frees it.
  */
 #include "server/replica.h"
 
@@ -34,7 +33,7 @@
 #include "server/native/watch.h"
 #include "server/zk/zk.h"
 
-/* Of the configuration, which has checked it. */
+/* Parses the default ACL, which the configuration has already validated. */
 static enum err default_acl_read(struct replica *replica, const char *text)
 {
     enum err err = text[0] != '\0' ? acl_parse(text, strlen(text), &replica->default_acl) : ERR_OK;
@@ -67,7 +66,7 @@ static bool make_parts(struct replica *replica)
            (replica->zk = zk_new(&options->zookeeper)) != NULL;
 }
 
-/* Those that follow the tree. */
+/* The parts that depend on the tree. */
 static bool make_parts_of_tree(struct replica *replica, const struct kv *kv)
 {
     replica->tree = tree_new(kv);
@@ -144,8 +143,8 @@ static bool session_found(void *arg, const struct tree_session *session)
     return leases_take_session(arg, session) == ERR_OK;
 }
 
-/* Log and tree must meet: the log reaches from at most applied + 1 to at least applied, and holds
- * the applied entry with the applied term. */
+/* Checks that the log matches the tree: it begins at applied + 1 or earlier, ends at applied or later, and has the
+ * applied term at the applied index. */
 static enum err log_fits_tree(struct replica *replica, const struct log_state *state)
 {
     uint64_t applied = replica->applied_index;

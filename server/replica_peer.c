@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What other replicas say, and who hears it. Handed messages by server/net; hands each on to the part
- * that it concerns.
+ * Handles the messages of other replicas and dispatches each to the part that it concerns.
  *
- * Invariant: what a replica answers counts only if its incarnation is the one among the members.
+ * Invariant: a replica's answers count only if the members list its incarnation.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -71,8 +70,8 @@ static enum err refuse(struct peer *peer, uint64_t id, const char *why, const ch
     return ERR_STRANGER;
 }
 
-/* Whoever comes with an empty folder takes the place of a member that has lost its own. Not while that one is
- * there: a copied configuration would else push it out. */
+/* True if another incarnation of this id is still connected. A replica with an empty folder may replace a member
+ * that lost its data, but not a live one: a copied configuration would otherwise push that member out. */
 static bool is_second(const struct replica *replica, const struct peer *peer,
                       const struct replica_hello *hello)
 {
@@ -139,9 +138,9 @@ void replica_peer_connected(struct replica *replica, uint64_t id)
         reports_heard(replica, peer);
     }
     if (replica->role == RAFT_LEADER) {
-        tell_core_closed(replica, id); /* What was on the old connection is sent again. */
+        tell_core_closed(replica, id); /* Resend the messages of the old connection. */
     } else if (id == replica->leader) {
-        forward_anew(replica); /* What was on the old connection may be lost. */
+        forward_anew(replica); /* Messages on the old connection may be lost. */
     } else if (replica->raft != NULL) {
         struct raft_event event = {.type = RAFT_EV_PEER_CONNECTED, .peer = id};
         (void)replica_step(replica, &event);
@@ -159,7 +158,7 @@ void replica_peer_closed(struct replica *replica, uint64_t id)
     tell_core_closed(replica, id);
 }
 
-/* Whether the message is counted towards a majority. */
+/* True if the message counts towards a majority. */
 static bool is_counted(enum raft_message_type type)
 {
     switch (type) {
@@ -188,7 +187,8 @@ enum err replica_peer_raft(struct replica *replica, const struct raft_message *m
     }
     reports_heard(replica, peer);
     if (replica->raft == NULL || (is_counted(message->type) && !members_is_member(replica, peer))) {
-        return ERR_OK; /* We have not formed, or its new incarnation is no member yet. Raft sends it again. */
+        /* We have not formed, or the peer's new incarnation is not a member yet. Raft will resend. */
+        return ERR_OK;
     }
     peer->empty = false;
     if (message->clock_ns > 0 && members_is_member(replica, peer)) {
@@ -198,13 +198,13 @@ enum err replica_peer_raft(struct replica *replica, const struct raft_message *m
     return replica_step(replica, &event);
 }
 
-/* This replica may be empty, and learns which ensemble it belongs to. */
+/* Joins the ensemble that a peer announces, if this replica is still empty. */
 static enum err take_form(struct replica *replica, const Wire__Form *form)
 {
     struct replica_identity identity;
     enum err err = ERR_OK;
 
-    if (!replica->identity.formed) { /* Else it is told twice. */
+    if (!replica->identity.formed) { /* Otherwise the Form is a duplicate. */
         err = forming_join(replica, form, &identity);
         if (err == ERR_OK) {
             conductor_formed(replica, &identity);
@@ -250,7 +250,7 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
     case WIRE__PEER_MESSAGE__BODY_MEMBERS_TOLD:
         member_asks_told(replica, message->members_told);
         return ERR_OK;
-    case WIRE__PEER_MESSAGE__BODY_HELLO: /* These end in server/net. */
+    case WIRE__PEER_MESSAGE__BODY_HELLO: /* server/net handles these. */
     case WIRE__PEER_MESSAGE__BODY_REFUSED:
     case WIRE__PEER_MESSAGE__BODY_PROOF:
     case WIRE__PEER_MESSAGE__BODY_RAFT:

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What an applied entry tells: its changes go to the history and to all who watch, then its answer to the client that
- * asked. A transaction may have 65,536 changes, and a change 50,000 watchers, so this may take several turns. Handed
- * results by replica.c.
+ * Notifies clients of an applied entry: its changes go to the history and to all watchers, then its answer goes to
+ * the client that asked. A transaction may have 65,536 changes, and a change 50,000 watchers, so this may take
+ * several turns.
  *
- * Invariant: until all is told the clients' requests wait (replica_is_telling), and nothing else of this replica that
- * serves them reads the tree: nobody sees what an entry did before he is told of it.
+ * Invariant: until all notifications are sent, client requests wait (replica_is_telling) and no other code reads
+ * the tree for a client. So no client sees the effect of an entry before its notification.
  */
 #include "server/clients/command.h"
 #include "server/clients/history.h"
@@ -16,8 +16,8 @@
 #include "server/replica.h"
 #include "server/zk/zk.h"
 
-#define TURN_CHANGES 5000u /* that are told of in one turn: 5 ms; */
-#define WATCHERS     8u    /* so many take as long as a change */
+#define TURN_CHANGES 5000u /* changes per turn: about 5 ms */
+#define WATCHERS     8u    /* this many watch events cost as much as one change */
 
 static void note_directories(struct replica *replica, const struct tree_result *result)
 {
@@ -69,7 +69,8 @@ size_t telling_go_on(struct replica *replica)
         return work;
     }
     telling_end(replica, telling->index);
-    /* Behind the changes: who gets the lock of a dead session knows that its nodes are gone. */
+    /* Grants follow the changes, so that the new holder of a dead session's lock knows that the session's nodes are
+     * gone. */
     native_grants(replica, result);
     leases_follow(replica, result);
     commands_applied(replica, result);
