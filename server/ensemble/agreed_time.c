@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See agreed_time.h. Each clock is kept as an offset from the monotonic clock of this replica, so a date
- * that was heard a moment ago still gives the date now.
+ * See agreed_time.h. Each clock is kept as an offset from the monotonic clock of this replica, so a recent reading
+ * still gives the current time.
  */
 #include "server/ensemble/agreed_time.h"
 
@@ -13,7 +13,7 @@
 
 #define NS_PER_MS INT64_C(1000000)
 #define NEAR_NS   (CLOCK_NEAR_MS * NS_PER_MS)
-#define HEARD_MS  3000u /* a clock counts for so long: many heartbeats */
+#define HEARD_MS  3000u /* a reading is valid this long: many heartbeats */
 
 struct agreed_time *agreed_time_new(void)
 {
@@ -55,7 +55,7 @@ void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, 
     told->heard_ms = now_ms;
 }
 
-/* Whether this clock counts now. */
+/* True if this clock belongs to a voter and was heard recently. */
 static bool counts(const struct clock_told *told, const struct raft_members *members,
                    uint64_t now_ms)
 {
@@ -64,7 +64,7 @@ static bool counts(const struct clock_told *told, const struct raft_members *mem
     return member != NULL && member->voter && now_ms - told->heard_ms <= HEARD_MS;
 }
 
-/* Whether a majority of the voters is so near to that offset. */
+/* True if a majority of the voters is within near_ns of this offset. */
 static bool has_majority(const struct agreed_time *time, const struct raft_members *members,
                          uint64_t now_ms, int64_t offset_ns, int64_t near_ns)
 {
@@ -79,7 +79,7 @@ static bool has_majority(const struct agreed_time *time, const struct raft_membe
     return near > raft_members_voters(members) / 2;
 }
 
-/* The clock that a majority is near, the own one if possible; NULL: there is none. */
+/* Returns a clock that a majority is near, preferably the local one; NULL: none. */
 static const struct clock_told *agreed(const struct agreed_time *time,
                                        const struct raft_members *members, uint64_t self,
                                        uint64_t now_ms)
@@ -96,8 +96,8 @@ static const struct clock_told *agreed(const struct agreed_time *time,
     return found;
 }
 
-/* Without a majority: a clock behind the last entry is wrong. Of the others the earliest is the best guess,
- * because wrong clocks are mostly ahead. */
+/* Guesses the time without a majority. A clock before the last entry is wrong. The earliest other clock is the best
+ * guess, because wrong clocks are mostly ahead. */
 static int64_t guess(const struct agreed_time *time, uint64_t now_ms, int64_t last_ns)
 {
     int64_t last_offset_ns = last_ns - (int64_t)now_ms * NS_PER_MS;
@@ -116,7 +116,7 @@ static int64_t guess(const struct agreed_time *time, uint64_t now_ms, int64_t la
 static void tell(struct agreed_time *time, const struct raft_members *members, uint64_t now_ms,
                  bool has_agreed)
 {
-    /* Replicas of older programs do not tell their clocks: then there is nothing to say. */
+    /* Older releases do not send their clocks. Log nothing unless a majority has been heard. */
     if (!has_majority(time, members, now_ms, 0, INT64_MAX)) {
         return;
     }
@@ -148,7 +148,7 @@ int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *mem
 {
     const struct clock_told *told = agreed(time, members, self, now_ms);
 
-    /* What another clock said is older by the time on the network: small differences mean nothing. */
+    /* Another replica's reading is delayed by the network, so ignore small differences. */
     if (told != NULL && (told->id == self || !time->is_known ||
                          distance(told->offset_ns, time->offset_ns) > TIME_BACK_NS)) {
         time->offset_ns = told->offset_ns;

@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What replicas must agree on beside the log: that the same entries made the same state, and which
- * formats all of them know (docs/consensus.md, "Digests" and "Feature levels").
- * Handed applied indices by replica.c and messages by replica_peer.c; hands on to the rim.
+ * Checks that the same entries produced the same state on all replicas, and finds the formats that all of them
+ * support (docs/consensus.md, "Digests" and "Feature levels").
  *
- * Digests. Each replica notes the digest of its tree at every DIGEST_EVERY-th entry and tells all
- * others. If a majority of the voters has the same digest at an index and this replica has another one,
- * this replica has diverged: it stops, and its data folder is never served again. Digests travel on a timer and not in the messages
- * of the core, as nothing in consensus depends on them. The digest is a chain over all writes, so
- * one difference stays visible at every later index. It covers what entries write and not what lies
- * in the store: a row that a disk changed is seen when an entry makes another row of it, not before.
+ * Digests. Each replica notes the digest of its tree at every DIGEST_EVERY-th entry and sends it to all others. If
+ * a majority of the voters has the same digest at an index and this replica has another one, this replica has
+ * diverged: it stops, and its data folder is never served again. Digests travel on a timer and not in the messages
+ * of the core, as nothing in consensus depends on them. The digest is a chain over all writes, so one difference
+ * stays visible at every later index. It covers the writes of entries, not the stored rows: a row damaged on disk
+ * shows only when an entry derives another row from it.
  *
- * Levels. Each replica tells the highest level that it knows when it meets others. When all members
- * have told a higher one than the tree has, the leader raises it by a log entry. A replica that finds
- * a level above its own in its tree stops: it would apply what it does not understand.
+ * Levels. Each replica announces its highest level in its hello. When all members have announced a higher one than
+ * the tree has, the leader raises it by a log entry. A replica that finds a level above its own in its tree stops:
+ * it would apply what it does not understand.
  */
 #include "server/ensemble/agreement.h"
 
@@ -25,11 +24,11 @@
 #include "common/version.h"
 #include "server/ensemble/members.h"
 
-#define TELL_MS 1000u /* digests are told this often */
+#define TELL_MS 1000u /* interval for sending digests */
 
 struct agreement {
     struct digest_note digests[DIGEST_NOTES]; /* of this replica */
-    uint64_t told_index;                      /* the others know them up to here */
+    uint64_t told_index;                      /* digests up to here have been sent */
     uint64_t due_ms;
 };
 
@@ -50,7 +49,7 @@ static struct digest_note *note_at(struct digest_note *notes, uint64_t index)
     return &notes[index / DIGEST_EVERY % DIGEST_NOTES];
 }
 
-/* A voter's digest at the index; NULL: it has not told it, or it is forgotten. */
+/* Returns a voter's digest at the index; NULL if it was not received or is forgotten. */
 static const struct digest_note *told_by(const struct replica *replica, uint64_t id, uint64_t index)
 {
     struct digest_note *note = note_at(replica->agreement->digests, index);
@@ -62,7 +61,7 @@ static const struct digest_note *told_by(const struct replica *replica, uint64_t
     return note != NULL && note->index == index ? note : NULL;
 }
 
-/* How many voters told this digest at the index. */
+/* Counts the voters that reported this digest at the index. */
 static size_t supporters(const struct replica *replica, uint64_t index, uint64_t digest)
 {
     const struct raft_members *members = members_now(replica);
@@ -75,7 +74,7 @@ static size_t supporters(const struct replica *replica, uint64_t index, uint64_t
     return count;
 }
 
-/* A peer told another digest than ours: who is right? */
+/* Compares a peer's digest with ours and, if they differ, decides which has the majority. */
 static void judge(const struct replica *replica, struct peer *peer, uint64_t index)
 {
     const struct digest_note *own = note_at(replica->agreement->digests, index);
@@ -94,7 +93,7 @@ static void judge(const struct replica *replica, struct peer *peer, uint64_t ind
         replica->env.fail(replica->env.context, ERR_CORRUPT, "state differs from the majority's");
         return;
     }
-    /* The first alarm may come before all have told their digests; a graver one may follow. */
+    /* The first alarm may come before all have sent their digests; a graver one may follow. */
     enum peer_alarm alarm =
         supporters(replica, index, own->digest) >= majority ? PEER_DIVERGED : PEER_DIFFERS;
     if (peer->alarm >= alarm) {

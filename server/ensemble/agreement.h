@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What replicas must agree on beside the log: the digests of their trees, and the highest feature
- * level that all of them know (docs/consensus.md, "Digests" and "Feature levels").
+ * Agreement outside the log: replicas compare the digests of their trees, and the highest feature level that all of
+ * them know (docs/consensus.md, "Digests" and "Feature levels").
  */
 #ifndef QUORUMFS_SERVER_ENSEMBLE_AGREEMENT_H
 #define QUORUMFS_SERVER_ENSEMBLE_AGREEMENT_H
@@ -13,7 +13,7 @@ struct agreement;
 struct agreement *agreement_new(void); /* NULL: no memory */
 void agreement_free(struct agreement *agreement);
 
-/* The hello of a peer, before its incarnation is taken over. */
+/* Call with a peer's hello, before peer->incarnation is updated. */
 void agreement_met(const struct replica *replica, struct peer *peer,
                    const struct replica_hello *hello);
 /* After each applied entry. */
@@ -21,11 +21,11 @@ void agreement_applied(const struct replica *replica);
 /* ERR_MALFORMED. */
 enum err agreement_take_digests(const struct replica *replica, struct peer *from,
                                 const Wire__StateDigests *digests);
-/* Whether this program knows the level of the tree; else the log says so. */
+/* True if this program supports the tree's feature level. Logs an error otherwise. */
 bool agreement_knows_level(const struct replica *replica);
-/* The highest level that all members know; 0: not all have told theirs. */
+/* The highest level that all members support; 0 if not all have reported theirs. */
 uint32_t agreement_common_level(const struct replica *replica);
-/* The next turn looks at levels and digests, whenever that was done last. */
+/* Makes the next turn check levels and digests, even if that is not due. */
 void agreement_look(const struct replica *replica);
 void agreement_turn(const struct replica *replica);
 

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leader changes the members: as an operator or a client of ZooKeeper asks, and by itself
- * (docs/consensus.md, "Members"). Handed requests by clients/member_asks.c; hands on to the core
- * (RAFT_EV_CHANGE).
+ * The leader changes the members, on request of an operator or a ZooKeeper client, or on its own
+ * (docs/consensus.md, "Members").
  *
- * The way of a new replica, or of one whose folder was wiped:
+ * The steps of a new replica, or of one whose folder was wiped:
  *
  *     voter, wiped --(demoted)--+
  *                               v
@@ -13,7 +12,7 @@
  * Each arrow is one change, made by the leader of that moment. For the first one the old incarnation must be
  * silent: if both run, an operator has given one id to two processes.
  *
- * Invariant: only an id above all that ever were can be added: none is used twice.
+ * Invariant: a new id must be higher than all earlier ones, so no id is used twice.
  */
 #include "server/ensemble/changes.h"
 
@@ -31,7 +30,7 @@
 #include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
 
-#define LOOK_MS    100u  /* the leader looks so often whether a change is due */
+#define LOOK_MS    100u  /* interval of the leader's check for a due change */
 #define CAUGHT_UP  1000u /* entries that a new voter may lack */
 #define HOST_BYTES 256u
 
@@ -49,7 +48,7 @@ void changes_free(struct changes *changes)
     free(changes);
 }
 
-/* ---- what is asked for ---- */
+/* ---- requested changes ---- */
 
 static enum err change(const struct replica *replica, const struct raft_members *wanted)
 {
@@ -68,7 +67,7 @@ static struct raft_member *find(struct raft_members *members, uint64_t id)
     return NULL;
 }
 
-/* Gives a member its address, which nobody else may have. */
+/* Sets a member's address, which must be unique. */
 static enum err place(const struct raft_members *members, const ProtobufCBinaryData *address,
                       struct raft_member *member)
 {
@@ -103,7 +102,7 @@ static enum err add(struct raft_members *members, uint64_t id, const ProtobufCBi
     if (err == ERR_INVALID) {
         return err;
     }
-    /* Whoever did not get the answer asks again. */
+    /* This is a retry after a lost answer. */
     if (known != NULL && (known->voter || known->joining) &&
         strcasecmp(known->address, member.address) == 0) {
         return ERR_OK;
@@ -131,7 +130,7 @@ static void drop(struct raft_members *members, const struct raft_member *member)
     members->count--;
 }
 
-/* Does to `members` what is asked for. */
+/* Applies the requested change to `members`. */
 static enum err edit(const Wire__MembersChange *wanted, struct raft_members *members)
 {
     struct raft_member *member = find(members, wanted->id);
@@ -165,7 +164,7 @@ static enum err edit(const Wire__MembersChange *wanted, struct raft_members *mem
     return ERR_OK;
 }
 
-/* A leader without space hands over again at once, unless no voter has space. */
+/* True if replica `id` would hand leadership on at once: its disk is low and some other voter's is not. */
 static bool would_bounce(const struct replica *replica, uint64_t id)
 {
     return upkeep_is_low(replica, id) &&
@@ -173,7 +172,7 @@ static bool would_bounce(const struct replica *replica, uint64_t id)
             handover_successor(replica, members_now(replica), /* has_space */ true) != 0);
 }
 
-/* Changes wait during a transfer, so one that cannot succeed does not begin. */
+/* Refuses a transfer that cannot succeed, because changes wait during a transfer. */
 static enum err transfer(const struct replica *replica, uint64_t id)
 {
     const struct raft_members *members = members_now(replica);
@@ -217,7 +216,7 @@ static bool is_up(const struct replica *replica, const struct raft_status *statu
                                           replica->env.peer_is_connected(replica->env.context, id));
 }
 
-/* Whether a majority of the new voters is connected. Without one the change would stop the ensemble. */
+/* True if a majority of the new voters is connected. Without one the change would stop the ensemble. */
 static bool has_quorum(const struct replica *replica, const struct raft_status *status,
                        const struct raft_members *members)
 {
@@ -257,19 +256,19 @@ static enum err try_parts(const struct replica *replica, Wire__MembersChange *co
         return err;
     }
     if (!stays_voter(replica, &members)) {
-        handover(replica, &members); /* Leadership goes first. */
+        handover(replica, &members); /* Transfer leadership first. */
         return ERR_MEMBERS_BUSY;
     }
     return change(replica, &members);
 }
 
-/* On the leader, all of these or none. */
+/* Makes all of these changes or none, and logs the result. Leader only. */
 static enum err execute_parts(const struct replica *replica, Wire__MembersChange *const *parts,
                               size_t count)
 {
     enum err err = try_parts(replica, parts, count);
 
-    /* Clients repeat a request that comes too early: that would fill the log. */
+    /* Do not log early requests: clients repeat them, which would flood the log. */
     for (size_t i = 0; i < count && err != ERR_MEMBERS_BUSY && err != ERR_NO_QUORUM; i++) {
         log_info("replica", "members_change", "action=%d id=%" PRIu64 " address=\"%.*s\" err=%s",
                  (int)parts[i]->action, parts[i]->id, (int)parts[i]->address.len,
@@ -278,7 +277,8 @@ static enum err execute_parts(const struct replica *replica, Wire__MembersChange
     return err;
 }
 
-/* No id is used twice, so a committed list that has passed this id and lacks it has removed it for good. */
+/* True if the id was removed for good: the committed members lack it, and it is not above their last_id. No id is
+ * used twice. */
 static bool was_removed(const struct replica *replica, uint64_t id)
 {
     uint64_t index = 0;
@@ -300,7 +300,7 @@ static enum err execute(const struct replica *replica, Wire__MembersChange *want
     return execute_parts(replica, &wanted, 1);
 }
 
-/* The same for what a ZooKeeper client asks for. */
+/* The same for a ZooKeeper client's request. */
 static enum err execute_reconfig(const struct replica *replica, const Wire__Reconfig *wanted)
 {
     uint64_t version = 0;
@@ -332,13 +332,13 @@ enum err changes_execute(const struct replica *replica, Wire__MembersChange *cha
 
 /* ---- changes by the leader itself ---- */
 
-/* One step of a member on its way, if it is due. True: `member` was changed. */
+/* Takes a member's next step towards voter, if one is due. True if `member` was changed. */
 static bool step(const struct replica *replica, const struct raft_status *status,
                  struct raft_member *member)
 {
     const struct peer *peer = peers_find(replica->peers, member->id);
     const struct raft_peer_status *known = status_of(status, member->id);
-    /* This holds also if it has formed: a leader may have failed before its change was committed. */
+    /* This applies even if the peer is no longer empty: a leader may have failed before its change was committed. */
     bool is_other = peer != NULL && peer->known && peer->incarnation != member->incarnation &&
                     replica->env.peer_is_connected(replica->env.context, member->id);
 

@@ -12,13 +12,13 @@ struct changes;
 struct changes *changes_new(void); /* NULL: no memory */
 void changes_free(struct changes *changes);
 
-/* Does one of the two; the other is NULL. ERR_OK: it has begun, or there is nothing to do.
- * ERR_NO_LEADER: this replica does not lead. ERR_MEMBERS_BUSY, ERR_NO_QUORUM: too early; the errors of
- * the request itself are ERR_INVALID, ERR_MEMBER_USED, ERR_ADDRESS_USED, ERR_MEMBER_NONE, ERR_LAST_VOTER, ERR_LIMIT and
+/* Executes `change` or `reconfig`; the other one is NULL. ERR_OK: the change has begun, or there is nothing to do.
+ * ERR_NO_LEADER: this replica does not lead. ERR_MEMBERS_BUSY, ERR_NO_QUORUM: too early; the errors of the request
+ * itself are ERR_INVALID, ERR_MEMBER_USED, ERR_ADDRESS_USED, ERR_MEMBER_NONE, ERR_LAST_VOTER, ERR_LIMIT and
  * ERR_BAD_VERSION; of a transfer also ERR_MEMBER_FULL and ERR_MEMBER_AWAY. */
 enum err changes_execute(const struct replica *replica, Wire__MembersChange *change,
                          const Wire__Reconfig *reconfig);
-/* The next step of a member that is on its way to be a voter. */
+/* Takes the next step for a member that is becoming a voter. */
 void changes_turn(const struct replica *replica);
 
 #endif

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How an ensemble begins, and how an empty replica comes to one (docs/consensus.md, "Forming an
- * ensemble"). Looked after in each turn by replica.c, which makes a new identity that of the replica.
+ * Founds an ensemble, and lets an empty replica join one (docs/consensus.md, "Forming an ensemble").
  *
  * Invariant: an ensemble is founded only by the configured replica with the lowest id, only while every
  * configured replica has said that its folder is empty.
@@ -14,7 +13,7 @@
 #include "common/logging.h"
 #include "server/ensemble/members.h"
 
-#define FORM_AGAIN_MS 500u /* an empty peer is told again after this */
+#define FORM_AGAIN_MS 500u /* interval for resending a Form to an empty peer */
 
 bool forming_found(const struct replica *replica, struct replica_identity *out)
 {

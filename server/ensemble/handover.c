@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Chooses who leads next. Called by changes.c, upkeep.c and replica.c; hands on to the core.
+ * Chooses the next leader and starts the transfer.
  */
 #include "server/ensemble/handover.h"
 

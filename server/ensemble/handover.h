@@ -7,8 +7,8 @@
 
 #include "server/base/state.h"
 
-/* The voter among these that is up and has most of the log; with `has_space`: and whose disk is not
- * low. 0: there is none. */
+/* Returns the active voter of `members` with the most log; with `has_space`, only one whose disk is not low. 0:
+ * none. */
 uint64_t handover_successor(const struct replica *replica, const struct raft_members *members,
                             bool has_space);
 /* The successor with space, or else one without. 0: there is none. */

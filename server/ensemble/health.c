@@ -48,7 +48,7 @@ static const char *trouble_of(const struct replica *replica, uint64_t id)
     return env->peer_trouble != NULL ? env->peer_trouble(env->context, id) : "";
 }
 
-/* A member that either this replica or the leader cannot reach is of no help when a third one fails. */
+/* A member is unreachable if this replica or the leader cannot reach it: it would not help if a third one failed. */
 static void look_at_link(const struct replica *replica, const struct peer *peer,
                          const struct progress *progress, struct health_member *out)
 {
@@ -121,7 +121,7 @@ static void look_at_members(const struct replica *replica, struct health *health
 
     health->spare_voters = -(int)(raft_members_voters(members) / 2 + 1);
     if (members_has_left(replica)) {
-        return; /* It hears nothing of the members any more. */
+        return; /* A removed replica gets no news of the members. */
     }
     health->member_count = members->count;
     for (size_t i = 0; i < members->count; i++) {
@@ -260,7 +260,7 @@ static void say_forming(const struct replica *replica, struct health *health)
     }
 }
 
-/* Whether the members that would complete a majority answer, but with another key. */
+/* True if the members that would complete a majority answer, but with another key. */
 static bool is_locked_out(const struct replica *replica, const struct health *health)
 {
     int strangers = 0;

@@ -14,7 +14,7 @@
 enum health_state {
     HEALTH_WORKS,
     HEALTH_AT_RISK,    /* it takes changes, and a member has a risk */
-    HEALTH_NO_CHANGES, /* this replica takes none: `refusal` says why */
+    HEALTH_NO_CHANGES, /* this replica refuses changes: `refusal` says why */
 };
 #define HEALTH_STATES 3u
 
@@ -40,7 +40,7 @@ struct health_member {
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
     bool has_clock;
-    int64_t clock_ahead_ms; /* of the time that the ensemble agrees on */
+    int64_t clock_ahead_ms; /* relative to the agreed time */
     bool has_lag;
     uint64_t lag_entries;
 };
@@ -56,7 +56,7 @@ struct health {
     enum health_state state;
     char summary[HEALTH_SUMMARY_BYTES]; /* "at risk: member 1 is unreachable since ..." */
     char refusal[HEALTH_TEXT_BYTES];    /* "": this replica takes changes */
-    int spare_voters;                   /* that may still fail; negative: no majority works */
+    int spare_voters; /* voters that may still fail; negative: no working majority */
     size_t member_count;
     struct health_member member[MEMBERS_MAX];
     size_t reason_count;
@@ -65,7 +65,7 @@ struct health {
 
 void health_judge(const struct replica *replica, struct health *out);
 
-/* Words for programs: "at_risk", "unreachable". */
+/* Machine-readable names: "at_risk", "unreachable". */
 const char *health_state_name(enum health_state state);
 const char *health_risk_name(enum health_risk risk);
 

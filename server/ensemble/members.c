@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who may talk to this replica, whom it dials, and when it knows that it was removed
- * (docs/consensus.md, "Members"). Handed hellos by replica_peer.c and looked after in each turn by
- * replica.c; changes.c changes the members.
+ * Decides which replicas may talk to this one and which it dials, and detects its removal (docs/consensus.md,
+ * "Members"). changes.c changes the members.
  *
  * Invariants:
- *   1. A vote or an acknowledgement counts for the incarnation among the members only: answers of
- *      another one never reach the core. Questions of a leader or a candidate do: a replica that lags
- *      behind does not know the members of today, and would never catch up if it refused them.
- *   2. A replica that is removed votes, and leads if it must, until the members without it are known
- *      to be committed: before that the others may need its vote. It mostly learns it from a hello,
- *      as nobody else talks to it any more.
+ *   1. A vote or an acknowledgement counts only for the incarnation listed in the members: answers of another one
+ *      never reach the core. Requests of a leader or candidate always do, because a lagging replica does not know
+ *      the current members and would never catch up if it refused them.
+ *   2. A removed replica keeps voting, and leads if it must, until it knows that its removal is committed: until
+ *      then the others may need its vote. It usually learns this from a hello, because no replica sends it anything
+ *      else.
  */
 #include "server/ensemble/members.h"
 
@@ -21,8 +20,8 @@
 #include "common/logging.h"
 
 struct members {
-    uint64_t index;     /* of the entry with the members that the peers were made for */
-    bool peers_changed; /* since the rim was told whom to dial */
+    uint64_t index;     /* the members entry that the peers were built from */
+    bool peers_changed; /* since env.members was last called */
     bool has_left;
 };
 
@@ -46,7 +45,7 @@ struct peer *peers_find(struct peers *peers, uint64_t id)
     return NULL;
 }
 
-/* ---- who is who ---- */
+/* ---- membership ---- */
 
 const struct raft_members *members_now(const struct replica *replica)
 {
@@ -74,7 +73,7 @@ const struct raft_members *members_committed(const struct replica *replica, uint
                                  : &replica->identity.founders;
 }
 
-/* ---- whom to dial ---- */
+/* ---- peers to dial ---- */
 
 static void add_missing(struct raft_members *to, const struct raft_members *from)
 {
@@ -98,7 +97,7 @@ static void add_guest(const struct replica *replica, const struct peer *peer,
     }
 }
 
-/* The members and the guests. A replica that is no member also dials those of its configuration. */
+/* Lists the members and the guests. A non-member also dials the replicas in its configuration file. */
 static void peers_wanted(const struct replica *replica, struct raft_members *out)
 {
     *out = (struct raft_members){.count = 0};
@@ -187,8 +186,8 @@ static void leave(const struct replica *replica, uint64_t index)
     replica->members->peers_changed = true; /* Nobody is dialed any more. */
 }
 
-/* Whether the own log says that members without this replica are committed. No id is used twice, so a replica
- * with an id up to last_id was a member. */
+/* True if the local log has committed members without this replica. No id is used twice, so an id up to last_id was
+ * once a member's. */
 static bool is_left_out(const struct replica *replica, const struct raft_status *status)
 {
     const struct raft_members *members = members_now(replica);
@@ -205,14 +204,14 @@ void members_take_hello(const struct replica *replica, const struct replica_hell
 
     if (hello->members_index <= own_index ||
         raft_members_find(members, replica->identity.id) == NULL) {
-        return; /* It knows older members than we do, or we have not been a member yet. */
+        return; /* The peer's members are not newer than ours, or we were never a member. */
     }
     for (size_t i = 0; i < hello->member_count; i++) {
         if (hello->member[i] == replica->identity.id) {
             return;
         }
     }
-    /* Both are committed, and theirs is the newer one: it is final. */
+    /* Both lists are committed and the peer's is newer, so the removal is final. */
     leave(replica, hello->members_index);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Members of an ensemble to ZooKeeper's text and back. Used by reconfig.c and zk/zk_reconfig.c.
+ * Converts the members of an ensemble to and from ZooKeeper's text format.
  */
 #include "server/ensemble/quorum_text.h"
 
@@ -10,10 +10,10 @@
 
 #include "common/parse.h"
 
-#define LINE_BYTES_MAX 1024u /* two addresses and what stands around them */
+#define LINE_BYTES_MAX 1024u /* two addresses and the rest of a line */
 #define SERVER_KEY     "server."
 #define VERSION_KEY    "version="
-#define EVERYWHERE     "0.0.0.0" /* where clients are taken that have no host */
+#define EVERYWHERE     "0.0.0.0" /* the host of a client address that has only a port */
 
 const struct quorum_server *quorum_servers_find(const struct quorum_servers *servers, uint64_t id)
 {
@@ -41,11 +41,11 @@ static enum err bad(struct buffer *error, const char *what, const char *why)
     return err == ERR_MEMORY ? err : ERR_INVALID;
 }
 
-/* A text on its way into pieces. */
+/* A text being split into pieces. */
 struct pieces {
     const uint8_t *text;
     size_t len;
-    const char *ends; /* of a piece, each of these */
+    const char *ends; /* the separator characters */
     size_t at;
 };
 
@@ -85,7 +85,8 @@ static bool next_piece(struct pieces *pieces, char *out, size_t out_bytes, bool 
     return true;
 }
 
-/* host:port, the host perhaps in brackets; what is behind it, or NULL. `out` gets it as it stands. */
+/* Copies the leading host:port to `out` unchanged; the host may be in brackets. Returns the rest of the text, or
+ * NULL. */
 static const char *take_address(const char *text, char *out)
 {
     const char *host_end = text[0] == '[' ? strchr(text, ']') : text;
@@ -109,7 +110,7 @@ static bool take_role(const char *text, bool *out_voter)
     return *out_voter || strcmp(text, "observer") == 0;
 }
 
-/* HOST:PORT:PORT, and perhaps :ROLE; participants need not say so. */
+/* Parses HOST:PORT:PORT and an optional :ROLE. The default role is participant. */
 static enum err take_server(const char *text, struct quorum_server *out, struct buffer *error)
 {
     const char *rest = take_address(text, out->address);
@@ -152,7 +153,7 @@ static enum err take_clients(const char *text, struct quorum_server *out, struct
                                            : bad(error, text, "is no PORT or HOST:PORT of clients");
 }
 
-/* A line, which is taken apart. */
+/* Parses one line and modifies it. */
 static enum err take_line(char *line, struct quorum_server *out, struct buffer *error)
 {
     char *equals = strchr(line, '=');

@@ -5,10 +5,10 @@
  *
  *     server.ID=HOST:PORT:PORT:ROLE;HOST:PORT
  *
- * with the ports for replicas and for elections, the role (participant or observer) and, behind the
- * semicolon, where it takes clients. Our replicas have one port for each other, so the second one is
- * written as 0, and whatever stands there is read over. (ZooKeeper's own reader, which its clients
- * share, refuses a line in which the two are the same.) Pure; any thread.
+ * with the ports for replicas and for elections, the role (participant or observer) and, after the semicolon, the
+ * address for clients. Our replicas use one port for both purposes, so the second port is written as 0 and ignored
+ * when read. (ZooKeeper's own reader, which its clients share, refuses a line in which the two are the same.) Pure;
+ * any thread.
  */
 #ifndef QUORUMFS_SERVER_ENSEMBLE_QUORUM_TEXT_H
 #define QUORUMFS_SERVER_ENSEMBLE_QUORUM_TEXT_H
@@ -25,7 +25,7 @@ struct quorum_server {
     uint64_t id;
     bool voter;
     char address[ADDRESS_BYTES_MAX + 1]; /* host:port for replicas */
-    char clients[ADDRESS_BYTES_MAX + 1]; /* host:port; "": it says nothing of it */
+    char clients[ADDRESS_BYTES_MAX + 1]; /* host:port; "": not given */
 };
 
 struct quorum_servers {
@@ -39,9 +39,9 @@ const struct quorum_server *quorum_servers_find(const struct quorum_servers *ser
 /* Appends the line. ERR_MEMORY, ERR_TOO_BIG. */
 enum err quorum_text_put(struct buffer *out, const struct quorum_server *server);
 
-/* Reads lines that end with a newline or a comma; of a line `version=...` nothing is kept. ERR_INVALID
- * with a sentence in `error`: not such a line, an id, address or port that cannot be, an id or an
- * address twice, more than MEMBERS_MAX. ERR_MEMORY. */
+/* Parses lines that end with a newline or a comma, and skips a line `version=...`. ERR_INVALID, with a sentence in
+ * `error`: a malformed line, an invalid id, address or port, a duplicate id or address, or more than MEMBERS_MAX
+ * servers. ERR_MEMORY. */
 enum err quorum_text_read(const uint8_t *text, size_t len, struct quorum_servers *out,
                           struct buffer *error);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leader's search for containers and nodes with a time to live that are due. Looked after once
- * per turn by replica.c; hands an operation to the log, which judges anew when it is applied.
+ * The leader searches for containers and nodes with a time to live that are due, and proposes their removal. The
+ * tree checks each node again when it applies the operation.
  */
 #include "server/ensemble/reap.h"
 
@@ -11,13 +11,13 @@
 
 #define REAP_PAUSE_MS 20u /* between two parts of one search */
 #define FOLLOW_MS \
-    1000u /* a follower notes the age of the ensemble so often, to go on from there as leader */
+    1000u /* a follower notes the ensemble's age this often, to continue from it as leader */
 
 struct reaper {
     uint64_t due_ms;      /* the next part of a search */
-    uint64_t after;       /* it goes on behind this ino */
-    uint64_t age_ms;      /* of the ensemble, as the tree told it last: */
-    uint64_t age_seen_ms; /* 0: not yet */
+    uint64_t after;       /* the search continues after this ino */
+    uint64_t age_ms;      /* the ensemble's age as last read from the tree */
+    uint64_t age_seen_ms; /* when that value was first seen; 0: not yet */
 };
 
 struct reaper *reaper_new(void)
@@ -41,7 +41,7 @@ static void note(void *arg, uint64_t ino)
     found->inos[found->count++] = ino;
 }
 
-/* The age of the ensemble: what was told last, and what has passed here since it was seen. */
+/* The age of the ensemble: the tree's value plus the local time since that value was first seen. */
 static uint64_t age_now(const struct replica *replica)
 {
     struct reaper *reaper = replica->reaper;
@@ -73,7 +73,7 @@ void reaper_turn(const struct replica *replica)
     }
     struct found found = {.count = 0};
     int64_t now = by_age ? (int64_t)age_ms : date_now(replica);
-    /* One part sees at most as many as one operation may name. */
+    /* One part finds at most as many nodes as one operation may name. */
     uint64_t last = tree_due(replica->tree, reaper->after, REAP_MAX, now, note, &found);
     if (found.count != 0) {
         Wire__ReapOp reap = WIRE__REAP_OP__INIT;
@@ -85,7 +85,7 @@ void reaper_turn(const struct replica *replica)
         op.reap = &reap;
         if (replica_propose_op(replica, &op) != ERR_OK) {
             reaper->due_ms = replica->now_ms + REAP_PAUSE_MS;
-            return; /* The same part again. */
+            return; /* Retry the same part later. */
         }
     }
     reaper->after = last;

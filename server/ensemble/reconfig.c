@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leader and /zookeeper/config. Looked after once per turn by replica.c, asked by changes.c; hands
- * an operation to the log.
+ * The leader keeps /zookeeper/config in step with the members.
  */
 #include "server/ensemble/reconfig.h"
 
@@ -13,11 +12,11 @@
 #include "common/version.h"
 #include "server/ensemble/members.h"
 
-#define LOOK_MS 100u /* the leader looks so often; at once when the members have changed */
+#define LOOK_MS 100u /* check interval; a change of members is checked at once */
 
 struct reconfig {
     uint64_t due_ms;
-    uint64_t index; /* of the members when it was looked at last */
+    uint64_t index; /* of the members at the last check */
 };
 
 struct reconfig *reconfig_new(void)
@@ -30,7 +29,7 @@ void reconfig_free(struct reconfig *reconfig)
     free(reconfig);
 }
 
-/* What the tree holds now. */
+/* Reads and parses the text in the tree. */
 static enum err read_told(const struct replica *replica, struct buffer *text,
                           struct quorum_servers *out_servers, uint64_t *out_version)
 {
@@ -44,13 +43,13 @@ static enum err read_told(const struct replica *replica, struct buffer *text,
     }
     buffer_done(&error);
     if (err == ERR_INVALID) {
-        out_servers->count = 0; /* It is of another program: to be written anew. */
+        out_servers->count = 0; /* Another program wrote the text; it will be rewritten. */
         err = ERR_OK;
     }
     return err;
 }
 
-/* Where a member takes clients, as it has said, or as the tree holds it of one that is away. */
+/* Returns a member's client address: the one it announced or, if it is away, the one in the tree. */
 static const char *clients_of(const struct replica *replica, const struct raft_member *member,
                               const struct quorum_servers *told)
 {
@@ -75,8 +74,8 @@ static bool is_loopback(const char *clients)
            parse_is_loopback(host);
 }
 
-/* A client on another host would look for its replicas on its own host. So addresses of the loopback are told only
- * while there are no others. */
+/* Publishes loopback addresses only if there are no others: a remote client would look for those replicas on its
+ * own host. */
 static void forget_loopback(struct quorum_servers *servers)
 {
     bool has_other = false;
@@ -122,8 +121,7 @@ enum err reconfig_servers(const struct replica *replica, const struct raft_membe
     return err;
 }
 
-/* Whether what the tree holds is what it should hold, which is appended to `wanted`. ERR_MEMBERS_BUSY:
- * a change is under way. */
+/* Appends the expected text to `wanted` and compares it with the tree's. ERR_MEMBERS_BUSY: a change is under way. */
 static enum err compare(const struct replica *replica, struct buffer *wanted, bool *out_same,
                         uint64_t *out_version)
 {
@@ -175,7 +173,7 @@ void reconfig_turn(const struct replica *replica)
     if (replica->now_ms < replica->reconfig->due_ms && index == replica->reconfig->index) {
         return;
     }
-    /* What is not done now, for whatever reason, is tried again. */
+    /* Any failure is retried at the next check. */
     replica->reconfig->due_ms = replica->now_ms + LOOK_MS;
     replica->reconfig->index = index;
     if (compare(replica, &wanted, &same, &version) == ERR_OK && !same) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends and takes the reports of replicas. Older releases read only the two flags about space in a report, and send
- * one only when their disk is low.
+ * Sends and receives the reports of replicas. Older releases read only the two flags about space in a report, and
+ * send one only when their disk is low.
  *
  * Invariant: delays are counted in rounds, not in time, so a leader that was paused blames no follower.
  */
@@ -18,7 +18,7 @@
 
 #define ROUND_MS    1000u
 #define SILENT_MS   3000u /* a peer that should speak is unreachable after this silence */
-#define LATE_ROUNDS 5u    /* an entry that is missing for so many rounds is late */
+#define LATE_ROUNDS 5u    /* an entry missing for this many rounds is late */
 
 struct reports {
     uint64_t round_due_ms;
@@ -202,7 +202,7 @@ void reports_hurry(const struct replica *replica)
     replica->reports->is_due = true;
 }
 
-/* ---- taking ---- */
+/* ---- receiving ---- */
 
 void reports_heard(const struct replica *replica, struct peer *peer)
 {
@@ -247,7 +247,7 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     return ERR_OK;
 }
 
-/* ---- looking ---- */
+/* ---- queries ---- */
 
 struct absence reports_absence(const struct replica *replica, const struct peer *peer)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replicas report to each other once a second: version, disk and clock, and from the leader how far each member is.
- * health.h judges the reports. Thread of the loop.
+ * Replicas report to each other once a second: version, disk and clock, and from the leader the progress of each
+ * member. health.h judges the reports. Thread of the loop.
  */
 #ifndef QUORUMFS_SERVER_ENSEMBLE_REPORTS_H
 #define QUORUMFS_SERVER_ENSEMBLE_REPORTS_H
@@ -19,8 +19,8 @@ struct absence {
 /* The leader's view of one member. */
 struct progress {
     uint64_t id;
-    bool has_lag;         /* false: it has not answered this leader */
-    uint64_t lag_entries; /* of the leader's log that it lacks */
+    bool has_lag;         /* false: the member has not answered this leader */
+    uint64_t lag_entries; /* entries of the leader's log that it lacks */
     bool is_behind;       /* it lacks an entry that is some seconds old */
     struct absence absence;
 };
@@ -32,16 +32,16 @@ void reports_free(struct reports *reports);
 void reports_turn(const struct replica *replica, int64_t clock_ns);
 /* The next turn sends a report. */
 void reports_hurry(const struct replica *replica);
-/* The peer has shown a sign of life. It counts only while this replica can answer. */
+/* Records a sign of life of the peer. It counts only while this replica can answer. */
 void reports_heard(const struct replica *replica, struct peer *peer);
 /* ERR_MALFORMED: the report has too many members. */
 enum err reports_take(const struct replica *replica, struct peer *from, const Wire__Report *report);
 
-/* As this replica sees the peer. */
+/* Returns the peer's reachability as this replica sees it. */
 struct absence reports_absence(const struct replica *replica, const struct peer *peer);
 /* False: there is no leader, or the leader is of a release that reports nothing. */
 bool reports_progress(const struct replica *replica, uint64_t id, struct progress *out);
-/* Whether the leader has had an entry for some seconds that no majority has saved. */
+/* True if the leader has had an entry for some seconds that no majority has saved. */
 bool reports_commits_hang(const struct replica *replica);
 
 #endif

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How much of the log is kept, which peers need a snapshot instead, and what is done when space is low
- * or the disk is slow (docs/consensus.md, "Disk space"). Handed the log's
- * reports by the rim and looked after once per turn by replica.c; hands on to the core and the rim.
+ * Compacts the log, requests snapshots for peers, and reacts to a full or slow disk (docs/consensus.md, "Disk
+ * space").
  *
- * Invariant: nothing is removed from the log that the store would need again after a crash now: only
- * entries up to the durable applied index go.
+ * Invariant: compaction removes only entries up to the durable applied index, because the store needs the later ones
+ * after a crash.
  */
 #include "server/ensemble/upkeep.h"
 
@@ -18,19 +17,19 @@
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
 
-#define COMPACT_MS      1000u  /* the length of the log is looked at so often */
+#define COMPACT_MS      1000u  /* interval of the compaction check */
 #define SLOW_SYNC_MS    500u   /* a leader whose disk takes longer than this hands over */
 #define SLOW_AGAIN_MS   10000u /* but not twice within this */
-#define STUCK_MS        2000u /* applies nothing for so long on a full disk: clients go elsewhere */
-#define SPACE_BELIEF_MS 5000u /* what a peer said of its space counts so long */
+#define STUCK_MS        2000u  /* clients must move if a full disk blocks applying this long */
+#define SPACE_BELIEF_MS 5000u  /* a peer's space report is valid this long */
 
 struct upkeep {
     uint64_t compact_due_ms;
-    bool low_space;         /* of the own disk */
+    bool low_space;         /* of the local disk */
     bool refuses_growth;    /* low, leading, and nobody with space can lead */
-    uint64_t slow_ms;       /* handed over for a slow disk then; 0: never */
-    uint64_t leader_commit; /* when it was looked at last */
-    uint64_t stuck_index;   /* applied since stuck_ms */
+    uint64_t slow_ms;       /* time of the last handover for a slow disk; 0: never */
+    uint64_t leader_commit; /* the commit index at the last check */
+    uint64_t stuck_index;   /* the applied index, unchanged since stuck_ms */
     uint64_t stuck_ms;
 };
 
@@ -64,7 +63,7 @@ static void compact(const struct replica *replica)
     uint64_t durable =
         PLANT(COMPACT_UNFLUSHED, replica->applied_index, tree_durable_index(replica->tree));
 
-    /* While all is told of an entry it may be durable, but does not count as applied (server/telling.c). */
+    /* While its notifications are sent, an entry may be durable but not yet count as applied (server/telling.c). */
     durable = durable < replica->applied_index ? durable : replica->applied_index;
     if (index > durable + 1) {
         index = durable + 1;
@@ -102,7 +101,7 @@ bool upkeep_refuses_growth(const struct replica *replica)
     return leader != NULL && leader->refuses_growth && upkeep_is_low(replica, leader->id);
 }
 
-/* A leader without space hands over, or refuses what grows if nobody can take over. */
+/* A leader without space hands over, or refuses growing writes if no voter can take over. */
 static void leave_low_disk(const struct replica *replica)
 {
     struct upkeep *upkeep = replica->upkeep;
@@ -124,7 +123,7 @@ static void leave_low_disk(const struct replica *replica)
     }
 }
 
-/* Whether the store has taken nothing for long: clients would wait for ever for what is committed. */
+/* True if a full disk has blocked applying for long. Clients would wait for ever for committed entries. */
 static bool is_stuck(const struct replica *replica)
 {
     struct upkeep *upkeep = replica->upkeep;
