@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl acl: what ZooKeeper's clients may do with a node.
+ * quorumctl acl: shows or sets the ZooKeeper ACL of a node.
  */
 #include <stdio.h>
 #include <string.h>

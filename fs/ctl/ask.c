@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * From a command to the ensemble and back: one question at a time, on a loop of its own. Called by
- * the files of the commands; hands on to fs/client.
+ * Connects quorumctl to the ensemble and makes blocking requests, one at a time, on its own event
+ * loop.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -87,10 +87,10 @@ void ctl_catch_signals(struct ctl *ctl)
 struct question {
     bool done;
     enum err err;
-    Wire__Answer **out; /* NULL: nobody wants the answer */
+    Wire__Answer **out; /* NULL: the caller does not want the answer */
 };
 
-/* The answer of a client is valid during the callback only. */
+/* An answer from fs/client is valid only during its callback, hence the copy. */
 enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out)
 {
     struct buffer bytes = {0};
@@ -133,7 +133,7 @@ enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
     while (!question.done) {
         if (ctl->hurry && call != NULL) {
             client_cancel(ctl->client, call);
-            call = NULL; /* Once. */
+            call = NULL; /* Cancel only once. */
         }
         (void)uv_run(&ctl->loop, UV_RUN_ONCE);
     }

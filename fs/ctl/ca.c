@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl ca: certificates to try out TLS with ZooKeeper's clients, without an authority of one's own. All are files
- * in one folder; that of the authority is made with the first certificate. Asks no replica.
+ * quorumctl ca: makes certificates for trying out TLS with ZooKeeper clients, for users who have no certificate
+ * authority. All files are in one folder. The authority is created with the first certificate. No replica is contacted.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -24,7 +24,7 @@
 #define AUTHORITY     "ca" /* its files are ca.pem and ca.key */
 #define CANNOT        "OpenSSL cannot make a certificate"
 #define VALID_S       (365L * 24 * 3600)
-#define WRONG_CLOCK_S (24L * 3600) /* by so much clocks may go wrong */
+#define WRONG_CLOCK_S (24L * 3600) /* tolerated clock skew */
 
 struct identity {
     X509 *certificate;
@@ -58,7 +58,7 @@ static bool complain(const char *file, const char *reason)
 
 /* ---- files ---- */
 
-/* NULL: said on stderr. */
+/* NULL: reported on stderr. */
 static FILE *open_file(const char *name, int flags)
 {
     bool makes = (flags & O_CREAT) != 0;
@@ -82,7 +82,8 @@ static bool close_written(FILE *file, const char *name, bool is_written)
     return is_written;
 }
 
-/* Two new files: the key for its owner alone, the certificate for all. False: said on stderr, and there is none. */
+/* Creates two files: the key, readable only by its owner, and the certificate, readable by all. False: reported on
+ * stderr, and neither is left. */
 static bool write_identity(const char *name, const struct identity *identity)
 {
     const struct file_name files[] = {file_name(name, ".key"), file_name(name, ".pem")};
@@ -104,7 +105,7 @@ static bool write_identity(const char *name, const struct identity *identity)
     return is_written;
 }
 
-/* False: said on stderr. */
+/* False: reported on stderr. */
 static bool read_identity(const char *name, struct identity *out)
 {
     const struct file_name files[] = {file_name(name, ".key"), file_name(name, ".pem")};
@@ -139,7 +140,7 @@ static bool extend(X509 *certificate, X509 *issuer, int nid, const char *value)
     return is_there;
 }
 
-/* A new key and its certificate. issuer NULL: an authority, which has signed its own; names NULL: a client. */
+/* Makes a key and its certificate. issuer NULL: a self-signed authority; names NULL: a client. */
 static bool make_identity(const char *name, const struct identity *issuer, const char *names,
                           struct identity *out)
 {
@@ -172,7 +173,7 @@ static bool make_identity(const char *name, const struct identity *issuer, const
            X509_sign(certificate, issuer->key, EVP_sha256()) != 0;
 }
 
-/* The authority of the folder, which is made if there is none. */
+/* Loads the folder's authority, or creates it. */
 static bool open_authority(struct identity *out)
 {
     if (access(AUTHORITY ".key", F_OK) == 0) {
@@ -184,7 +185,7 @@ static bool open_authority(struct identity *out)
 
 /* ---- the command ---- */
 
-/* What a server is called: by its name and as localhost, and these. ERR_MEMORY. */
+/* Lists a server's subject alternative names: localhost and `names`. ERR_MEMORY. */
 static enum err list_names(int count, char **names, struct buffer *out)
 {
     enum err err = buffer_printf(out, "DNS:localhost,IP:127.0.0.1,IP:::1");
@@ -245,7 +246,7 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
     return CTL_OK;
 }
 
-/* The service must read the key of its certificate, in whichever folder. The authority's key stays root's. */
+/* The service must be able to read the key of its certificate, in any folder. Root keeps the authority's key. */
 static bool give_to_service(const char *name)
 {
     const struct file_name key = file_name(name, ".key");
@@ -255,7 +256,7 @@ static bool give_to_service(const char *name)
            complain(key.text, strerror(errno));
 }
 
-/* False: said on stderr. */
+/* False: reported on stderr. */
 static bool make(const char *name, const char *names)
 {
     struct identity authority = {.key = NULL};

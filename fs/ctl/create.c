@@ -10,7 +10,7 @@
 #include "common/path.h"
 #include "fs/ctl/node.h"
 
-/* Makes the directories above that are not there yet. */
+/* Creates the missing ancestors of `path`. */
 static enum err create_parents(struct ctl *ctl, const struct buffer *path, uint32_t mask)
 {
     const struct node parent = {.kind = WIRE__KIND__KIND_DIR, .mode = 0777 & ~mask};
@@ -29,7 +29,7 @@ static enum err create_parents(struct ctl *ctl, const struct buffer *path, uint3
     return failed != ERR_OK ? failed : err;
 }
 
-/* The path of the new node. With -s it has a number behind its name. */
+/* Prints the path of the new node, which with -s ends in the sequence number. */
 static void print_made(const struct ctl *ctl, const struct buffer *path, const Wire__Answer *answer)
 {
     struct buffer made = {0};
@@ -60,7 +60,7 @@ static void print_made(const struct ctl *ctl, const struct buffer *path, const W
     buffer_done(&made);
 }
 
-/* ---- an ephemeral node lives as long as we do ---- */
+/* ---- an ephemeral node lives as long as this command ---- */
 
 static enum ctl_exit hold(struct ctl *ctl, const char *argument)
 {
@@ -77,7 +77,8 @@ static enum ctl_exit hold(struct ctl *ctl, const char *argument)
 
 /* ---- the command ---- */
 
-/* What may have children: a container is a directory, what has a time to live may have data too. */
+/* The kind of the new node. A container is a directory; a node with a time to live is plain, so it may have data
+ * too. */
 static Wire__Kind kind_of(const struct ctl *ctl)
 {
     if (ctl->given['l']) {
@@ -126,7 +127,7 @@ static enum ctl_exit take_node(struct ctl *ctl, int argc, char **argv, struct no
     return ctl_end(ctl, argv[0], err);
 }
 
-/* In the session of ctl. */
+/* Creates the node in the session of `ctl`. */
 static enum ctl_exit make(struct ctl *ctl, const char *argument, const struct node *node)
 {
     const struct buffer *path = &ctl->path;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * From argv to one command: options, help, the table of commands, what is said when it fails.
- * Called by main.c; hands on to the file of the command.
+ * Parses the command line and dispatches to a command. Has the table of commands, the help and the
+ * error messages.
  */
 #include "fs/ctl/ctl.h"
 
@@ -22,7 +22,7 @@
 #define TIMEOUT_S_DEFAULT 10u
 #define TIMEOUT_S_MAX     86400u
 
-/* Options that each command knows; beyond the letters. */
+/* Options common to all commands. Their values lie above all letters. */
 enum global_option {
     OPTION_SERVER = 256,
     OPTION_MOUNT,
@@ -80,7 +80,7 @@ static const char general_tail[] =
     "\n"
     "Exit status: 0 done, 1 failed, 2 wrong usage.\n";
 
-/* ---- what is said ---- */
+/* ---- messages ---- */
 
 enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
 {
@@ -99,8 +99,7 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     return CTL_USAGE;
 }
 
-/* The text of an error. There are special ones for an ensemble that does not answer and for a
- * bad path. */
+/* Formats an error. An unreachable ensemble and a bad path get special messages. */
 static enum err failure_text(const struct ctl *ctl, const char *path, enum err err,
                              struct buffer *out)
 {
@@ -208,7 +207,7 @@ static enum ctl_exit take_servers(struct ctl *ctl)
     return code;
 }
 
-/* What to do with an option. CTL_OK with *out_done: help or version was printed. */
+/* Handles a global option. CTL_OK with *out_done: help or version was printed. */
 static enum ctl_exit take_global(struct ctl *ctl, int option, bool *out_done)
 {
     uint64_t seconds = 0;
@@ -310,7 +309,7 @@ static enum ctl_exit take_own(struct ctl *ctl, int letter)
     return CTL_OK;
 }
 
-/* Takes options up to the command, or all of the command's. *out_first: the first argument. */
+/* Parses the options before the command or, once it is known, the command's own. *out_first: the first argument. */
 static enum ctl_exit take_options(struct ctl *ctl, int argc, char **argv, int *out_first,
                                   bool *out_done)
 {
@@ -319,7 +318,7 @@ static enum ctl_exit take_options(struct ctl *ctl, int argc, char **argv, int *o
     enum ctl_exit code = CTL_OK;
 
     fill_tables(ctl->command, &tables);
-    optind = 0; /* glibc: begin anew. */
+    optind = 0; /* glibc: restart the scan. */
     opterr = 0;
     while (code == CTL_OK && !*out_done &&
            (option = getopt_long(argc, argv, tables.letters, tables.longs, NULL)) != -1) {
@@ -347,7 +346,7 @@ static const struct command *find_command(const char *name)
     return NULL;
 }
 
-/* Both rounds of options, then the command. */
+/* Parses the options before and after the command's name, then runs the command. */
 static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
 {
     int first = 0;

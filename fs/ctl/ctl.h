@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the commands of quorumctl share: one process runs one command, once.
+ * State and helpers that the commands of quorumctl share. One process runs one command, once.
  */
 #ifndef QUORUMFS_CTL_H
 #define QUORUMFS_CTL_H
@@ -22,15 +22,15 @@
 /* Exit codes. */
 enum ctl_exit {
     CTL_OK = 0,
-    CTL_FAILED = 1, /* said on stderr */
+    CTL_FAILED = 1, /* reported on stderr */
     CTL_USAGE = 2,
-    /* Of the commands that run a program. They return the exit code of the program as it is. */
-    CTL_NOT_GOT = 122,   /* the lock, in the time given */
-    CTL_LOST = 123,      /* the lock, and the program was ended */
-    CTL_BROKEN = 125,    /* it failed before the program ran, or could not watch it to its end */
-    CTL_NOT_RUN = 126,   /* the program is there and cannot be run */
+    /* For commands that run a program. They pass the program's own exit code on unchanged. */
+    CTL_NOT_GOT = 122,   /* the lock was not acquired in time */
+    CTL_LOST = 123,      /* the lock was lost, and the program was terminated */
+    CTL_BROKEN = 125,    /* quorumctl failed before the program ran, or while supervising it */
+    CTL_NOT_RUN = 126,   /* the program exists but cannot be run */
     CTL_NOT_FOUND = 127, /* there is no such program */
-    CTL_SIGNAL = 128,    /* and the number of the signal that ended the program, or the wait */
+    CTL_SIGNAL = 128,    /* plus the number of the signal that ended the program or the wait */
 };
 
 #define CTL_OPTIONS_MAX   12u
@@ -40,8 +40,9 @@ enum ctl_exit {
 
 /* An option of one command. */
 struct ctl_option {
-    char letter; /* 0 ends the list; how `given` and `value` find it. Below ' ': not a letter of the
-                    command line, the option has its long name only */
+    /* Index into `given` and `value`; 0 ends the list. Below ' ': the option has only a long
+     * name. */
+    char letter;
     const char *long_name; /* NULL: none */
     bool has_value;
 };
@@ -49,33 +50,33 @@ struct ctl_option {
 struct ctl {
     const struct command *command;
     const char *servers;  /* "" until it is known */
-    const char *key_file; /* with the key of this host; NULL: it has none */
-    bool key_given;       /* by --key, which that of a mount does not replace */
+    const char *key_file; /* this host's key; NULL: none */
+    bool key_given;       /* --key was given; it overrides a mount's key */
     bool json;
     uint32_t timeout_ms;
-    bool given[128];                    /* options of the command, by letter */
-    const char *value[128];             /* and their values, the last ones */
-    const char *list[CTL_LIST_MAX + 1]; /* all values of the option `many` of the command, ended
-                                           by a NULL */
+    bool given[128];        /* options of the command, by letter */
+    const char *value[128]; /* their last values */
+    /* all values of the command's option `many`, NULL-terminated */
+    const char *list[CTL_LIST_MAX + 1];
     size_t list_count;
-    bool dashes;       /* -- stood before what is left */
+    bool dashes;       /* -- preceded the remaining arguments */
     const char *mount; /* of --mount */
-    bool hurry;        /* ctl_ask gives up: ERR_CANCELED, or ERR_OK if the answer came first */
+    bool hurry; /* stop waiting: ctl_ask returns ERR_CANCELED, or ERR_OK if the answer came first */
     uv_signal_t signals[CTL_SIGNALS]; /* of ctl_catch_signals */
-    struct buffer servers_found;      /* of the mount that was named */
-    struct buffer key_found;          /* the same: its key file */
+    struct buffer servers_found;      /* servers of the mount that was named */
+    struct buffer key_found;          /* key file of that mount */
     struct buffer mountpoint;         /* paths below it are paths of the tree; empty: none */
-    struct buffer subtree;            /* which directory of the tree it shows */
-    struct buffer path;               /* of ctl_open */
-    bool places_known;                /* --server or --mount says which ensemble to ask */
+    struct buffer subtree;            /* the directory of the tree that is mounted there */
+    struct buffer path;               /* set by ctl_open */
+    bool places_known;                /* --server or --mount has chosen the ensemble */
     uv_loop_t loop;
     bool loop_open;
     struct client *client;
-    Wire__Answer
-        *waiting; /* of `status`: the health of a replica that does not serve; NULL: none */
+    /* for `status`: the health report of a replica that is not serving; NULL: none */
+    Wire__Answer *waiting;
 };
 
-/* A command. Its file ends with this struct. */
+/* A command. Each is defined at the end of its file. */
 struct command {
     const char *name;
     const char *arguments; /* for the usage line */
@@ -119,7 +120,7 @@ extern const struct command command_slow;
 
 /* ---- ctl.c ---- */
 
-/* The whole program. */
+/* The main function of quorumctl. */
 int ctl_main(int argc, char **argv);
 
 /* One line on stderr and "Try ... --help". Returns CTL_USAGE. */
@@ -130,48 +131,48 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
  * `path` may be NULL. Returns the command's exit code for it. */
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err);
 
-/* The same; with --json the error is added to `object`, which is freed. NULL: a new one. */
+/* Like ctl_fail, but with --json adds the error to `object`, which is freed. NULL: a new object. */
 enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, json_t *object);
 
-/* That exit code. */
+/* The command's exit code for a failure. */
 enum ctl_exit ctl_failed(const struct ctl *ctl);
 
-/* The same at the end of a command: CTL_OK without an error. */
+/* CTL_OK if `err` is ERR_OK, else ctl_fail. */
 enum ctl_exit ctl_end(const struct ctl *ctl, const char *path, enum err err);
 
-/* The value of -v VERSION, for the fields of an operation. False: said on stderr, CTL_USAGE. */
+/* Parses -v VERSION into the fields of an operation. False: reported on stderr; exit with CTL_USAGE. */
 bool ctl_version(const struct ctl *ctl, protobuf_c_boolean *out_given, uint32_t *out_version);
 
 /* ---- ask.c ---- */
 
-/* Connects; `session`: for writes. False: said on stderr. Once. */
+/* Connects, with a session if the command writes. Call once. False: reported on stderr. */
 bool ctl_connect(struct ctl *ctl, bool session);
 
-/* The same with more of the options of a client; servers and program are filled in here. */
+/* Like ctl_connect, with full client options; servers and program are filled in here. */
 bool ctl_connect_as(struct ctl *ctl, const struct client_options *options);
 
-/* Begins a command about a node: puts its path of the tree into ctl->path and connects. False:
- * said on stderr. */
+/* Starts a command on a node: resolves `argument` into ctl->path and connects. False: reported on
+ * stderr. */
 bool ctl_open(struct ctl *ctl, const char *argument, bool session);
 
 /* From now on INT, TERM and HUP set ctl->hurry instead of ending the program. After ctl_connect. */
 void ctl_catch_signals(struct ctl *ctl);
 
-/* Waits a moment: between two looks whether something has ended. */
+/* Runs the loop for a moment; the pause between two polls. */
 void ctl_pause(struct ctl *ctl);
 
-/* Asks and waits. With ERR_OK *out is a copy of the answer, for ctl_free; NULL else. `out` may be NULL. */
+/* Sends a request and waits. With ERR_OK *out is a copy of the answer, for ctl_free; else NULL. `out` may be NULL. */
 enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
 
-/* *out is for ctl_free. ERR_MEMORY: it is NULL. */
+/* Copies an answer into *out, for ctl_free. ERR_MEMORY: *out is NULL. */
 enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out);
 void ctl_free(Wire__Answer *answer); /* NULL is fine */
 
-/* All of standard input, or the text itself if it is not "-". ERR_FILE_TOO_BIG above bytes_max. */
+/* Reads standard input if `text` is "-", else takes the text itself. ERR_FILE_TOO_BIG above bytes_max. */
 enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out);
 
-/* The whole data of one version of a node, in `data`. *out: an answer with its attr, for ctl_free;
- * NULL or set also with an error. (get.c) */
+/* Reads all data of one version of a node into `data`. *out: an answer with the node's attr, for
+ * ctl_free; it may be set even after an error. (get.c) */
 enum err ctl_read_data(struct ctl *ctl, const struct buffer *path, struct buffer *data,
                        Wire__Answer **out);
 
@@ -180,17 +181,17 @@ void ctl_close(struct ctl *ctl);
 
 /* ---- place.c ---- */
 
-/* --mount PATH: which ensemble that mount shows. False: said on stderr. */
+/* Handles --mount PATH: selects the ensemble that is mounted there. False: reported on stderr. */
 bool ctl_use_mount(struct ctl *ctl, const char *path);
 
-/* From an argument to a path of the tree, in `out` (a C string). ERR_BAD_NAME, ERR_NAME_TOO_LONG.
- * Without --server and --mount, a path in a mount of ours means that ensemble. Before
- * ctl_connect. */
+/* Converts an argument to a path in the tree, as a C string in `out`. ERR_BAD_NAME,
+ * ERR_NAME_TOO_LONG. Without --server and --mount, a path inside a quorumfs mount also selects that
+ * mount's ensemble. Call before ctl_connect. */
 enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out);
 
 /* ---- print.c ---- */
 
-/* Unprintable bytes and backslashes as \xNN, so that a name is one line; UTF-8 stays. */
+/* Prints a name on one line: unprintable bytes and backslashes become \xNN, UTF-8 is kept. */
 void ctl_print_name(const void *bytes, size_t len);
 
 /* Puts the bytes under `key` as text if they are UTF-8, else under `key`_hex. */

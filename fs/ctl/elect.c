@@ -2,8 +2,8 @@
  *
  * quorumctl elect: runs a program while this candidate leads.
  *
- * Who has the lock of the directory leads; its node `leader` there tells others who that is. Lock and
- * node belong to one session, so they go at once.
+ * The holder of the directory's lock is the leader and announces itself in the node `leader` there.
+ * Lock and node belong to one session, so they disappear together.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +17,7 @@ enum {
 };
 
 struct electing {
-    struct keeper keeper; /* the first member: handed to campaign_and_run */
+    struct keeper keeper; /* must be first: campaign_and_run casts it back */
     struct queue_wanted wanted;
     struct registration leader;
 };
@@ -32,7 +32,7 @@ static enum err fill_leader(struct electing *electing, uint64_t fence)
                          (long)electing->keeper.front.pid, (unsigned long long)fence);
 }
 
-/* ERR_SESSION_EXPIRED: the caller begins anew. */
+/* ERR_SESSION_EXPIRED: the caller starts over. */
 static enum err campaign(struct electing *electing, struct queue_lock *lock)
 {
     struct keeper *keeper = &electing->keeper;
@@ -72,7 +72,7 @@ static enum ctl_exit campaign_and_run(struct keeper *keeper)
     return code;
 }
 
-/* Without a program: who leads. */
+/* Prints the current leader; used when no program is given. */
 static enum ctl_exit show(struct ctl *ctl, const struct buffer *path)
 {
     struct buffer data = {0};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See family.h. Used by keeper.c, and by front.c in place of a keeper that is gone.
+ * Reaps and kills a program and its descendants. See family.h.
  */
 #include "fs/ctl/family.h"
 
@@ -17,8 +17,8 @@
 #include "common/parse.h"
 #include "fs/ctl/ctl.h"
 
-/* Calls `each` for every child of the main thread, which alone forks and adopts. Their number; -1: a
- * kernel without CONFIG_PROC_CHILDREN. */
+/* Calls `each` for every child of the main thread, the only thread that forks and adopts. Returns
+ * their number; -1: the kernel lacks CONFIG_PROC_CHILDREN. */
 static int each_child(void (*each)(pid_t child))
 {
     char path[64];
@@ -62,7 +62,7 @@ void family_begin(struct family *family)
 
 void family_reap(struct family *family)
 {
-    /* Only the group is killed: there may be children that we had before. */
+    /* Unless `alone`, wait only for the program's group: this process has unrelated children. */
     pid_t which = family->alone ? -1 : -family->head;
     int status = 0;
     pid_t child = 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See flight.h. Called by the files of the commands; hands on to fs/client.
+ * Counts the changes in flight and collects their errors. See flight.h.
  */
 #include "fs/ctl/flight.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes of one command that are in flight together: one after the other, each would wait for a disk. They are
+ * Pipelines the changes of one command, so that they do not each wait for a disk flush. They are
  * applied in the order in which they were started.
  */
 #ifndef QUORUMFS_CTL_FLIGHT_H
@@ -10,13 +10,13 @@
 
 struct flight {
     struct ctl *ctl;
-    enum err harmless; /* what a change fails with if others have made it already */
+    enum err harmless; /* error to ignore: another client has already made the change */
     size_t count;      /* not answered yet */
     uint64_t done;     /* how many changes were made here */
-    enum err err; /* of the first that failed; ERR_TIMEOUT, an unknown outcome, before all others */
+    enum err err;      /* the first error; ERR_TIMEOUT (unknown outcome) overrides any other */
 };
 
-/* Waits while too many are in flight. An error: it was not sent. */
+/* Sends a change, waiting first if too many are in flight. After an error it was not sent. */
 enum err flight_start(struct flight *flight, Wire__Request *request);
 
 /* Waits for all answers. Returns flight->err. */

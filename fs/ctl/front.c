@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The process that the user sees. Called by lock.c, run.c, elect.c; hands on to the keeper by fork,
- * signals and a page of shared memory. Waits for signals and for nothing else.
+ * The front: the process that the user started. It forks the keeper and communicates with it through signals and a page
+ * of shared memory. While the keeper runs, the front waits only for signals.
  */
 #include "fs/ctl/front.h"
 
@@ -20,7 +20,7 @@
 #define WAIT_MS_MAX 3600000u /* the wait when nothing is due */
 #define REAP_MS     100u     /* killed processes need much less to end */
 
-#define END_SESSION_MS 3000u /* to reach an ensemble for it */
+#define END_SESSION_MS 3000u /* time to reach the ensemble and close the session */
 
 /* How a keeper ended. */
 struct outcome {
@@ -41,7 +41,7 @@ sigset_t front_signals(void)
     return set;
 }
 
-/* The next of these signals, all blocked; 0: none until `until_ms` (CLOCK_BOOTTIME). */
+/* Waits for a signal of `set`, which must be blocked. 0: none came before `until_ms` (CLOCK_BOOTTIME). */
 static int next_signal(const sigset_t *set, uint64_t until_ms)
 {
     uint64_t now_ms = clock_boottime_ms();
@@ -54,7 +54,7 @@ static int next_signal(const sigset_t *set, uint64_t until_ms)
     return number > 0 ? number : 0;
 }
 
-/* Until the keeper has ended. */
+/* Forwards signals until the keeper has ended. Kills a frozen keeper. */
 static struct outcome attend(const struct front *front, pid_t keeper)
 {
     const sigset_t set = front_signals();
@@ -75,7 +75,7 @@ static struct outcome attend(const struct front *front, pid_t keeper)
     }
 }
 
-/* Ends what a keeper left. */
+/* Kills the processes that a dead keeper left behind. */
 static void end_program(const struct front *front, struct family *family)
 {
     sigset_t set;
@@ -151,7 +151,7 @@ static enum ctl_exit judge(struct ctl *ctl, const struct front *front,
     return CTL_BROKEN;
 }
 
-/* The two ends of a pipe, and a keeper on one of them. -1: failed. */
+/* Creates the pipe and forks the keeper. Returns as fork does. */
 static pid_t part(struct front *front, int *out_held)
 {
     int ends[2] = {-1, -1};
@@ -190,7 +190,7 @@ static void front_init(struct front *front)
     front->ignores_pipe =
         sigaction(SIGPIPE, NULL, &pipe_action) == 0 && pipe_action.sa_handler == SIG_IGN;
     (void)signal(SIGCHLD, SIG_DFL);
-    /* It may take the terminal and write from the background. */
+    /* Block SIGTTOU, so that front and keeper can take the terminal and write from the background. */
     (void)sigaddset(&blocked, SIGTTOU);
     (void)sigprocmask(SIG_BLOCK, &blocked, &front->mask);
 }

@@ -7,9 +7,9 @@
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
 
-#define TRIES_MAX 100u /* each time the node changed between two parts of its data */
+#define TRIES_MAX 100u /* restarts because the node changed between two reads */
 
-/* One part. ERR_BAD_VERSION: another version than the parts before. */
+/* Reads the next part. ERR_BAD_VERSION: the node has changed since the earlier parts. */
 static enum err read_part(struct ctl *ctl, const struct buffer *path, struct buffer *data,
                           Wire__Answer **attr_answer)
 {
@@ -30,7 +30,7 @@ static enum err read_part(struct ctl *ctl, const struct buffer *path, struct buf
         err = buffer_append(data, answer->data.data, answer->data.len);
     }
     if (err == ERR_OK && answer->data.len == 0 && data->len < answer->attr->data_bytes) {
-        err = ERR_MALFORMED; /* It would never end. */
+        err = ERR_MALFORMED; /* The loop would never end. */
     }
     ctl_free(*attr_answer);
     *attr_answer = answer;

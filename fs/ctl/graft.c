@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See graft.h. Many nodes go in one transaction, directory by directory, each before what lies in it. What a directory
- * had is given back to it when all nodes are there, as each child changes it, and a default ACL or a lifetime would
- * change the children.
+ * Copies a subtree of a snapshot into the ensemble; see graft.h. Nodes are batched into transactions, directory by
+ * directory, parents first. A directory's metadata is restored only after all nodes exist: each new child changes it,
+ * and a default ACL or a lifetime would affect the children.
  *
- * Several transactions are on their way at once, and may be applied in any order: after a change of leader they are sent
- * again. So what depends on others waits for the end of all (settle).
+ * Several transactions are in flight at once. They may be applied in any order, because they are resent after a change
+ * of leader. A step that depends on earlier ones therefore waits for all of them (settle).
  *
- * In memory are all directories, a page of one of them, the files with several names, and the transactions.
+ * Memory holds all directories, one page of children, the hard-linked files and the transactions.
  */
 #include "fs/ctl/graft.h"
 
@@ -20,28 +20,28 @@
 #define BATCH_PARTS 400u /* changes in one transaction: about 10 ms */
 #define BATCH_BYTES (512u * KIB)
 #define SHORT_BYTES (64u * KIB) /* longer data has requests of its own */
-#define FLIGHTS_MAX 4u          /* transactions on their way */
+#define FLIGHTS_MAX 4u          /* transactions in flight */
 #define PAGE_MAX    1000u       /* children that are read at once */
-#define STAGE       1u          /* the only one at a time */
+#define STAGE       1u          /* only one stage is used at a time */
 
 static const struct tree_identity everything = {.trusted = true};
 
 /* A directory whose children are still to be made. */
 struct dir {
-    uint64_t saved; /* its number in the snapshot */
+    uint64_t saved; /* inode number in the snapshot */
     uint64_t made;  /* in the ensemble; known when its transaction is done */
     uint64_t parent;
     size_t name; /* in `names`: be16(length) and the bytes */
 };
 
-/* Who wants to know the number of a new node. */
+/* A request to record the inode number of a new node. */
 struct asker {
-    size_t part; /* of the transaction that makes it */
-    bool is_dir; /* the directory of this index; else the file with several names of this number */
+    size_t part; /* the part of the transaction that creates the node */
+    bool is_dir; /* `what` is an index into `dirs`; else the saved number of a hard-linked file */
     uint64_t what;
 };
 
-/* A transaction on its way. */
+/* A transaction in flight. */
 struct flight {
     struct work *work;
     struct call *call;    /* NULL: it has ended */
@@ -52,7 +52,7 @@ struct work {
     struct graft *graft;
     struct flight flights[FLIGHTS_MAX];
     size_t flying;
-    enum err failed;      /* the first error of one */
+    enum err failed;      /* the first error of a transaction */
     struct buffer packed; /* the next transaction */
     size_t parts;
     struct buffer askers; /* struct asker each */
@@ -106,7 +106,7 @@ static void landed(void *arg, enum err err, const Wire__Answer *answer)
     work->flying--;
 }
 
-/* Until there are at most so many. */
+/* Waits until at most `max` transactions are in flight. */
 static enum err wait_for_flights(struct work *work, size_t max)
 {
     struct ctl *ctl = work->graft->ctl;
@@ -134,7 +134,7 @@ static struct flight *free_flight(struct work *work)
     return &work->flights[i];
 }
 
-/* Sends all that was gathered. */
+/* Sends the current batch. */
 static enum err flush(struct work *work)
 {
     struct ctl *ctl = work->graft->ctl;
@@ -166,7 +166,7 @@ static enum err flush(struct work *work)
     return err;
 }
 
-/* All that was gathered is done. */
+/* Sends the current batch and waits for all transactions. */
 static enum err settle(struct work *work)
 {
     enum err err = flush(work);
@@ -174,7 +174,7 @@ static enum err settle(struct work *work)
     return err == ERR_OK ? wait_for_flights(work, 0) : err;
 }
 
-/* The bytes of messages with the same list, one behind the other, are those of one with all that is in them. */
+/* Appends a part to the batch. Concatenated protobuf messages parse as one message with their lists merged. */
 static enum err add(struct work *work, Wire__Part *part)
 {
     return wire_pack(&WIRE(MultiOp, multi_op, .parts = &part, .n_parts = 1)->base, &work->packed) ==
@@ -183,7 +183,7 @@ static enum err add(struct work *work, Wire__Part *part)
                : ERR_MEMORY;
 }
 
-/* Between two nodes. */
+/* Call only between two nodes. */
 static enum err flush_if_full(struct work *work)
 {
     return work->parts >= BATCH_PARTS || work->packed.len >= BATCH_BYTES ? flush(work) : ERR_OK;
@@ -192,7 +192,7 @@ static enum err flush_if_full(struct work *work)
 #define PART(kind, field, message) \
     WIRE(Part, part, .body_case = WIRE__PART__BODY_##kind, .field = (message))
 
-/* ---- what a node had ---- */
+/* ---- metadata ---- */
 
 struct attributes {
     struct work *work;
@@ -211,7 +211,7 @@ static void add_attribute(void *arg, const uint8_t *name, size_t name_len, const
     to->work->err = to->work->err == ERR_OK ? err : to->work->err;
 }
 
-/* The attributes of the node `saved`, and at last the rest. */
+/* Restores the extended attributes of the node `saved`, then its other metadata. */
 static enum err give_back(struct work *work, uint64_t saved, Wire__Address *at)
 {
     struct tree *tree = work->graft->tree;
@@ -245,7 +245,8 @@ static enum err give_back(struct work *work, uint64_t saved, Wire__Address *at)
 
 /* ---- data ---- */
 
-/* Longer than a request: sent in parts, which nobody sees, and written at once. */
+/* Writes data that is too long for a batch. Data above the limit of a request is staged in parts and then published
+ * atomically. */
 static enum err write_long(struct work *work, const struct node_attr *attr, Wire__Address *at)
 {
     struct ctl *ctl = work->graft->ctl;
@@ -279,7 +280,7 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
 
 /* ---- nodes ---- */
 
-/* The ACL for ZooKeeper's clients. An open one is said, too: else the replica would give the node its default. */
+/* Reads the ZooKeeper ACL. An open ACL is sent explicitly; otherwise the replica would apply its default. */
 static enum err read_acl(struct work *work, const struct tree_address *from)
 {
     struct node_attr attr;
@@ -337,7 +338,7 @@ static enum err ask_for(struct work *work, bool is_dir, uint64_t what)
     return buffer_append(&work->askers, &asker, sizeof asker);
 }
 
-/* Its children come later. */
+/* Queues a directory; its children are created later. */
 static enum err add_dir(struct work *work, const struct node_attr *attr, const Wire__Address *at)
 {
     const struct dir dir = {.saved = attr->ino, .parent = at->ino, .name = work->names.len};
@@ -348,12 +349,12 @@ static enum err add_dir(struct work *work, const struct node_attr *attr, const W
     return err == ERR_OK ? buffer_append(&work->names, at->name.data, at->name.len) : err;
 }
 
-/* A file with several names is made with the first one that is met. */
+/* A hard-linked file is created under the first name found; later names become links (*out_is_done). */
 static enum err add_link(struct work *work, const struct node_attr *attr, Wire__Address *at,
                          bool *out_is_done)
 {
     const struct omap_entry *known = NULL;
-    enum err err = settle(work); /* It may be made now. */
+    enum err err = settle(work); /* Its creation may still be pending. */
     uint8_t saved[8];
 
     put_be64(saved, attr->ino);
@@ -416,12 +417,12 @@ struct page {
     } * children;
     size_t count;
     size_t capacity;
-    uint64_t cookie; /* of the last one */
+    uint64_t cookie; /* of the last child */
     struct buffer names;
     enum err err;
 };
 
-/* Children with the same cookie are not parted. */
+/* Children with the same cookie stay in one page. */
 static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
                        const struct node_attr *attr)
 {
@@ -447,7 +448,7 @@ static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t
     return page->err == ERR_OK;
 }
 
-/* Every ensemble has one of its own. */
+/* True for /zookeeper, which is skipped: every ensemble has its own. */
 static bool is_zookeepers(const struct dir *dir, const uint8_t *name, size_t len)
 {
     static const char own[] = "zookeeper";
@@ -482,7 +483,8 @@ static enum err make_children(struct work *work, const struct dir *dir)
     return err;
 }
 
-/* Counted from the start on: to count all in the end would take too long. Until then nothing is refused. */
+/* A quota is first set without limits, so that usage is counted as nodes arrive and nothing is refused. Counting at the
+ * end would take too long. */
 static enum err set_quota(struct work *work, uint64_t made, const struct tree_quota *quota)
 {
     enum err err = settle(work);
@@ -498,7 +500,7 @@ static enum err set_quota(struct work *work, uint64_t made, const struct tree_qu
 static enum err fill_dir(struct work *work, size_t i)
 {
     static const struct tree_quota open = {.nodes_max = UINT64_MAX, .bytes_max = UINT64_MAX};
-    /* The list of directories grows, and moves. */
+    /* Copy it: the list of directories may be reallocated. */
     struct dir dir = *dir_at(work, i);
     const struct node_attr attr = {.ino = dir.saved};
     struct tree_quota quota;
@@ -514,7 +516,7 @@ static enum err fill_dir(struct work *work, size_t i)
     return err == ERR_OK ? make_children(work, &dir) : err;
 }
 
-/* All nodes are there. */
+/* Restores a directory's metadata and quota. Call after all nodes exist. */
 static enum err finish_dir(struct work *work, size_t i)
 {
     const struct dir *dir = dir_at(work, i);
@@ -530,7 +532,7 @@ static enum err finish_dir(struct work *work, size_t i)
                                                                : err;
 }
 
-/* ---- all of it ---- */
+/* ---- the whole graft ---- */
 
 static bool look_for_locks(void *arg, const struct tree_session *session)
 {
@@ -539,7 +541,7 @@ static bool look_for_locks(void *arg, const struct tree_session *session)
     return buffer_append_be64(&work->data, session->id) == ERR_OK;
 }
 
-/* To ask for those of each node takes long. */
+/* True if any session in the snapshot has locks. Saves a slow lookup for each node if none has. */
 static bool has_locks(struct work *work)
 {
     bool is_any = false;
@@ -568,7 +570,7 @@ enum err graft_run(struct graft *graft, const struct node_attr *from, uint64_t t
         err = finish_dir(&work, i);
     }
     err = err == ERR_OK ? settle(&work) : err;
-    (void)wait_for_flights(&work, 0); /* They know us. */
+    (void)wait_for_flights(&work, 0); /* Their callbacks point to `work`. */
     for (size_t i = 0; i < FLIGHTS_MAX; i++) {
         buffer_done(&work.flights[i].askers);
     }

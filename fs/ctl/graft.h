@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Makes a node of a snapshot anew in the ensemble, with all that lies below it and all that they had. Asked by
- * restore.c.
+ * Grafting: recreates a node of a snapshot in the running ensemble, with its subtree and all
+ * metadata.
  */
 #ifndef QUORUMFS_CTL_GRAFT_H
 #define QUORUMFS_CTL_GRAFT_H
@@ -10,11 +10,11 @@
 #include "fs/ctl/saved.h"
 
 struct graft_counts {
-    uint64_t nodes; /* that were made */
+    uint64_t nodes; /* created */
     uint64_t bytes; /* of their data */
-    /* What was left out, as it belongs to sessions that are gone. */
-    uint64_t ephemerals; /* nodes; what lay in them went with them */
-    uint64_t locked;     /* nodes that are there, without the locks that somebody held on them */
+    /* Skipped because they belong to sessions that are gone. */
+    uint64_t ephemerals; /* ephemeral nodes, skipped with their subtrees */
+    uint64_t locked;     /* nodes that were created without their locks */
 };
 
 struct graft {
@@ -24,8 +24,8 @@ struct graft {
     struct graft_counts counts;
 };
 
-/* `from` is a node of the snapshot, which becomes `name` in the directory with the number `to`. An error leaves what
- * was made by then. */
+/* Copies the snapshot's node `from` to `name` in the directory with inode number `to`. After an
+ * error, the nodes created so far remain. */
 enum err graft_run(struct graft *graft, const struct node_attr *from, uint64_t to,
                    const char *name);
 

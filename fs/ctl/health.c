@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The health in the output of quorumctl status. The replica has judged it; this file only prints.
+ * Prints the health part of quorumctl status. The replica evaluates the health; this file only formats it.
  */
 #include "fs/ctl/health.h"
 

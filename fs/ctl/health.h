@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Prints the health that a replica has sent. `health` is NULL if the replica is of a release that sends none.
+ * Prints a replica's health report. `health` is NULL if the replica is too old to send one.
  */
 #ifndef QUORUMFS_CTL_HEALTH_H
 #define QUORUMFS_CTL_HEALTH_H

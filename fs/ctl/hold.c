@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See hold.h. Asked by keeper.c.
+ * The state machine that hold.h describes.
  */
 #include "fs/ctl/hold.h"
 
 #include "common/check.h"
 
-/* Parts of the timeout, counted from the end of the lease; the session lives for 4/16 more. */
+/* Fractions of the timeout, counted from the end of the lease; the session lives for 4/16 more. */
 static uint64_t sixteenths(const struct hold *hold, uint64_t count)
 {
     return (uint64_t)hold->timeout_ms * count / 16;
@@ -33,7 +33,7 @@ enum hold_state hold_look(struct hold *hold, const struct hold_seen *seen)
         move(hold, HOLD_GONE);
     }
     if (hold->state == HOLD_FIRM && seen->lease_until_ms > hold->lease_until_ms) {
-        /* The lease may have ended between two looks and been renewed: the session never ended. */
+        /* The lease may have lapsed and been renewed between two checks. That is safe: the session never ended. */
         hold->lease_until_ms = seen->lease_until_ms;
     }
     if (hold->state == HOLD_FIRM && seen->now_ms >= hold->lease_until_ms) {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See keeper.h. Used by lock.c, run.c and elect.c; hands on to program.c, family.c, hold.c.
+ * Holds the session and supervises the program: signals, terminal and lease. See keeper.h.
  *
  * Invariants:
- *   1. While the program runs and needs the session, the front knows when to take us for frozen, and
- *      that time lies before the end of the session.
- *   2. Once `kills` is set nothing is given back before the family is empty.
+ *   1. While the program runs and needs the session, the front has a deadline at which it considers
+ *      the keeper frozen. That deadline is before the end of the session.
+ *   2. Once `kills` is set, nothing is released until the family is empty.
  */
 #include "fs/ctl/keeper.h"
 
@@ -23,7 +23,7 @@
 #include "fs/ctl/program.h"
 
 #define NAME              "quorum-keeper"
-#define LOOKS_PER_TIMEOUT 40u /* at the lease */
+#define LOOKS_PER_TIMEOUT 40u /* checks of the lease in one session timeout */
 
 /* ---- the program's end ---- */
 
@@ -34,7 +34,7 @@ static void kill_all(struct keeper *keeper)
     family_kill(&keeper->family);
 }
 
-/* Whether a shell can continue the front. The kernel ignores ^Z for the first group of a
+/* True if a shell can continue the front. The kernel ignores ^Z for the first group of a
  * session. */
 static bool is_job(const struct front *front)
 {
@@ -53,7 +53,7 @@ static void stop_front(const struct keeper *keeper, int number)
         return;
     }
     front_take_terminal(front, keeper->family.head);
-    /* ^Z stops the whole job, also a script that runs us. */
+    /* ^Z stops the whole job, including a script that runs quorumctl. */
     (void)kill(had_terminal ? -front->group : front->pid, SIGSTOP);
 }
 
@@ -172,7 +172,7 @@ static void tell_front(struct keeper *keeper, uint64_t kill_at_ms)
     uint64_t before = atomic_exchange(&keeper->front.told->kill_at_ms, kill_at_ms);
 
     if (before > kill_at_ms && !keeper->orphaned) {
-        (void)kill(keeper->front.pid, SIGCHLD); /* It waits for the later time. */
+        (void)kill(keeper->front.pid, SIGCHLD); /* Wake it: it sleeps until the old, later time. */
     }
 }
 
@@ -183,7 +183,7 @@ static void say_lost(struct keeper *keeper, const char *why)
                   keeper->ctl->command->name, keeper->path, why);
 }
 
-/* Looks whether the program may go on. */
+/* Checks the lease and terminates the program if it has ended. */
 static void look(struct keeper *keeper)
 {
     if (!keeper->running || !keeper->needs_session || keeper->family.ended) {
@@ -241,14 +241,14 @@ static void on_state(void *arg, enum client_state state)
     }
 }
 
-/* ---- life ---- */
+/* ---- setup and waiting ---- */
 
 static void own_handle(struct keeper *keeper, uv_handle_t *handle)
 {
     handle->data = keeper;
 }
 
-/* These calls fail only without memory. */
+/* These calls fail only if memory runs out. */
 static void handles_open(struct keeper *keeper)
 {
     static const int numbers[] = FRONT_SIGNALS;
@@ -294,7 +294,7 @@ void keeper_wait(struct keeper *keeper)
 enum ctl_exit keeper_stops(const struct keeper *keeper)
 {
     if (keeper->orphaned) {
-        return CTL_BROKEN; /* Nobody is there to see it. */
+        return CTL_BROKEN; /* The front is gone, so nobody sees the code. */
     }
     if (keeper->stop_signal != 0) {
         return (enum ctl_exit)(CTL_SIGNAL + keeper->stop_signal);
@@ -316,7 +316,7 @@ void keeper_got_it(struct keeper *keeper)
 
 /* ---- the program ---- */
 
-/* From now on the program ends with the session. False: the lease has ended already. */
+/* Starts checking the lease, so that the program ends with the session. False: the lease has already ended. */
 static bool watch_lease(struct keeper *keeper)
 {
     struct client_status status;
@@ -346,14 +346,14 @@ static enum ctl_exit code_of(struct keeper *keeper)
     return (enum ctl_exit)family_code(&keeper->family);
 }
 
-/* Until the program has ended, and what must not outlive it. */
+/* Waits until the program has ended and, if the family is being killed, until it is empty. */
 static void attend(struct keeper *keeper)
 {
     const struct family *family = &keeper->family;
 
     keeper->running = true;
     atomic_store(&keeper->front.told->program, family->head);
-    look(keeper); /* To start the program may have taken long. */
+    look(keeper); /* Starting the program may have taken long. */
     while (!family->ended || (keeper->kills && !family->is_empty)) {
         keeper_wait(keeper);
         if (keeper->turn != NULL && !family->ended) {
@@ -398,7 +398,7 @@ static void take_name(const struct keeper *keeper)
     (void)prctl(PR_SET_NAME, NAME);
 }
 
-/* False: said on stderr. */
+/* False: reported on stderr. */
 static bool begin(struct keeper *keeper)
 {
     const struct client_options options = {.session = true,
@@ -431,7 +431,7 @@ static void close_handle(struct keeper *keeper, uv_handle_t *handle)
     uv_close(handle, on_closed);
 }
 
-/* But for the connection. */
+/* Closes all handles except the connection. */
 static void end(struct keeper *keeper)
 {
     for (size_t i = 0; i < FRONT_SIGNALS_COUNT + 1; i++) {

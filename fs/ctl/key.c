@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl key: the keys of hosts without a replica. The secret is made here, goes to the ensemble once, and is
- * printed once: no command shows it again.
+ * quorumctl key: manages the keys of hosts without a replica. The secret is generated here, sent to
+ * the ensemble once and printed once: no command shows it again.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -22,7 +22,7 @@ enum {
     GIVEN_FILE,
 };
 
-/* ---- asking ---- */
+/* ---- feature level ---- */
 
 /* An older replica ends the connection when it is asked for keys. */
 static enum err check_level(struct ctl *ctl)
@@ -39,7 +39,7 @@ static enum err check_level(struct ctl *ctl)
 
 /* ---- add ---- */
 
-/* `quorumctl key add web > web.key`: a file that was just made for the key is for its owner alone. */
+/* Makes an empty output file private to its owner, for `quorumctl key add web > web.key`. */
 static void close_to_others(int fd)
 {
     struct stat stat;
@@ -49,7 +49,7 @@ static void close_to_others(int fd)
     }
 }
 
-/* The file, or with --json an object that has it as a field. */
+/* Prints the key file, or with --json an object that contains it. */
 static enum err print_key(const struct ctl *ctl, const char *name, const uint8_t *secret)
 {
     struct buffer text = {0};
@@ -81,7 +81,7 @@ static enum err remove_key(struct ctl *ctl, const char *name)
         NULL);
 }
 
-/* A new secret, or the one of a host that has its file already. */
+/* Generates a secret, or with --file reads it from a host's existing key file. */
 static enum ctl_exit choose_secret(const struct ctl *ctl, const char *name, uint8_t *secret)
 {
     char found[KEY_NAME_BYTES_MAX + 1];
@@ -120,7 +120,7 @@ static enum ctl_exit add_key(struct ctl *ctl, const char *name)
     if (err == ERR_OK && !ctl->given[GIVEN_FILE]) {
         err = print_key(ctl, name, secret);
         if (err != ERR_OK) {
-            (void)remove_key(ctl, name); /* Nobody has it. */
+            (void)remove_key(ctl, name); /* Nobody has received the secret. */
         }
     }
     explicit_bzero(secret, sizeof secret);

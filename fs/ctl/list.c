@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See list.h. Used by ls.c and rm.c.
+ * Pages through a directory and keeps the answers that the entries point into. See list.h.
  */
 #include "fs/ctl/list.h"
 
@@ -71,7 +71,7 @@ enum err list_read(struct ctl *ctl, const struct buffer *path, struct list *list
             return err;
         }
         if (page->n_entries == 0 || page->entries[page->n_entries - 1]->cookie <= cookie) {
-            return ERR_MALFORMED; /* It would never end. */
+            return ERR_MALFORMED; /* The loop would never end. */
         }
         cookie = page->entries[page->n_entries - 1]->cookie;
     }

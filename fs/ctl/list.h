@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The children of a node, gathered page by page.
+ * Reads the children of a node, page by page.
  */
 #ifndef QUORUMFS_CTL_LIST_H
 #define QUORUMFS_CTL_LIST_H
@@ -23,7 +23,7 @@ struct list {
 
 /* Appends all children of the node at `path`, in the order of the replica. */
 enum err list_read(struct ctl *ctl, const struct buffer *path, struct list *list);
-/* Appends the node itself, as a list of one. */
+/* Appends the node itself as a single entry. */
 enum err list_self(struct ctl *ctl, const struct buffer *path, struct list *list);
 void list_done(struct list *list);
 

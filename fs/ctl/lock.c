@@ -14,7 +14,7 @@ enum {
 #define WAIT_S_MAX 31536000u /* a year */
 
 struct locking {
-    struct keeper keeper; /* the first member: handed to take_and_run */
+    struct keeper keeper; /* must be first: take_and_run casts it back */
     struct queue_wanted wanted;
     uint64_t wait_s; /* with -w */
 };
@@ -76,7 +76,7 @@ static enum ctl_exit take_options(struct ctl *ctl, struct locking *locking)
     if (ctl->given['w'] && ctl->given[NOWAIT]) {
         return ctl_usage(ctl, "--wait and --nowait exclude each other");
     }
-    /* As with flock(1), no time to wait means to try once. */
+    /* As with flock(1), a wait of 0 means to try once. */
     wanted->nowait = ctl->given[NOWAIT] || (ctl->given['w'] && locking->wait_s == 0);
     wanted->space =
         ctl->given['n'] ? WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS : WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl locks: who has a node. That is who holds a lock on it, by flock, fcntl or `quorumctl lock`, and who waits
- * for one; and who made it, as a mkdir is a lock, too.
+ * quorumctl locks: shows the holders of and waiters for a node's locks (flock, fcntl, `quorumctl
+ * lock`). Also shows the node's creator, because mkdir can serve as a lock too.
  */
 #include <stdio.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl ls: the names below a node, in the order of their bytes.
+ * quorumctl ls: lists the children of a node, sorted bytewise.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl members: who belongs to the ensemble, as the replica that answers sees it, and changes
- * of that. A change is asked for until it has begun, then watched until it has ended.
+ * quorumctl members: shows the members as the answering replica sees them, or changes them. A
+ * change is retried until it is accepted, then polled until it is complete.
  */
 #include <stdio.h>
 #include <string.h>
@@ -35,7 +35,7 @@ static void print_text(const Wire__Answer *answer)
     (void)printf("%-4s %-8s %-10s %12s  %s\n", "ID", "ROLE", "CONNECTED", "MATCH", "ADDRESS");
     for (size_t i = 0; i < answer->n_members; i++) {
         const Wire__Member *member = answer->members[i];
-        char match[24] = "-"; /* only the leader knows that of the others */
+        char match[24] = "-"; /* only the leader knows the others' match index */
         if (member->match_index != 0) {
             (void)snprintf(match, sizeof match, "%llu", (unsigned long long)member->match_index);
         }
@@ -66,7 +66,7 @@ static void print_json(const Wire__Answer *answer)
     ctl_json_print(list);
 }
 
-/* Prints the members. A change ends with this, too. */
+/* Prints the members; also called after a change. */
 static enum ctl_exit show(struct ctl *ctl)
 {
     Wire__Answer *answer = NULL;
@@ -89,7 +89,7 @@ static enum ctl_exit show(struct ctl *ctl)
 struct change {
     const char *name;
     Wire__MembersAction action;
-    int arguments_min; /* behind the name */
+    int arguments_min; /* after the name */
     int arguments_max;
 };
 
@@ -102,11 +102,11 @@ static const struct change changes[] = {
     {"transfer", WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER, 0, 1},
 };
 
-/* A change that was asked for, and how long to wait for it. */
+/* A requested change and its deadline. */
 struct wish {
     const struct change *change;
     Wire__MembersChange message;
-    uint64_t replica; /* that we are connected to */
+    uint64_t replica; /* the replica that the client is connected to */
     uint64_t leader_before;
     uint64_t until_ms;
 };
@@ -131,7 +131,7 @@ static enum err ask_leader(struct ctl *ctl, uint64_t *out_replica, uint64_t *out
     return err;
 }
 
-/* Asks until it has begun. */
+/* Requests the change, retrying after transient errors. */
 static enum err begin(struct ctl *ctl, struct wish *wish)
 {
     uint64_t away_until_ms = clock_monotonic_ms() + AWAY_MS;
@@ -175,7 +175,7 @@ static bool members_have_it(const struct wish *wish, const Wire__Answer *answer)
            member->voter == (wish->message.action != WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE);
 }
 
-/* The replica that we asked was itself removed: it does not answer any more. */
+/* True if the change removes the connected replica, which then stops answering. */
 static bool asked_itself_away(const struct wish *wish)
 {
     return wish->message.action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE &&
@@ -194,7 +194,7 @@ static bool has_ended(struct ctl *ctl, const struct wish *wish)
                (wish->message.id != 0 ? leader == wish->message.id : leader != wish->leader_before);
     }
     if (ctl_ask(ctl, REQUEST_MEMBERS(), &answer) == ERR_OK) {
-        /* This replica may have what the others have not, and never reaches them again. */
+        /* Confirm with a sync: this replica may show an uncommitted change that never reaches the others. */
         ended = members_have_it(wish, answer) &&
                 (ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK || asked_itself_away(wish));
         ctl_free(answer);
@@ -204,8 +204,8 @@ static bool has_ended(struct ctl *ctl, const struct wish *wish)
     return ended;
 }
 
-/* The leader refuses each impossible transfer with ERR_INVALID. Finds out whether there is such
- * a member. */
+/* The leader refuses every impossible transfer with ERR_INVALID. Returns ERR_MEMBER_NONE instead if
+ * the member does not exist. */
 static enum err explain(struct ctl *ctl, const struct wish *wish, enum err err)
 {
     Wire__Answer *answer = NULL;
@@ -218,7 +218,7 @@ static enum err explain(struct ctl *ctl, const struct wish *wish, enum err err)
     return err;
 }
 
-/* False: the change has not ended by `until_ms`, or in the time of --wait. */
+/* Returns false if the change is not complete by `until_ms` or within --wait. */
 static bool await_end(struct ctl *ctl, const struct wish *wish, uint64_t until_ms)
 {
     while (!has_ended(ctl, wish)) {
@@ -231,7 +231,7 @@ static bool await_end(struct ctl *ctl, const struct wish *wish, uint64_t until_m
     return true;
 }
 
-/* A transfer does not go on by itself as other changes do, so it is asked for again. */
+/* Unlike other changes, a transfer does not continue by itself, so it is retried. */
 static enum ctl_exit carry_out(struct ctl *ctl, struct wish *wish)
 {
     bool is_transfer = wish->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER;

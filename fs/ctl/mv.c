@@ -6,8 +6,8 @@
 
 #include "fs/ctl/node.h"
 
-/* The argument that an error of the rename is about. EXISTS and NOT_EMPTY are about the target.
- * NO_NODE is about the source, or, if that is there, about the directory of the target. */
+/* Returns the argument to name in the error message. EXISTS and NOT_EMPTY concern the target.
+ * NO_NODE concerns the source or, if that exists, the target's directory. */
 static const char *blame(struct ctl *ctl, enum err err, const struct buffer *from, char **argv)
 {
     Wire__Answer *answer = NULL;

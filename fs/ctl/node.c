@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See node.h. Called by the files of the commands; hands on to ask.c.
+ * Builds the requests that look up and create nodes. See node.h.
  */
 #include "fs/ctl/node.h"
 
@@ -76,7 +76,7 @@ enum err node_ensure(struct ctl *ctl, const struct buffer *path, Wire__Kind kind
             break;
         }
         err = node_create(ctl, AT_PATH(path->data, path->len), &node, NULL);
-        /* We or others have made it: look it up again. Any other error is final. */
+        /* The node exists now, whoever created it: look it up again. Any other error is final. */
         if (err != ERR_OK && err != ERR_EXISTS) {
             break;
         }

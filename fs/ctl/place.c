@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which ensemble, and which path in its tree: from --mount and from paths of mounted files. No file
- * of a mount of ours is looked at: one whose ensemble is gone must not make us hang.
+ * Finds the ensemble and the path in its tree from --mount and from paths of mounted files. No file
+ * inside a quorumfs mount is accessed: that would hang if the mount's ensemble is gone.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -18,16 +18,16 @@
 
 #define LINKS_MAX 40 /* as in the kernel */
 
-/* Whether the path lies in a mount of ours, and none of another type is mounted over it. *out is for
- * mounted_done; what it had is freed. */
+/* True if the path is in a quorumfs mount and no other filesystem is mounted over it. Frees the old
+ * content of *out; free the new with mounted_done. */
 static bool find_mount(const struct buffer *path, struct mounted *out)
 {
     mounted_done(out);
     return mounted_find((const char *)path->data, out) && out->is_ours;
 }
 
-/* Appends `path` without empty names, "." and ".."; "/" becomes "". Above the root there is only
- * the root. */
+/* Appends `path` without empty names, "." and ".."; "/" becomes "". The parent of the root is the
+ * root. */
 static enum err append_clean(const char *path, struct buffer *out)
 {
     while (*path != '\0') {
@@ -51,13 +51,13 @@ static enum err append_clean(const char *path, struct buffer *out)
     return ERR_OK;
 }
 
-/* Ends `out` as a C string, "/" for the root. */
+/* Terminates `out` as a C string, "/" for the root. */
 static enum err finish(struct buffer *out)
 {
     return buffer_printf(out, "%s", out->len == 0 ? "/" : "");
 }
 
-/* The absolute path of a file of this host, as it was written. */
+/* Makes a local path absolute without resolving it. */
 static enum err host_path(const char *path, struct buffer *out)
 {
     char folder[PATH_BYTES_MAX];
@@ -102,8 +102,8 @@ static enum err enter(struct buffer *real, struct buffer *rest, int *links)
     return err;
 }
 
-/* Resolves links and ".." of an absolute path, up to the first directory in a mount of ours. The
- * part below is not looked at. */
+/* Resolves links and ".." of an absolute path, up to the first directory in a quorumfs mount. The
+ * rest is not accessed. */
 static enum err find_real(struct buffer *path, struct mounted *out, bool *out_found)
 {
     struct buffer real = {0};
@@ -117,7 +117,7 @@ static enum err find_real(struct buffer *path, struct mounted *out, bool *out_fo
     }
     err = err == ERR_OK ? append_clean((const char *)path->data, &real) : err;
     err = err == ERR_OK ? finish(&real) : err;
-    /* Another one may be mounted below. */
+    /* Another filesystem may be mounted further down. */
     *out_found = err == ERR_OK && *out_found && find_mount(&real, out);
     buffer_done(path);
     *path = real;
@@ -148,8 +148,8 @@ static enum err take_source(struct ctl *ctl, const struct mounted *found)
     return err;
 }
 
-/* Resolves the absolute `path` and uses the mount of ours that holds it, if there is one.
- * ERR_INVALID: another mount is in use. */
+/* Resolves the absolute `path` and selects the quorumfs mount that contains it, if any.
+ * ERR_INVALID: another mount is already selected. */
 static enum err use_mount_of(struct ctl *ctl, struct buffer *path, bool *out_found)
 {
     struct mounted found = {0};
@@ -175,7 +175,7 @@ bool ctl_use_mount(struct ctl *ctl, const char *path)
         err = use_mount_of(ctl, &absolute, &found);
     }
     buffer_done(&absolute);
-    buffer_done(&ctl->mountpoint); /* With --mount, paths are those of the tree. */
+    buffer_done(&ctl->mountpoint); /* With --mount, arguments are paths in the tree. */
     buffer_done(&ctl->subtree);
     if (err == ERR_OK && found) {
         ctl->places_known = true;

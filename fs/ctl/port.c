@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The walk over the tree that is moved. Started by port_command.c; asks the two sides.
+ * Walks the source tree and copies each node to the target.
  *
- * Parents before children, and many nodes at a time. What is in memory is bounded: so many nodes under
- * way, so many bytes of their data, and the names of the children of the directories that were begun,
- * the deepest of which is finished first.
+ * Parents go before children, with many nodes in flight. Memory is bounded: TASKS_MAX nodes in flight, HELD_BYTES_MAX
+ * of their data, and the children's names of the open directories. The deepest directory is finished first.
  *
  * Invariants:
- *   1. A child is made after its parent was, and counted in dir->pending until it has ended.
- *   2. The sequence numbers of a node are raised after its last child was made, so that those count.
- *   3. A task is with a side, in port->ready, or in port->waiting.
+ *   1. A child is created after its parent, and counts in dir->pending until its task ends.
+ *   2. A node's sequence number is raised after its last child is created, so that these creates count.
+ *   3. A task is pending at a side, in port->ready, or in port->waiting.
  */
 #include "fs/ctl/port.h"
 
@@ -114,7 +113,7 @@ static void raise_numbers(struct port *port, struct port_dir *dir)
     port->target->raise(port->target, task, text(&dir->to), dir->have, dir->creates);
 }
 
-/* Behind the last child only the sequence numbers of the directory are left. */
+/* Finishes a directory after its last child: only its sequence number remains to be raised. */
 static void dir_end(struct port *port, struct port_dir *dir)
 {
     bool is_whole = dir->at == dir->names.len && dir->more_names == 0;
@@ -130,7 +129,7 @@ static void dir_end(struct port *port, struct port_dir *dir)
     }
 }
 
-/* The task has its node made or found: its children come next. */
+/* Queues the children of a node that now exists at the target. */
 static void descend(struct port *port, struct port_task *task)
 {
     struct port_dir *dir = calloc(1, sizeof *dir);
@@ -156,7 +155,7 @@ static void descend(struct port *port, struct port_task *task)
     dir_end(port, dir);
 }
 
-/* The next import need not look at it if it stays so. */
+/* Records the node as copied, so that the next import skips it if it is unchanged. */
 static void note_copied(struct port *port, const struct port_task *task)
 {
     const char *path = text(&task->from);
@@ -227,14 +226,14 @@ static bool is_copied(const struct port *port, const struct port_task *task)
            port_seen_has(port->seen, port_hash_node(text(&task->from), &task->node));
 }
 
-/* The target has it: only what lies below it counts. */
+/* Leaves the target's node as it is and continues with the children. */
 static void pass(struct port *port, struct port_task *task)
 {
     task->there.creates = task->node.creates;
     descend(port, task);
 }
 
-/* A node is as it was when it was copied. Whoever has written to the target since is not overwritten. */
+/* Handles a node that is unchanged since it was copied. Later writes to the target are not overwritten. */
 static void after_copied(struct port *port, struct port_task *task)
 {
     task->is_known = true;
@@ -288,7 +287,7 @@ static void after_read(struct port *port, struct port_task *task)
         refuse(port, task);
     } else if (port->dry) {
         count(port, task);
-    } else if (task->to.len == 1 && !port->target->is_new) { /* The root is there. */
+    } else if (task->to.len == 1 && !port->target->is_new) { /* The root always exists. */
         step_there(port, task);
     } else {
         task->step = STEP_MAKE;
@@ -323,7 +322,7 @@ static void step_stamp(struct port *port, struct port_task *task)
     port->target->stamp(port->target, task, text(&task->to), &task->node);
 }
 
-/* The target's stays as it is. */
+/* Keeps the node that the target already has. */
 static void keep_theirs(struct port *port, struct port_task *task)
 {
     if (port_is_quota(&task->to) && task->node.data.len > 0 && !port_is_count(&task->to)) {
@@ -354,7 +353,7 @@ static void after_make(struct port *port, struct port_task *task)
     } else if (is_no_node_for(task->err) || (task->err == ERR_LIMIT && port_is_count(&task->to))) {
         refuse(port, task);
     } else if (task->err == ERR_NO_NODE && (port->seen != NULL || port->part == PART_LIMITS)) {
-        /* Somebody has removed its directory there, or the source has made the quota since PART_QUOTAS. */
+        /* Its directory was removed from the target, or the source has created the quota since PART_QUOTAS. */
         task_end(port, task);
     } else {
         port_fail(port, text(&task->to), port->target->name, task->err,
@@ -373,7 +372,7 @@ static bool is_same_data(const struct port_node *node, const struct port_node *t
     return node->null_data == there->null_data && is_same(&node->data, &there->data);
 }
 
-/* Changes what differs, one after the other. */
+/* Updates data, ACL and stamp in turn, where they differ. */
 static void step_change(struct port *port, struct port_task *task)
 {
     struct port_side *target = port->target;
@@ -392,11 +391,11 @@ static void step_change(struct port *port, struct port_task *task)
     }
 }
 
-/* Only the names in it have changed. */
+/* Handles a node of which only the list of children has changed. */
 static void after_known_there(struct port *port, struct port_task *task)
 {
     if (task->err == ERR_NO_NODE) {
-        task_end(port, task); /* Somebody has removed it there. */
+        task_end(port, task); /* It was removed from the target. */
     } else if (task->err != ERR_OK) {
         port_fail(port, text(&task->to), port->target->name, task->err, NULL);
         task_end(port, task);
@@ -454,7 +453,7 @@ static void after_stamp(struct port *port, struct port_task *task)
     count(port, task);
 }
 
-/* Names of future sequential nodes may repeat then. The summary says so. */
+/* After a failure, names of future sequential nodes may repeat. The summary reports this. */
 static void after_raise(struct port *port, struct port_task *task)
 {
     if (task->err != ERR_OK) {
@@ -519,7 +518,7 @@ static void advance(struct port *port, struct port_task *task)
     check_failed(__FILE__, __LINE__, "a step that is asked", (int64_t)task->step, 0);
 }
 
-/* ---- what is begun ---- */
+/* ---- starting tasks ---- */
 
 static enum err child_path(const struct buffer *dir, const uint8_t *name, size_t len,
                            struct buffer *out)
@@ -541,7 +540,7 @@ static bool takes_path(const struct port_side *side, const struct buffer *path)
     return side->path_bytes_max == 0 || path->len <= side->path_bytes_max;
 }
 
-/* The next child of a directory. */
+/* Starts the next child of a directory. */
 static void begin_child(struct port *port, struct port_dir *dir)
 {
     struct port_task *task = calloc(1, sizeof *task);
@@ -559,7 +558,7 @@ static void begin_child(struct port *port, struct port_dir *dir)
     }
     bool is_lost = port_is_own(port, text(&task->from), text(&task->to));
     if (is_lost || port_is_elsewhere(port, &task->to)) {
-        if (is_lost && port->part != PART_LIMITS) { /* PART_QUOTAS has said it. */
+        if (is_lost && port->part != PART_LIMITS) { /* PART_QUOTAS has reported it. */
             port_lose(port, LOST_OWN, text(&task->from));
         }
         task_free(task);
@@ -578,7 +577,7 @@ static void begin_child(struct port *port, struct port_dir *dir)
     }
 }
 
-/* The next names of a directory all of whose names have been begun. */
+/* Fetches the next page of names, once all children of the current page have started. */
 static void begin_names(struct port *port, struct port_dir *dir)
 {
     struct port_task *task = calloc(1, sizeof *task);
@@ -634,7 +633,7 @@ static void begin_more(struct port *port)
     }
 }
 
-/* Until nothing is under way. */
+/* Runs until no task is in flight. */
 static void run(struct port *port)
 {
     while (port->in_flight > 0) {
@@ -654,7 +653,7 @@ static void run(struct port *port)
 
 /* ---- before the first node ---- */
 
-/* Waits for the one task that is with a side. */
+/* Waits for the only pending task. */
 static enum err wait_for(struct port *port, const struct port_task *task)
 {
     while (STAILQ_EMPTY(&port->ready)) {
@@ -697,7 +696,7 @@ static void check_target(struct port *port)
     port_node_done(&task.there);
 }
 
-/* The nodes above the target. */
+/* Creates the ancestors of the target. */
 static void make_parents(struct port *port)
 {
     struct port_task task = {.port = port, .step = STEP_MAKE, .node.creates = 1};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl import and export: a tree of ZooKeeper into the ensemble, and back.
+ * quorumctl import and export: copy a tree from ZooKeeper into the ensemble, and back.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -9,13 +9,13 @@
 #include "fs/client/request.h"
 #include "fs/ctl/port.h"
 
-/* They have no letters. */
+/* Options without a letter. */
 #define OPTION_ZXID   1
 #define OPTION_FILES  2
 #define OPTION_LOGS   3
 #define OPTION_FOLLOW 4
 
-/* With --follow the source may be away for as long as a server takes that starts with a large tree. */
+/* How long the source may be unreachable with --follow: enough for a server with a large tree to start. */
 #define AWAY_MS 600000u
 
 /* An import or export. */
@@ -27,14 +27,14 @@ struct move {
     struct port_side *there; /* ZooKeeper */
     struct port_side *ensemble;
     bool imports;
-    bool has_zxid; /* of --zxid */
+    bool has_zxid; /* from --zxid or the files */
     uint64_t zxid;
 };
 
 /* ---- zxids ---- */
 
-/* Clients that move to us have seen zxids of the source, so ours must be higher. Done before the
- * first node and again at the end, because the source goes on. */
+/* Raises the ensemble's zxid above the source's, which migrating clients have seen. Runs before the
+ * first node and again at the end, because the source keeps changing. */
 static void follow_zxids(struct move *move)
 {
     struct port *port = &move->port;
@@ -78,7 +78,7 @@ static bool take_zxid(struct move *move)
     return false;
 }
 
-/* ZooKeeper: a running one, its files, or a new snapshot. */
+/* Opens the ZooKeeper side: a running server, its files, or a new snapshot. */
 static struct port_side *open_there(struct move *move)
 {
     struct ctl *ctl = move->ctl;
@@ -105,7 +105,7 @@ static void close_there(struct move *move)
     }
 }
 
-/* From the first node to the last one, with the zxids. */
+/* Runs one whole import and raises the zxid. */
 static enum ctl_exit import_once(void *arg)
 {
     struct move *move = arg;
@@ -150,7 +150,8 @@ static enum ctl_exit do_move(struct move *move)
     return code;
 }
 
-/* Where it comes from or goes to: zk://HOST:PORT/PATH, or with --files a path, by default ours. */
+/* Parses both locations. ZooKeeper's is zk://HOST:PORT/PATH or, with --files, a path that defaults to the
+ * ensemble's. */
 static enum ctl_exit take_places(struct move *move, const char *there, const char *here)
 {
     struct ctl *ctl = move->ctl;
@@ -176,7 +177,7 @@ static enum ctl_exit take_places(struct move *move, const char *there, const cha
     return err == ERR_OK ? CTL_OK : ctl_fail(ctl, here, err);
 }
 
-/* Whether a replica answers, before anything begins; false: said on stderr, with the reason for each server. */
+/* Checks at the start that a replica answers. False: reported on stderr, with the reason for each server. */
 static bool reach_ensemble(struct ctl *ctl, bool session)
 {
     enum err err = ERR_OK;
@@ -191,7 +192,7 @@ static bool reach_ensemble(struct ctl *ctl, bool session)
     return err == ERR_OK;
 }
 
-/* `there`: the place of ZooKeeper; `here`: the argument for our own path. NULL: the same as the other. */
+/* `there`: the location in ZooKeeper; `here`: the path in the ensemble. NULL: the same path as the other. */
 static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const char *here)
 {
     struct move move = {.ctl = ctl, .imports = imports};
@@ -209,7 +210,7 @@ static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const
     port->from = (const char *)(imports ? move.place.path.data : move.path.data);
     port->to = (const char *)(imports ? move.path.data : move.place.path.data);
     if (code == CTL_OK && imports && ctl->given[OPTION_FILES]) {
-        /* Large files take longer than a connection waits for signs of life. */
+        /* Load the files before connecting: large ones take longer than the connection's heartbeat timeout. */
         move.there = open_there(&move);
         code = move.there != NULL ? CTL_OK : CTL_FAILED;
     }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The ensemble as a side of a move, by our own protocol: a connection that is trusted (root over the
- * unix socket of a replica) is bound by no ACL, and may set what no client of ZooKeeper can. Asked by
- * port.c; hands on to fs/client.
+ * The ensemble as source or target of an import or export, over the native protocol. A trusted
+ * connection (root on a replica's Unix socket) is bound by no ACL and may set fields that no
+ * ZooKeeper client can.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -15,19 +15,19 @@
 struct ensemble {
     struct port_side side;
     struct port *port;
-    uint64_t stages; /* that were used */
+    uint64_t stages; /* stage ids used so far */
 };
 
-/* A question, which may take several requests. */
+/* An operation of struct port_side, which may take several requests. */
 struct question {
     struct ensemble *ensemble;
     struct port_task *task;
     struct port_node *out;
-    const char *path;                          /* of the task: it lives as long as the question */
+    const char *path;                          /* owned by the task, which outlives the operation */
     uint32_t version;                          /* of the data that was read */
     const struct port_node *node;              /* make, set_data */
-    void (*change)(struct question *question); /* when its long data is there */
-    uint64_t stage;                            /* 0: it has none */
+    void (*change)(struct question *question); /* sends the change once long data is staged */
+    uint64_t stage;                            /* 0: none */
     uint32_t stage_parts;
     enum err err; /* of the change, while its stage is dropped */
 };
@@ -77,7 +77,7 @@ static void on_changed(void *arg, enum err err, const Wire__Answer *answer)
 
 static void ask_children(struct question *question, uint64_t cookie);
 
-/* What follows a source compares whole directories. Else a page at a time is enough. */
+/* --follow compares whole directories. Otherwise one page at a time is enough. */
 static bool wants_all(const struct question *question)
 {
     return question->ensemble->port->seen != NULL;
@@ -97,7 +97,7 @@ static void on_children(void *arg, enum err err, const Wire__Answer *answer)
         cookie = entry->cookie;
     }
     if (err == ERR_OK && !answer->end && answer->n_entries == 0) {
-        err = ERR_MALFORMED; /* It would never end. */
+        err = ERR_MALFORMED; /* The listing would never end. */
     }
     if (err == ERR_OK && !answer->end && !wants_all(question)) {
         question->out->more_names = cookie;
@@ -172,7 +172,7 @@ static void look_further(struct port_side *side, struct port_task *task, const c
 
 /* ---- reading ---- */
 
-/* Empty if the mode binds ZooKeeper's clients. The root is always open to them. */
+/* Leaves the ACL empty if the node's mode governs ZooKeeper clients. The root is always open to them. */
 static void on_acl(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct question *question = arg;
@@ -192,7 +192,7 @@ static void on_acl(void *arg, enum err err, const Wire__Answer *answer)
 
 static void ask_data(struct question *question);
 
-/* Long data comes in several answers. If somebody writes meanwhile, it is read anew. */
+/* Long data takes several answers. The read restarts if the node is written meanwhile. */
 static void on_data(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct question *question = arg;
@@ -212,7 +212,7 @@ static void on_data(void *arg, enum err err, const Wire__Answer *answer)
         err = buffer_append(data, answer->data.data, answer->data.len);
     }
     if (err == ERR_OK && answer->data.len == 0 && data->len < answer->attr->data_bytes) {
-        err = ERR_MALFORMED; /* It would never end. */
+        err = ERR_MALFORMED; /* The read would never end. */
     }
     if (err != ERR_OK) {
         end(question, err);
@@ -249,7 +249,7 @@ static bool fits(const char *path, const struct port_node *node)
     return node->data.len <= FILE_BYTES_LIMIT;
 }
 
-/* The data that goes with the change itself. */
+/* The data to send inline with the change; empty if it was staged. */
 static ProtobufCBinaryData short_data(const struct question *question)
 {
     const struct buffer *data = &question->node->data;
@@ -302,7 +302,7 @@ static void write_data(struct question *question)
 
 static void on_staged(void *arg, enum err err, const Wire__Answer *answer);
 
-/* Sends the next piece of long data, or the change behind the last one. */
+/* Sends the next piece of long data or, after the last piece, the change. */
 static void send_data(struct question *question)
 {
     const struct buffer *data = &question->node->data;

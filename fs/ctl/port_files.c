@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The files of a ZooKeeper server as the source of a move. Asked by port.c, which gets each answer at once.
+ * The files of a ZooKeeper server as the source of an import. Every operation completes at once.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +27,7 @@ static struct image_node *find(struct port_side *side, const char *path)
     return image_find(&files_of(side)->image, path, strlen(path));
 }
 
-/* One page of names, from this child on. */
+/* Lists one page of names, starting at `child`. */
 static enum err list_names(struct files *files, const struct image_node *child,
                            struct port_node *out)
 {
@@ -77,7 +77,7 @@ static void look_further(struct port_side *side, struct port_task *task, const c
     port_done(task, list_names(files_of(side), (const struct image_node *)out->more_names, out));
 }
 
-/* Nobody but super may do anything, as in ZooKeeper, with a node whose ACL no file tells. */
+/* The ACL for a node whose own is missing from the files. As in ZooKeeper, only super has access. */
 static const struct acl_line closed = {.scheme = (const uint8_t *)"world",
                                        .scheme_len = 5,
                                        .id = (const uint8_t *)"anyone",

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl import --follow: one import after the other, until the clients of the source have gone. Called by
- * port_command.c.
+ * quorumctl import --follow: repeats the import until the source has no clients left.
  *
- * An import copies what has changed in the source since the one before, and notes the paths that the source has no
- * more. They are removed between two imports, children first. A node that others have made below them stays, with
- * all above it.
+ * Each import copies the changes since the previous one and records the paths that have disappeared
+ * from the source. These are removed between imports, children first. A node that another client
+ * has created below them is kept, with its ancestors.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -18,7 +17,7 @@
 #define SESSION_MS 40000u /* the longest timeout that a ZooKeeper server allows by default */
 #define DEPTH_MAX  (PATH_BYTES_MAX / 2) /* names in a path */
 
-/* ---- what the source has no more ---- */
+/* ---- nodes removed from the source ---- */
 
 void port_note_gone(struct port *port, const char *path, size_t len)
 {
@@ -58,7 +57,8 @@ void port_find_gone(struct port *port, const struct port_task *task)
     port_seen_free(now);
 }
 
-/* `path` is that at the target, `source` the one that was copied; both are the same afterwards. */
+/* Removes the copied nodes at and below the target's `path`; `source` is the matching source path. Both buffers are
+ * restored on return. */
 static enum err remove_copied(struct port *port, struct buffer *path, struct buffer *source,
                               unsigned depth)
 {
@@ -84,7 +84,7 @@ static enum err remove_copied(struct port *port, struct buffer *path, struct buf
     if (err == ERR_OK || err == ERR_NOT_DIR) {
         err = ctl_ask(port->ctl, REQUEST_REMOVE(AT_PATH(path->data, path->len)), NULL);
         port->counts.removed += err == ERR_OK ? 1 : 0;
-        /* Who makes it anew there may keep it. */
+        /* Forget the path, so that a node that a client recreates at the target is kept. */
         port_seen_drop(port->seen, port_hash_path((const char *)source->data, source->len));
     }
     return err == ERR_NO_NODE || err == ERR_NOT_EMPTY ? ERR_OK : err;
@@ -166,8 +166,8 @@ static uint64_t changes(const struct port *port)
     return port->counts.nodes + port->counts.changed + port->counts.removed;
 }
 
-/* Without the `own` connections of this import. Who does not answer may have some. While a server was away its clients look for it, or
- * for another one: they may come back as long as their sessions live. */
+/* Counts the source's clients, without this import's `own` connections. Returns at least 1 if the source does not
+ * answer, or for a session timeout after a server came or went: its clients may still reconnect. */
 static uint64_t clients_of(const struct port *port, struct port_place *place, uint64_t own)
 {
     uint64_t zxid = 0;
@@ -195,22 +195,22 @@ enum ctl_exit port_follow(struct port *port, struct port_place *place,
 {
     enum ctl_exit code = CTL_FAILED;
     uint64_t clients = 1;
-    uint64_t own = 0; /* connections of this import: it makes one with its first look */
+    uint64_t own = 0; /* connections of this import; the first pass opens one */
 
     port->seen = port_seen_new();
     if (port->seen == NULL) {
         port_fail(port, NULL, NULL, ERR_MEMORY, NULL);
         return CTL_FAILED;
     }
-    /* What was written before the last client went is in the import that began behind that: it is the last one. */
+    /* The last import is the one that starts after the last client has left, so it has all writes. */
     while (!port->failed && !port->ctl->hurry && clients > 0) {
         if (own > 0) {
             wait_a_little(port);
         }
         uint64_t before = changes(port);
         clients = clients_of(port, place, own);
-        port->without_limits = clients > 0; /* They may go on beyond them. */
-        port_lost_done(port);               /* Each import finds it again. */
+        port->without_limits = clients > 0; /* Clients may still exceed the limits. */
+        port_lost_done(port);               /* Each import finds the losses again. */
         code = move_once(arg);
         own = 1;
         remove_gone(port);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See port_own.h. Asked by port.c.
+ * Tests of paths for ZooKeeper's system nodes. See port_own.h.
  */
 #include "fs/ctl/port_own.h"
 

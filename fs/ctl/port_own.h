@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The nodes that ZooKeeper has of its own, as port.c treats them. Paths are C strings.
+ * Classifies ZooKeeper's system nodes (/zookeeper and the quotas) for port.c. Paths are C strings.
  */
 #ifndef QUORUMFS_CTL_PORT_OWN_H
 #define QUORUMFS_CTL_PORT_OWN_H
@@ -9,19 +9,21 @@
 
 #define PORT_SYSTEM_PATH "/zookeeper" /* every ensemble has its own */
 
-/* An ensemble with clients of ZooKeeper has it, and it stays as it is. */
+/* True for /zookeeper and /zookeeper/quota. An ensemble with ZooKeeper clients has them, and they are left
+ * unchanged. */
 bool port_is_system(const char *path);
 bool port_is_quota(const struct buffer *path);
-/* What a quota counts: by each ensemble for itself. */
+/* True for a quota's usage node, which each ensemble maintains itself. */
 bool port_is_count(const struct buffer *path);
 bool port_is_limit(const struct buffer *path);
-/* Whether the import goes by the parts of enum port_part. */
+/* True if the import runs in the passes of enum port_part. */
 bool port_has_parts(const struct port *port);
-/* Whether it belongs, with all below it, to another part. */
+/* True if the node and its subtree belong to another pass. */
 bool port_is_elsewhere(const struct port *port, const struct buffer *path);
-/* A quota that counts already, and gets its limits later. */
+/* True for a quota that counts usage now and gets its limits in a later pass. */
 bool port_is_open_quota(const struct port *port, const struct buffer *path);
-/* Each ensemble has it for itself. An import to the same paths takes the quotas over. */
+/* True for a node that is not copied because each ensemble has its own. An import to the same paths does copy
+ * quotas. */
 bool port_is_own(const struct port *port, const char *from, const char *to);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A place in ZooKeeper: zk://HOST:PORT[,HOST:PORT...]/PATH. Asked by the commands.
+ * Parses zk://HOST:PORT[,HOST:PORT...]/PATH and queries its servers with srvr.
  */
 #include <netdb.h>
 #include <stdlib.h>
@@ -23,7 +23,7 @@ static bool is_place(const char *argument)
     return strncmp(argument, SCHEME, sizeof SCHEME - 1) == 0;
 }
 
-/* The next of the hosts with its port; false: they are no addresses, or these were all (*at is NULL). */
+/* Parses the next host and port. False: an invalid address, or the end of the list (*at is NULL). */
 static bool next_host(const char **at, char host[256], uint16_t *out_port)
 {
     char word[256];
@@ -42,7 +42,7 @@ static bool next_host(const char **at, char host[256], uint16_t *out_port)
     return true;
 }
 
-/* With the ports, for the library. */
+/* Formats the hosts with explicit ports, for ZooKeeper's library. */
 static enum err add_hosts(const char *text, struct buffer *out)
 {
     enum err err = ERR_OK;
@@ -112,7 +112,7 @@ static int connect_to(const char *host, uint16_t port, uint32_t timeout_ms)
     return fd;
 }
 
-/* All that comes until the end, as a C string. */
+/* Sends a four-letter word and reads the answer until EOF, as a C string. */
 static bool ask(int fd, const char *word, char answer[ANSWER_BYTES])
 {
     size_t len = 0;
@@ -139,7 +139,7 @@ static bool find_zxid(const char *answer, uint64_t *out)
     return *end == '\n' && *out <= ZXID_ABOVE_MAX;
 }
 
-/* The number behind such a word; 0: there is none. */
+/* The number after `word`; 0 if there is none. */
 static uint64_t find_number(const char *answer, const char *word)
 {
     const char *at = strstr(answer, word);
@@ -147,7 +147,7 @@ static uint64_t find_number(const char *answer, const char *word)
     return at != NULL ? strtoull(at + strlen(word), NULL, 10) : 0;
 }
 
-/* `Connections: 3` are two clients and we who ask. */
+/* `Connections: 3` means two clients and this query. */
 static uint64_t find_clients(const char *answer)
 {
     uint64_t count = find_number(answer, "Connections: ");
@@ -155,7 +155,7 @@ static uint64_t find_clients(const char *answer)
     return count > 0 ? count - 1 : 0;
 }
 
-/* A server that begins anew counts its packets from 0. `answer` NULL: there is none. */
+/* Detects a server that appears, disappears or restarts (its count of packets drops). `answer` NULL: no answer. */
 static void note_server(struct port_place *place, size_t i, const char *answer)
 {
     uint64_t received = answer != NULL ? find_number(answer, "Received: ") + 1 : 0;
@@ -185,7 +185,7 @@ enum err port_place_ask(struct port_place *place, uint32_t timeout_ms, uint64_t 
         char answer[ANSWER_BYTES];
         uint64_t zxid = 0;
         int fd = connect_to(host, port, timeout_ms);
-        /* One that starts says that it is not serving yet; one that may not tell says that, too. */
+        /* A starting server answers that it is not serving yet. A server that forbids srvr answers without a zxid. */
         bool is_there = fd >= 0 && ask(fd, "srvr", answer) && answer[0] != '\0' &&
                         strstr(answer, "not currently serving") == NULL;
         note_server(place, i, is_there ? answer : NULL);

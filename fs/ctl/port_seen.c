@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A set of hashes. Filled and asked by port.c, so that an import that follows its source looks only at what has
- * changed, and removes only what it has made.
+ * A set of hashes. With it, import --follow copies only changed nodes and removes only nodes that
+ * it has copied.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 
 #define DROPPED 1u
 
-/* Each hash lies in its slot or behind it. The capacity is a power of two, and a half of it stays free. */
+/* A hash table with linear probing. The capacity is a power of two, and half of it stays free. */
 struct port_seen {
     size_t count;
     size_t capacity;
@@ -126,7 +126,7 @@ uint64_t port_hash_node(const char *path, const struct port_node *node)
     return hash_of(path, strlen(path), XXH3_64bits(state, sizeof state));
 }
 
-/* A child that comes raises the first number, one that goes shortens the names. */
+/* A new child raises `creates`; a removed child shortens `names`. */
 uint64_t port_hash_names(const char *path, const struct port_node *node)
 {
     const uint64_t state[] = {2, node->creates, node->names.len};

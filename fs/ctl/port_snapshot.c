@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A new snapshot of ZooKeeper as the target of a move. Asked by port.c: each node is written as a whole when it is made,
- * parents first.
+ * A new ZooKeeper snapshot as the target of an export. Each node is written in full when it is
+ * created, parents first.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -12,13 +12,14 @@
 #include "fs/ctl/saved.h"
 #include "fs/zookeeper/files.h"
 
-#define NS_PER_MS  1000000
-#define EPOCH_BITS 32u /* of a zxid of ZooKeeper count its entries, those above its leaders */
+#define NS_PER_MS 1000000
+/* the low bits of a ZooKeeper zxid count entries; the high bits are the epoch */
+#define EPOCH_BITS 32u
 
 struct snapshot {
     struct port_side side;
     struct port *port;
-    struct files_writer *writer; /* NULL: nothing is to be written, or it is done */
+    struct files_writer *writer; /* NULL: a dry run, or already saved */
     uint64_t zxid;               /* of all nodes */
     bool has_root;
 };
@@ -28,7 +29,7 @@ static struct snapshot *snapshot_of(struct port_side *side)
     return (struct snapshot *)side;
 }
 
-/* Higher than all that clients have seen until now: for them, all of it was made just now. */
+/* Gets a zxid above all that clients have seen, so that every node looks new to them. */
 static enum err next_zxid(struct ctl *ctl, uint64_t *out)
 {
     Wire__Answer *answer = NULL;
@@ -63,7 +64,7 @@ static enum err write_node(struct snapshot *snapshot, const char *path,
     return files_write_node(snapshot->writer, path, &data, &node->acl, &stat);
 }
 
-/* The root, and what each server has before its first client comes. */
+/* Writes the root and the system nodes of a fresh server. */
 static enum err write_first(struct snapshot *snapshot, const struct port_node *root)
 {
     struct port_node open = {.creates = 1};
@@ -84,10 +85,11 @@ static void look(struct port_side *side, struct port_task *task, const char *pat
     (void)side;
     (void)path;
     (void)out;
-    port_done(task, ERR_NO_NODE); /* It is new. */
+    port_done(task, ERR_NO_NODE); /* The snapshot starts empty. */
 }
 
-/* A server would load others, but change bytes that are no text: then two names can become one. */
+/* True if ZooKeeper allows the name. A server would load others, but alter bytes that are not text, so two names could
+ * collide. */
 static bool is_allowed(const char *path)
 {
     const char *name = strrchr(path, '/') + 1;
@@ -108,7 +110,7 @@ static void make(struct port_side *side, struct port_task *task, const char *pat
     port_done(task, err);
 }
 
-/* `make` has written them. */
+/* `make` has already written versions and times. */
 static void stamp(struct port_side *side, struct port_task *task, const char *path,
                   const struct port_node *node)
 {
@@ -128,7 +130,7 @@ static void raise_numbers(struct port_side *side, struct port_task *task, const 
     port_done(task, ERR_OK);
 }
 
-/* ZooKeeper loads any, if its jute.maxbuffer allows it. */
+/* ZooKeeper loads nodes of any size that its jute.maxbuffer allows. */
 static bool fits(const char *path, const struct port_node *node)
 {
     (void)path;
@@ -179,7 +181,7 @@ bool port_snapshot_save(struct port_side *side)
     if (snapshot->writer == NULL) {
         return true;
     }
-    /* Clients may have gone on meanwhile. */
+    /* Clients may have seen higher zxids meanwhile. */
     err = next_zxid(snapshot->port->ctl, &zxid);
     if (err == ERR_OK) {
         err = files_write_end(snapshot->writer, zxid, &error);

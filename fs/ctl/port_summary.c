@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the moving of a tree says: progress, the failure that ended it, and what was done. Called by
- * port.c and the commands.
+ * The output of import and export: progress, the fatal error and the summary.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -42,7 +41,7 @@ static const struct {
                                 "with quorumctl acl --set"},
 };
 
-/* On a terminal it is one line that changes. */
+/* On a terminal the progress line overwrites itself. */
 static const char *line_end(void)
 {
     return isatty(STDERR_FILENO) != 0 ? "\r" : "\n";
@@ -69,7 +68,7 @@ static const char *text_of(const struct port *port, enum err err)
     return port->dry && err == ERR_TIMEOUT ? "no answer in time" : err_text(err);
 }
 
-/* How to go on after what was not complete. */
+/* Advice for the user after an incomplete run. */
 static const char *what_next(const struct port *port)
 {
     if (port->dry) {
@@ -113,8 +112,8 @@ void port_lose(struct port *port, enum port_loss kind, const char *path)
     }
 }
 
-/* ACLs that name somebody whom quorumd recognizes only if it is configured for it, or never: its clients would get
- * NoAuth without a reason. */
+/* Warns of ACLs whose identities quorumd recognizes only with extra configuration, or never. Their
+ * clients would get NoAuth without explanation. */
 static void judge_acl(struct port *port, const char *path, const struct buffer *acl)
 {
     struct acl_line line;
@@ -172,7 +171,7 @@ void port_lost_done(struct port *port)
     }
 }
 
-/* What ZooKeeper and its clients need, in whole MiB; 0: no more than they have by default. */
+/* The jute.maxbuffer that ZooKeeper and its clients need, rounded up to a MiB; 0: the default is enough. */
 static uint64_t maxbuffer(const struct port *port)
 {
     return (port->packet_bytes_max + MIB - 1) / MIB * MIB;

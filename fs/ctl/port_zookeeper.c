@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper as a side of a move, through its C library. Asked by port.c.
+ * A running ZooKeeper as source or target, through its C library.
  *
- * The library has two threads of its own, and calls back from one of them: there an answer is copied to
- * where the question wants it, and the request is put into a list for the loop. What else there is, is
- * touched by the loop only.
+ * The library has two threads and calls back from one of them. A callback copies the answer to the
+ * operation's output and queues the request for the loop. Only the loop touches any other state.
  *
  * Invariants:
- *   1. A request is in `sent` while the library has it or it is in `answered`; else it is in `lost`.
- *   2. A question ends when its last request has.
+ *   1. A request is in `sent` while the library has it or it is in `answered`; else it is in
+ *      `lost`.
+ *   2. An operation ends when its last request has ended.
  */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-/* It has a struct of this name, too. */
+/* ZooKeeper's headers also define a struct buffer. */
 #define buffer zookeeper_buffer
 #include <zookeeper/zookeeper.h>
 #undef buffer
@@ -29,7 +29,7 @@
 #define SCHEME_BYTES        16u  /* of an --auth, with its NUL */
 #define COUNTER_NAME        "/quorumctl-counter"
 #define COUNTER_PAIRS       100u /* in one transaction */
-#define COUNTER_BUFFER      8    /* what is made is not asked for */
+#define COUNTER_BUFFER      8    /* the created path is not needed */
 
 enum what {
     LOOK,
@@ -53,16 +53,16 @@ struct request {
     const char *path; /* of the task */
     struct port_node *out;
     const struct port_node *node;
-    struct request *other; /* the other half of the question, while that is under way */
+    struct request *other; /* the operation's second request, while that is pending */
     int rc;
-    enum err err;  /* of the copying */
-    uint64_t left; /* RAISE: so many creates are missing */
+    enum err err;  /* from copying the answer */
+    uint64_t left; /* RAISE: creates still to do */
     struct raise_ops *ops;
 };
 
 STAILQ_HEAD(requests, request);
 
-/* A transaction that makes and removes the same name many times. */
+/* A transaction that creates and deletes the same name many times. */
 struct raise_ops {
     char path[PATH_BYTES_MAX + sizeof COUNTER_NAME];
     char made[COUNTER_BUFFER];
@@ -79,13 +79,13 @@ struct side {
     uv_async_t woken;
     uv_timer_t timer;             /* since the connection was lost */
     const char *const *all_auths; /* SCHEME:PROOF each */
-    const char *const *auths;     /* those that the library does not know yet */
+    const char *const *auths;     /* the rest that the library has not accepted yet */
     struct requests lost;
     bool is_lost;          /* no server answers */
     size_t closing;        /* handles of the loop that are not closed yet */
-    pthread_mutex_t mutex; /* of what follows */
+    pthread_mutex_t mutex; /* protects the fields below */
     struct requests answered;
-    int state; /* of the session, as it was told last */
+    int state; /* last reported state of the session */
     bool auth_refused;
 };
 
@@ -171,7 +171,7 @@ static void on_auth(int rc, const void *data)
 static void take_stat(const struct Stat *stat, struct port_node *out)
 {
     out->data_bytes = (uint64_t)stat->dataLength;
-    /* Children that a server has from the start were never created: then cversion is negative. */
+    /* A server's built-in children were never created, which makes cversion negative. */
     out->creates = ((uint32_t)stat->cversion + (uint32_t)stat->numChildren) / 2;
     out->ephemeral = stat->ephemeralOwner != 0;
     out->stamp = (struct port_stamp){.version = port_version(stat->version),
@@ -266,7 +266,7 @@ static void on_void(int rc, const void *data)
 
 /* ---- sending ---- */
 
-/* As the library wants a list; its strings are in one block behind it. */
+/* Converts an ACL to the library's form. The strings follow the vector in the same allocation. */
 static enum err acl_vector(const struct buffer *list, struct ACL_vector *out)
 {
     struct acl_line line;
@@ -298,7 +298,7 @@ static enum err acl_vector(const struct buffer *list, struct ACL_vector *out)
     return ERR_OK;
 }
 
-/* As the library wants it: -1 for null. */
+/* The length for the library: -1 for null data. */
 static int data_len(const struct port_node *node)
 {
     return node->null_data ? -1 : (int)node->data.len;
@@ -361,7 +361,7 @@ static int send_one(struct request *request, const struct ACL_vector *acl)
 
 static void end(struct request *request, enum err err);
 
-/* The connection or the session has gone, not the node. */
+/* True if the error concerns the connection or the session rather than the node. */
 static bool is_loss(enum err err)
 {
     return err == ERR_CLOSED || err == ERR_SESSION_EXPIRED;
@@ -372,7 +372,7 @@ static void send_request(struct request *request)
     struct ACL_vector acl = {0};
     enum err err = ERR_OK;
 
-    if (*request->side->auths != NULL) { /* It must not come before them. */
+    if (*request->side->auths != NULL) { /* Requests must wait for the credentials. */
         STAILQ_INSERT_TAIL(&request->side->lost, request, link);
         return;
     }
@@ -395,7 +395,7 @@ static void send_request(struct request *request)
 
 /* ---- on the loop ---- */
 
-/* The question has its answer when the other half has it too. */
+/* Ends a request. The operation completes when its other request, if any, has ended too. */
 static void end(struct request *request, enum err err)
 {
     struct request *other = request->other;
@@ -473,7 +473,7 @@ static void send_lost(struct side *side)
     }
 }
 
-/* SCHEME:PROOF; false: it is none. */
+/* Parses SCHEME:PROOF; false if malformed. */
 static bool parse_auth(const char *auth, char scheme[SCHEME_BYTES], const char **out_proof)
 {
     const char *colon = strchr(auth, ':');
@@ -488,8 +488,8 @@ static bool parse_auth(const char *auth, char scheme[SCHEME_BYTES], const char *
     return true;
 }
 
-/* The library takes them only while it has a connection, or is about to; from then on it proves them to
- * each server itself. False: not all of them yet. */
+/* Passes the credentials to the library, which accepts them only while connected or connecting and
+ * then sends them to each server itself. False: some are still pending. */
 static bool take_auths(struct side *side)
 {
     char scheme[SCHEME_BYTES];
@@ -517,7 +517,7 @@ static bool open_session(struct side *side)
         port_fail(side->port, NULL, side->side.name, ERR_INVALID, "no such host");
         return false;
     }
-    /* Names of hosts are resolved anew when a connection is lost, not before each packet. */
+    /* Resolve host names again only when a connection is lost, not before each packet. */
     (void)zoo_set_servers_resolution_delay(side->handle, -1);
     return true;
 }
@@ -536,13 +536,13 @@ static void take_answers(struct side *side)
     }
 }
 
-/* The servers were away for longer than a session lives. No node is ours by it, so a new one goes on. */
+/* Replaces an expired session. This is harmless: the session owns no nodes. */
 static void renew_session(struct side *side)
 {
     struct request *request = NULL;
 
     take_loss(side);
-    (void)zookeeper_close(side->handle); /* No callback comes behind it. */
+    (void)zookeeper_close(side->handle); /* No callback comes after this. */
     side->handle = NULL;
     take_answers(side);
     for (request = LIST_FIRST(&side->sent); request != NULL; request = LIST_FIRST(&side->sent)) {
@@ -617,7 +617,7 @@ static void look(struct port_side *base, struct port_task *task, const char *pat
     }
     request->out = out;
     if (task->dir == NULL) {
-        /* The server may lag behind the others: what is read from here on has all that they have answered until now. */
+        /* Sync first: this server may lag, and later reads must see all writes acknowledged so far. */
         (void)zoo_async(((struct side *)base)->handle, path, on_synced, NULL);
     }
     send_request(request);
@@ -648,7 +648,7 @@ uint64_t port_packet_bytes(const char *path, const struct port_node *node)
     return strlen(path) + node->data.len + 2 * node->acl.len + PACKET_BYTES_AROUND;
 }
 
-/* A larger packet than its limit makes ZooKeeper close the connection. */
+/* ZooKeeper closes the connection on a packet above its limit. */
 static bool fits(const char *path, const struct port_node *node)
 {
     return port_packet_bytes(path, node) <= ZK_PACKET_BYTES_MAX;
@@ -685,7 +685,7 @@ static void set_acl(struct port_side *base, struct port_task *task, const char *
     change(base, task, SET_ACL, path, node);
 }
 
-/* The only way is to make so many children: they count even after they are removed. */
+/* ZooKeeper raises the sequence number only when a child is created, so this creates and deletes children. */
 static void raise_numbers(struct port_side *base, struct port_task *task, const char *path,
                           uint64_t have, uint64_t wanted)
 {
@@ -721,7 +721,7 @@ void port_zookeeper_free(struct port_side *base)
         return;
     }
     if (side->handle != NULL) {
-        (void)zookeeper_close(side->handle); /* No callback comes behind it. */
+        (void)zookeeper_close(side->handle); /* No callback comes after this. */
     }
     side->closing = 2;
     uv_close((uv_handle_t *)&side->woken, on_closed);

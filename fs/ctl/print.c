@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How values look, as text and as JSON. Called by the files of the commands.
+ * Formats names, attributes and times as text and as JSON.
  */
 #include <stdio.h>
 #include <string.h>
@@ -118,7 +118,7 @@ static char kind_letter(Wire__Kind kind)
 {
     switch (kind) {
     case WIRE__KIND__KIND_PLAIN:
-        return 'z'; /* of a ZooKeeper client: file and directory in one */
+        return 'z'; /* made by a ZooKeeper client: both file and directory */
     case WIRE__KIND__KIND_FILE:
         return '-';
     case WIRE__KIND__KIND_DIR:

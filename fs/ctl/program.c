@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See program.h. Called by keeper.c.
+ * Forks and execs the program; the child reports a failed exec through a pipe. See program.h.
  */
 #include "fs/ctl/program.h"
 
@@ -25,18 +25,18 @@ static void reset_signals(const struct front *front)
     }
     (void)signal(SIGCHLD, SIG_DFL);
     if (!front->ignores_pipe) {
-        (void)signal(SIGPIPE, SIG_DFL); /* The client ignores it. */
+        (void)signal(SIGPIPE, SIG_DFL); /* fs/client ignores it. */
     }
     (void)sigprocmask(SIG_SETMASK, &front->mask, NULL);
 }
 
-/* In the child. Only what may be called between fork and exec. */
+/* Runs in the child. May call only functions that are safe between fork and exec. */
 static void become(const struct front *front, char *const *arguments, pid_t keeper, int error_pipe)
 {
     (void)setpgid(0, 0);
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != keeper) {
-        _exit(CTL_BROKEN); /* It died before. */
+        _exit(CTL_BROKEN); /* The keeper died before the prctl. */
     }
     if (front->has_terminal) {
         (void)tcsetpgrp(STDIN_FILENO, getpid());
@@ -48,7 +48,7 @@ static void become(const struct front *front, char *const *arguments, pid_t keep
     _exit(CTL_NOT_RUN);
 }
 
-/* What went wrong before it was the program; 0: nothing. */
+/* Returns the errno of a failed exec; 0: success. */
 static int read_error(int error_pipe)
 {
     int error = 0;
@@ -72,7 +72,7 @@ enum ctl_exit program_start(const struct ctl *ctl, const struct front *front,
     if (pipe2(ends, O_CLOEXEC) != 0) {
         return ctl_fail(ctl, arguments[0], err_from_errno(errno));
     }
-    /* A signal in the child before it is the program must not run a handler of ours. */
+    /* Block signals, so that the child runs none of our handlers before the exec. */
     (void)sigfillset(&all);
     (void)sigprocmask(SIG_SETMASK, &all, &before);
     pid_t program = fork();

@@ -7,9 +7,9 @@
 
 #include "fs/ctl/front.h"
 
-/* Starts it as leader of a process group of its own, with the terminal if the front has it, with the
- * signals as the front found them. It is killed when this process ends. Returns when it has become
- * the program: CTL_OK with its number in *out; else the exit code for it, and it was said on stderr. */
+/* Starts the program as leader of a new process group, with the terminal if the front has it and with the front's
+ * original signal settings. The program is killed when this process ends. Returns after the exec: CTL_OK with the pid
+ * in *out, else the exit code for the failure, which was reported on stderr. */
 enum ctl_exit program_start(const struct ctl *ctl, const struct front *front,
                             char *const *arguments, pid_t *out);
 

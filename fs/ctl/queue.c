@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See queue.h. Used by lock.c and elect.c; hands on to ask.c.
+ * Acquires and releases a keeper's lock. See queue.h.
  *
- * The lock is the node's, not that of its path: when somebody removes the node and makes it again, two
- * queues would each let one in. So whoever was let in looks whether the path still leads to the same
- * node, and queues again at the new one if not. Only then is the old lock given back, so that those who
- * waited behind come to the new queue in the same order.
+ * A lock belongs to the node, not to its path. If the node is removed and recreated, two queues
+ * could each admit a holder. A new holder therefore checks that the path still names the same node,
+ * and otherwise queues at the new node. It releases the old lock only then, so that the other
+ * waiters join the new queue in the same order.
  */
 #include "fs/ctl/queue.h"
 
@@ -15,7 +15,7 @@
 #include "common/check.h"
 #include "fs/ctl/node.h"
 
-/* `wanted` NULL: gives it back. */
+/* Requests the lock, or releases it if `wanted` is NULL. */
 static enum err lock_change(struct ctl *ctl, const struct queue_lock *lock,
                             const struct queue_wanted *wanted, Wire__Answer **out)
 {
@@ -119,8 +119,8 @@ static enum err find_node(struct keeper *keeper, const struct queue_wanted *want
     return err;
 }
 
-/* ERR_SESSION_EXPIRED, ERR_STALE: the caller begins anew. *old: the lock of the node that was at
- * the path before, given back here; ino 0: none. */
+/* One attempt. ERR_SESSION_EXPIRED, ERR_STALE: the caller starts over. *old: the lock of the node
+ * that was at the path before, which is released here; ino 0: none. */
 static enum err take_once(struct keeper *keeper, const struct queue_wanted *wanted,
                           struct queue_lock *old, struct queue_lock *lock)
 {
@@ -137,8 +137,8 @@ static enum err take_once(struct keeper *keeper, const struct queue_wanted *want
     if (err != ERR_OK) {
         return err;
     }
-    keeper->ctl->timeout_ms = 0; /* The ensemble answers, so from now on questions have no
-                                    deadline. */
+    /* The ensemble is reachable, so later requests have no deadline. */
+    keeper->ctl->timeout_ms = 0;
     lock->fence = answer->zxid;
     if (old->ino != 0 && old->losses == keeper->losses) {
         queue_give_back(keeper, old);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl quota: limits of what lies below a directory.
+ * quorumctl quota: shows or sets the limits of a directory's subtree.
  */
 #include <stdio.h>
 

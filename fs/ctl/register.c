@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See register.h. Used by run.c and elect.c; hands on to node.c and to the watches of fs/client.
+ * Creates ephemeral nodes, using a watch to wait while the path is taken. See register.h.
  */
 #include "fs/ctl/register.h"
 
@@ -30,7 +30,7 @@ static void on_gap(void *arg, uint64_t from, uint64_t to)
     waiting->changed = true;
 }
 
-/* The stream has begun. Changes before it must be looked for. */
+/* The stream has started. The caller must check for changes before that point. */
 static void on_told(void *arg, uint64_t zxid)
 {
     struct waiting *waiting = arg;
@@ -75,7 +75,7 @@ static enum err wait_for_change(struct keeper *keeper, struct waiting *waiting,
     return waiting->err;
 }
 
-/* ERR_OK: the node is ephemeral, so it will go, or it is gone already. */
+/* ERR_OK if the node is ephemeral or already gone; ERR_EXISTS if it will stay. */
 static enum err will_go(struct keeper *keeper, const struct buffer *path)
 {
     Wire__Answer *answer = NULL;

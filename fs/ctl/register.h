@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Ephemeral nodes of a keeper: there while its program runs.
+ * Ephemeral nodes that exist while a keeper's program runs.
  */
 #ifndef QUORUMFS_CTL_REGISTER_H
 #define QUORUMFS_CTL_REGISTER_H
@@ -10,15 +10,15 @@
 struct registration {
     struct buffer path;
     struct buffer data;
-    uint64_t patience_ms; /* how long another session's node is waited for before the program runs;
-                             0: for ever */
-    uint64_t ino;         /* 0: not made */
+    /* how long to wait for another session's node before the program runs; 0: for ever */
+    uint64_t patience_ms;
+    uint64_t ino; /* 0: not made */
 };
 
-/* Makes it in the session of now. Where another session has such a node, waits until that is gone;
- * if that takes too long, keeper_stops says so. ERR_EXISTS: a node is there that no session will take
- * away; ERR_CANCELED: ctl->hurry;
- * ERR_SESSION_EXPIRED: to be begun anew; else what went wrong. */
+/* Creates the node in the current session. If another session owns a node at the path, waits until
+ * it is gone; keeper_stops reports a timeout. ERR_EXISTS: the existing node is not ephemeral;
+ * ERR_CANCELED: ctl->hurry; ERR_SESSION_EXPIRED: the caller starts over. Other errors are passed
+ * on. */
 enum err register_make(struct keeper *keeper, struct registration *registration);
 
 /* After keeper_let_go: removes the node if it is still ours. */

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl watch --exec: carries each state of a node over to a program. Called by watch.c.
+ * quorumctl watch --exec: runs a command for each new state of a node.
  *
- * A round: wait until it is quiet, read the node, put its data into a file of our own, check it,
- * run the command. What changes during a round leads to one more.
+ * A round waits until changes pause, reads the node, writes its data to a private file, runs the
+ * check and then the command. A change during a round causes another round.
  *
  * Invariants:
  *   1. Commands run one after the other, and none is left running.
- *   2. A round reads a state that is not older than the newest change that began it: the reads of a
- *      client wait for what its watch has told.
+ *   2. A round never reads a state older than the newest change that triggered it: a client's reads
+ *      wait for the changes that its watch has delivered.
  *   3. `pending` is cleared only by a state that includes the newest change.
  */
 #include <errno.h>
@@ -21,17 +21,17 @@
 #include "common/check.h"
 #include "fs/ctl/watch.h"
 
-#define WAIT_FACTOR    10u  /* a steady stream of changes is waited for so many times longer */
+#define WAIT_FACTOR    10u  /* constant changes delay a round by at most this many debounce times */
 #define READ_AGAIN_MS  500u /* after a state could not be read */
-#define STATUS_SIGNALS 128  /* as the shell says: 128 and the number of the signal */
-#define STATUS_NOT_RUN 127  /* and this if there is no such program */
+#define STATUS_SIGNALS 128  /* as in the shell: 128 plus the number of the signal */
+#define STATUS_NOT_RUN 127  /* as in the shell: no such program */
 
-/* What a round brought. */
+/* The outcome of a round. */
 enum round {
     ROUND_DONE,
     ROUND_REFUSED, /* by the check */
     ROUND_MISSING, /* there is no node */
-    ROUND_FAILED,  /* said; to be tried again */
+    ROUND_FAILED,  /* reported; will be retried */
 };
 
 struct reload {
@@ -88,7 +88,7 @@ static void on_process_closed(uv_handle_t *handle)
     handle->data = NULL;
 }
 
-/* Runs a command of the shell to its end, also when we are asked to end meanwhile. */
+/* Runs a shell command to its end, even if a signal asks quorumctl to stop meanwhile. */
 static int run_command(struct watching *watching, const char *command)
 {
     char shell[] = "/bin/sh";
@@ -157,7 +157,7 @@ static bool write_all(int file, const struct buffer *data)
     return true;
 }
 
-/* A new file that only we may read, in $TMPDIR. False: said on stderr, and nothing is left. */
+/* Writes the data to a new private file in $TMPDIR. False: reported on stderr, and no file is left. */
 static bool make_file(const struct buffer *data, struct buffer *out_name)
 {
     const char *folder = getenv("TMPDIR");
@@ -208,7 +208,7 @@ static enum round carry_over(struct reload *reload, const Wire__Answer *answer)
         }
     }
     if (watching->stopped) {
-        return ROUND_REFUSED; /* No command begins any more. */
+        return ROUND_REFUSED; /* Start no command after a signal. */
     }
     reload->status = run_command(watching, options->exec);
     if (reload->status != 0) {
@@ -238,7 +238,7 @@ static enum round carry_over_data(struct reload *reload, const Wire__Answer *ans
     return round;
 }
 
-/* What could not be read. */
+/* Handles a failed read of the node. */
 static enum round not_read(struct reload *reload, enum err err)
 {
     if (err == ERR_NO_NODE || err == ERR_NOT_DIR) {
@@ -289,7 +289,7 @@ out:
     return round;
 }
 
-/* Waits for a change, and then until it is quiet, or has not been for long enough. */
+/* Waits for a change, then debounces: until changes pause, at most WAIT_FACTOR times debounce_ms. */
 static void settle(struct watching *watching, uint64_t debounce_ms)
 {
     while (!watching->pending && !watching_is_over(watching)) {

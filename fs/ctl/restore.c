@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl restore: one directory, or one file, of a snapshot comes back into the running ensemble, in one step. It is
- * built in a staging place (server/tree/tree_staging.c) and then moved to where it belongs. What it replaces takes its
- * place there, and goes with our session, as everything does that lies there when we end, in whatever way.
+ * quorumctl restore: atomically restores one directory or file of a snapshot into the running ensemble. The copy is
+ * built in a staging directory (server/tree/tree_staging.c) and then renamed into place. A replaced node moves to the
+ * staging directory, which is removed with the session, however this command ends.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,15 +17,15 @@
 #include "fs/ctl/graft.h"
 #include "fs/ctl/node.h"
 
-#define NEW_NAME    "new" /* in the staging place */
+#define NEW_NAME    "new" /* in the staging directory */
 #define PROGRESS_MS 200u
 
 struct restore {
     struct ctl *ctl;
     struct buffer from; /* path in the snapshot */
     const char *to;     /* as it was given; ctl->path is the path in the ensemble */
-    uint64_t parent;    /* its directory */
-    uint64_t place;     /* number of the staging place */
+    uint64_t parent;    /* inode number of its directory */
+    uint64_t place;     /* inode number of the staging directory */
     bool replaces;
 };
 
@@ -49,7 +49,7 @@ static bool is_due(void)
     return true;
 }
 
-/* Our session lives as long as the loop turns. */
+/* Runs the loop, which keeps the session alive. */
 static void on_read(void *arg)
 {
     static uint64_t mib;
@@ -77,7 +77,7 @@ static void end_progress(void)
     }
 }
 
-/* ---- where it goes ---- */
+/* ---- the target ---- */
 
 static enum err check_level(struct ctl *ctl)
 {
@@ -102,7 +102,7 @@ static size_t parent_len(const struct ctl *ctl)
     return len;
 }
 
-/* Whether what is asked for can be done, as far as that can be told before. False: said on stderr. */
+/* Checks the target as far as possible in advance. False: reported on stderr. */
 static bool check_target(struct restore *restore)
 {
     struct ctl *ctl = restore->ctl;
@@ -130,9 +130,9 @@ static bool check_target(struct restore *restore)
     return true;
 }
 
-/* A move may not lead from one quota to another. So the place lies in the directory that has the quota of the target,
- * or else in the root, where it is in nobody's way. Quotas of ZooKeeper count by paths: then it lies beside the
- * target. */
+/* Chooses the parent of the staging directory. A rename cannot cross quotas, so it is the directory
+ * that has the target's quota, or else the root. ZooKeeper's quotas count by path: if there are
+ * any, it is the target's parent. */
 static enum err choose_directory(const struct restore *restore, uint64_t *out)
 {
     static const char limits[] = "/zookeeper/quota";
@@ -177,7 +177,7 @@ static enum err make_place(struct restore *restore)
     return err == ERR_PERM || err == ERR_ACCESS ? ERR_NOT_ADMIN : err;
 }
 
-/* ---- the step that all see ---- */
+/* ---- the atomic step ---- */
 
 static enum err put_in_place(const struct restore *restore)
 {

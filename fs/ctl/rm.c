@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl rm: removes a node, with -r all below it, children first.
+ * quorumctl rm: removes a node, with -r its whole subtree, children first.
  *
- * The removes of one directory are in flight together: one after the other, each would wait for a
- * disk.
+ * The removes of one directory are pipelined, so that they do not each wait for a disk flush.
  */
 #include <stdio.h>
 
@@ -15,12 +14,12 @@
 
 struct removal {
     struct flight flight;
-    struct buffer where; /* the directory of the first one that failed, as a C string */
+    struct buffer where; /* the path of the first failure, as a C string */
 };
 
 static enum err remove_children(struct removal *removal, struct buffer *path, unsigned depth);
 
-/* A child that has children itself goes after them. */
+/* Removes a child after its own children. */
 static enum err remove_child(struct removal *removal, struct buffer *path,
                              const struct list_entry *child, unsigned depth)
 {
@@ -41,7 +40,7 @@ static enum err remove_child(struct removal *removal, struct buffer *path,
     return err;
 }
 
-/* Returns when all children are gone, or one stays. `path` is as it was afterwards. */
+/* Returns when all children are gone or a removal has failed. `path` is restored on return. */
 static enum err remove_children(struct removal *removal, struct buffer *path, unsigned depth)
 {
     struct list list = {0};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl run: runs a program that is registered by ephemeral nodes meanwhile.
+ * quorumctl run: runs a program and registers it with ephemeral nodes while it runs.
  */
 #include <string.h>
 
@@ -12,17 +12,17 @@ enum {
     SESSION_TIMEOUT = 1, /* an option without a letter */
 };
 
-#define PATIENCE_MS 1000u /* the ensemble needs a moment to end a session, too */
+#define PATIENCE_MS 1000u /* extra time for the ensemble to expire a session */
 
 struct running {
-    struct keeper keeper; /* the first member: handed to register_and_run and turn */
+    struct keeper keeper; /* must be first: register_and_run and turn cast it back */
     struct registration list[CTL_LIST_MAX];
     size_t count;
-    uint64_t losses; /* of the keeper, when all was registered last */
+    uint64_t losses; /* keeper.losses at the last full registration */
 };
 
-/* ERR_CANCELED, ERR_SESSION_EXPIRED: some may be made. *out_failed: the node that could not be
- * made. */
+/* ERR_CANCELED, ERR_SESSION_EXPIRED: some nodes may have been created. *out_failed: the node that
+ * failed. */
 static enum err register_all(struct running *running, const struct registration **out_failed)
 {
     struct keeper *keeper = &running->keeper;
@@ -42,7 +42,7 @@ static enum err register_all(struct running *running, const struct registration 
     return ERR_OK;
 }
 
-/* The session was lost, and all nodes with it: a new one makes them again. */
+/* Recreates the nodes in the new session after a session was lost. */
 static void turn(struct keeper *keeper)
 {
     struct running *running = (struct running *)keeper;
@@ -56,7 +56,7 @@ static void turn(struct keeper *keeper)
     if (err == ERR_OK) {
         (void)fprintf(stderr, "quorumctl: run: the session was lost; registered again\n");
     } else if (err != ERR_CANCELED && err != ERR_SESSION_EXPIRED) {
-        running->losses = keeper->losses; /* Nobody but an operator can help. */
+        running->losses = keeper->losses; /* Do not retry: this needs an operator. */
         (void)ctl_fail(keeper->ctl, (const char *)failed->path.data, err);
     }
 }
@@ -69,7 +69,7 @@ static enum ctl_exit not_registered(struct running *running, const struct regist
 
     if (stops == CTL_NOT_GOT) {
         stops = CTL_OK;
-        err = ERR_EXISTS; /* Another session has kept it. */
+        err = ERR_EXISTS; /* Another session still owns the node. */
     }
     return stops != CTL_OK ? stops : ctl_fail(keeper->ctl, (const char *)failed->path.data, err);
 }
@@ -99,7 +99,7 @@ static enum ctl_exit register_and_run(struct keeper *keeper)
     return code;
 }
 
-/* PATH or PATH=DATA, parted at the first =. */
+/* Parses PATH or PATH=DATA, split at the first =. */
 static enum err take_registration(struct ctl *ctl, const char *text, struct registration *out)
 {
     const char *equals = strchr(text, '=');

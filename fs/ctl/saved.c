@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See saved.h. The rows come sorted, and are written one behind the other. Of each block of them the first key is in
- * memory: a row is looked for in its block only.
+ * A read-only key-value store over a snapshot's rows; see saved.h. The rows arrive sorted and are appended to a file.
+ * Memory holds the first key of each block, so a lookup searches only one block.
  *
- * Invariant: what a callback is given lies in a window of its own, so that it may get other rows meanwhile.
+ * Invariant: a scan has its own window, so its callback may get other rows.
  */
 #include "fs/ctl/saved.h"
 
@@ -30,7 +30,7 @@ struct window {
 
 struct block {
     uint64_t at; /* in the file */
-    size_t key;  /* its first one, in `keys`: be32(length) and the bytes */
+    size_t key;  /* offset of its first key in `keys`: be32(length) and the bytes */
 };
 
 struct saved {
@@ -38,11 +38,11 @@ struct saved {
     uint64_t bytes;
     struct buffer blocks; /* struct block each */
     struct buffer keys;
-    struct window
-        got[WINDOWS]; /* by the first byte: rows of one kind are asked for in their order */
+    /* chosen by the key's first byte: rows of one kind are read in order */
+    struct window got[WINDOWS];
     struct window scanned;
     struct tree *tree;
-    enum err err; /* of the writing */
+    enum err err; /* from writing the file */
 };
 
 struct row {
@@ -85,8 +85,8 @@ static void put(void *context, const void *key, size_t key_len, const void *valu
 
 /* ---- reading ---- */
 
-/* The bytes are there until the window is asked again. There is no answer that a tree could go on with but the right
- * one. */
+/* Returns bytes of the file, valid until the window's next use. Aborts on an error, because the
+ * tree cannot handle a failed read. */
 static const uint8_t *look(const struct saved *saved, struct window *window, uint64_t at,
                            size_t len)
 {
@@ -110,7 +110,7 @@ static const uint8_t *look(const struct saved *saved, struct window *window, uin
     return bytes->data + (at - window->at);
 }
 
-/* Returns where the next one is. */
+/* Reads the row at `at`. Returns the offset of the next row. */
 static uint64_t row_at(const struct saved *saved, struct window *window, uint64_t at,
                        struct row *out)
 {
@@ -135,7 +135,7 @@ static int compare(const uint8_t *a, size_t a_len, const uint8_t *b, size_t b_le
     return order != 0 ? order : (a_len > b_len) - (a_len < b_len);
 }
 
-/* Where the last block begins whose first key is not behind this one. */
+/* Returns the offset of the last block whose first key is <= `key`. */
 static uint64_t find_block(const struct saved *saved, const uint8_t *key, size_t key_len)
 {
     const struct block *blocks = (const void *)saved->blocks.data;
@@ -154,7 +154,7 @@ static uint64_t find_block(const struct saved *saved, const uint8_t *key, size_t
     return saved->blocks.len != 0 ? blocks[from].at : 0;
 }
 
-/* The first row that is not before this key. Returns where the next one is; 0: there is none. */
+/* Finds the first row whose key is >= `key`. Returns the offset after it; 0: there is no such row. */
 static uint64_t seek(const struct saved *saved, struct window *window, const uint8_t *key,
                      size_t key_len, struct row *out)
 {
@@ -216,7 +216,7 @@ static void remove_nothing(void *context, const void *key, size_t key_len)
     (void)key_len;
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 static const char *temporary_folder(void)
 {

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A snapshot file as a tree that can be read, with what the replicas read theirs with: server/tree/tree.h. So no other
- * program has to know what rows mean, nor what they meant in older releases.
+ * Opens a snapshot file as a read-only tree, using the replicas' own code (server/tree/tree.h). No other program then
+ * needs to know the row formats of this or older releases.
  *
- * The rows lie in a file without a name, in TMPDIR or /var/tmp. Memory does not grow with the snapshot.
+ * The rows are stored in an unlinked file in TMPDIR or /var/tmp. Memory does not grow with the snapshot.
  */
 #ifndef QUORUMFS_CTL_SAVED_H
 #define QUORUMFS_CTL_SAVED_H
 
 #include <fcntl.h>
 
-/* Its macros of these names, which nobody uses, are in the way of the tree. */
+/* These unused macros of <fcntl.h> collide with names in tree.h. */
 #undef LOCK_READ
 #undef LOCK_WRITE
 
@@ -20,10 +20,10 @@
 
 struct saved;
 
-/* Calls each_mib() now and then. `error` gets a sentence; *out is NULL then. */
+/* Calls each_mib() periodically while reading. On failure `error` gets a message and *out is NULL. */
 enum err saved_open(const char *path, void (*each_mib)(void *arg), void *arg, struct saved **out,
                     struct buffer *error);
-/* Only to be read: what is changed is forgotten. */
+/* The tree is read-only: changes are discarded. */
 struct tree *saved_tree(const struct saved *saved);
 void saved_close(struct saved *saved); /* NULL is fine */
 

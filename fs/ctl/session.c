@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl session: the sessions of the ensemble, and the end of one of them.
+ * quorumctl session: lists the sessions of the ensemble, or ends one.
  */
 #include "fs/ctl/session.h"
 

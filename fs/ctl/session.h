@@ -7,10 +7,11 @@
 
 #include "fs/ctl/ctl.h"
 
-/* Those with a higher id than `after`, for ctl_free; the last page has `end`. ERR_MALFORMED: it would never end. */
+/* Reads a page of sessions with ids above `after`, for ctl_free. The last page has `end`. ERR_MALFORMED: the page makes
+ * no progress. */
 enum err session_page(struct ctl *ctl, uint64_t after, Wire__Answer **out);
 
-/* "web1 quorumfs 192.0.2.1:4711", or what is known of it. */
+/* Prints "web1 quorumfs 192.0.2.1:4711", or the parts that are known. */
 void session_print_client(const Wire__Session *session);
 
 #endif

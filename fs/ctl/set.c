@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl set: replaces the data of a node, at once: large data is sent in parts, which
- * nobody sees, and then takes the place of the old.
+ * quorumctl set: replaces the data of a node atomically. Large data is staged in parts, invisible
+ * to readers, and then replaces the old data in one step.
  */
 #include <stdio.h>
 
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
 
-#define STAGE 1u /* the only one of our session; it is dropped with the session */
+#define STAGE 1u /* the session's only stage; it is dropped with the session */
 
 /* Sends the data in parts. */
 static enum err stage_data(struct ctl *ctl, const struct buffer *data, Wire__WriteOp *write)
@@ -27,7 +27,7 @@ static enum err stage_data(struct ctl *ctl, const struct buffer *data, Wire__Wri
     return err;
 }
 
-/* `write` is a request that says where and on what condition. */
+/* `write` already has the address and the condition. */
 static enum err write_data(struct ctl *ctl, Wire__Request *write, const struct buffer *data,
                            Wire__Answer **out)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl setup: makes this host the replica of a new ensemble. The same command runs on each host. It writes the
- * configuration and the key that docs/operations.md, "A first ensemble" describes, and replaces no file. Hands on to
- * setup_key.c, which brings the key of the first host to the others.
+ * quorumctl setup: makes this host a replica of a new ensemble. The same command runs on each host.
+ * It writes the configuration and the key that docs/operations.md, "A first ensemble" describes,
+ * and replaces no file. setup_key.c distributes the first host's key to the others.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -87,7 +87,7 @@ static enum place place_of(const char *host)
     return place;
 }
 
-/* *out_hidden: the name of this host leads to its loopback, as Debian's /etc/hosts has it. */
+/* Finds this host in the list. *out_hidden: its name resolves to loopback, as in Debian's /etc/hosts. */
 static bool find_own(struct setup *setup, bool *out_hidden)
 {
     setup->own = setup->count;
@@ -114,7 +114,7 @@ static bool find_own(struct setup *setup, bool *out_hidden)
 
 /* ---- files ---- */
 
-/* A new file, whole or not at all. */
+/* Creates a file; removes it again if the write fails. */
 static bool write_file(const char *path, mode_t mode, const char *text)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
@@ -156,7 +156,8 @@ static bool make_key(struct setup *setup)
     return write_key(setup);
 }
 
-/* That of an earlier call. All bytes of the file count, and the others write what write_key writes. */
+/* Reads the key of an earlier run. Every byte of the file is part of the key, so it must have the form that write_key
+ * writes on the other hosts. */
 static bool read_key(struct setup *setup)
 {
     FILE *file = fopen(KEY_FILE, "re");
@@ -184,7 +185,7 @@ static enum err put_member(struct buffer *to, const char *id, const char *host, 
                          host, (unsigned)port);
 }
 
-/* As quorumd understands the line: an address without a port has the default one. */
+/* Parses the line as quorumd does: an address without a port has the default port. */
 static enum err read_member(const struct ini_line *line, struct buffer *to)
 {
     char host[sizeof((struct setup_host *)0)->host];
@@ -195,7 +196,7 @@ static enum err read_member(const struct ini_line *line, struct buffer *to)
                : ERR_CONFIG;
 }
 
-/* Whether the file on this host makes it the same replica of the same members. */
+/* True if the existing configuration has the same id and the same members. */
 static bool check_configuration(const struct setup *setup)
 {
     struct ini text = {.line = 0};
@@ -257,7 +258,7 @@ static bool write_configuration(const struct setup *setup, bool is_hidden)
 
 /* ---- the replica ---- */
 
-/* -1: it cannot be run, with errno. */
+/* Returns the exit status, or -1 with errno if the program cannot be run. */
 static int run_program(const char *const *arguments)
 {
     pid_t pid = 0;
@@ -287,7 +288,7 @@ static bool check_replica(void)
 
 static bool start_replica(void)
 {
-    /* Its start ends when a majority runs. */
+    /* --no-block: the service finishes starting only when a majority is running. */
     const char *const start[] = {"systemctl", "--no-block", "enable", "--now", "quorumd", NULL};
 
     if (access("/run/systemd/system", F_OK) != 0) {
@@ -328,7 +329,7 @@ static enum ctl_exit take_hosts(struct setup *setup, int argc, char **argv)
     return CTL_OK;
 }
 
-/* Each step that an earlier call has done is left as it is. */
+/* Skips the steps that an earlier run has completed. */
 static bool set_up(struct setup *setup)
 {
     bool is_first = false;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The first steps of an ensemble: what setup.c, which writes the files of a host, and setup_key.c, which brings the key
- * to the others, share.
+ * Declarations shared by setup.c, which writes a new host's files, and setup_key.c, which
+ * distributes the ensemble's key.
  */
 #ifndef QUORUMFS_CTL_SETUP_H
 #define QUORUMFS_CTL_SETUP_H
@@ -9,7 +9,7 @@
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
 
-#define SETUP_KEY_BYTES 128u /* of the key as text, with its end */
+#define SETUP_KEY_BYTES 128u /* of the key as text, with its NUL */
 
 struct setup_host {
     const char *argument;
@@ -20,24 +20,24 @@ struct setup_host {
 
 struct setup {
     const struct ctl *ctl;
-    struct setup_host hosts[MEMBERS_MAX]; /* the place is the id, from 1 on */
+    struct setup_host hosts[MEMBERS_MAX]; /* index + 1 is the replica's id */
     size_t count;
-    size_t own;            /* place of this host */
+    size_t own;            /* index of this host */
     struct buffer members; /* the lines below [members], a C string */
     char key[SETUP_KEY_BYTES];
 };
 
-/* "quorumctl: setup: ..." on stderr. False. */
+/* Prints "quorumctl: setup: ..." on stderr. Returns false. */
 bool setup_complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* ---- setup_key.c ---- */
 
-/* Shows a code and gives the key to each of the other hosts that proves to know it, until all have it. False: said on
- * stderr. */
+/* Shows a code and sends the key to each host that proves it knows the code, until all have the
+ * key. False: reported on stderr. */
 bool setup_give_key(struct setup *setup);
 
-/* Asks for that code, then the first host for its key. `write` gets it, and the first host hears that this one has it.
- * False: said on stderr. */
+/* Prompts for the code, fetches the key from the first host, stores it with `write` and confirms to
+ * the first host. False: reported on stderr. */
 bool setup_take_key(struct setup *setup, bool (*write)(struct setup *setup));
 
 #endif

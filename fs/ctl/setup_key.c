@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How the key of the replicas comes from the first host to the others. The first one shows a code that is good until
- * its command ends. With this code as their key both sides speak TLS (net/tls.h): who does not know it neither gets the
- * key nor can pass off another one. Called by setup.c.
+ * Distributes the replicas' key from the first host to the others. The first host shows a code that is valid until
+ * its command ends. Both sides use the code as their pre-shared TLS key (net/tls.h). Without it nobody can get the
+ * key or substitute another.
  *
  *     host 2, 3, ...   members of its command line
  *     host 1           key KEY      or: other MEMBERS, if its own command named others
@@ -23,15 +23,15 @@
 #include "fs/ctl/setup.h"
 #include "net/tls.h"
 
-/* 80 bits: nobody finds them while the command runs, and later they are good for nothing. No 0, 1, I and O, which look
- * like others. */
+/* 80 bits: too many to guess while the command runs, and useless afterwards. 0, 1, I and O are
+ * omitted as easily confused. */
 #define CODE_LETTERS   "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
 #define CODE_BYTES     16u
 #define CODE_GROUP     4u
-#define KEY_NAME       "setup-" /* and the id of the host that asks */
+#define KEY_NAME       "setup-" /* followed by the id of the requesting host */
 #define WAIT_MS        3600000u
 #define LOOK_MS        1000u
-#define TALK_MS        10000u /* without a word */
+#define TALK_MS        10000u /* idle timeout of a connection */
 #define TALK_BYTES_MAX 8192u
 
 struct code {
@@ -63,7 +63,7 @@ static void print_code(const struct code *code)
     (void)printf("\n\n");
 }
 
-/* Small letters and whatever parts the groups are fine. */
+/* Accepts lower case, and dashes or white space between the groups. */
 static bool parse_code(const char *text, struct code *code)
 {
     size_t len = 0;
@@ -82,7 +82,7 @@ static bool parse_code(const char *text, struct code *code)
     return len == CODE_BYTES;
 }
 
-/* From the terminal or a pipe, never from the command line, which others can see. */
+/* Reads the code from the terminal or a pipe, never from the command line, which other users can see. */
 static bool ask_code(const char *host, struct code *code)
 {
     char line[128];
@@ -115,7 +115,7 @@ struct talk {
     int fd;
     struct tls *tls;
     enum tls_state state;
-    struct buffer plain; /* received, from `at` on not read yet */
+    struct buffer plain; /* received; unread from `at` on */
     size_t at;
 };
 
@@ -142,7 +142,7 @@ static bool send_all(int fd, const struct buffer *bytes)
     return true;
 }
 
-/* Hands these bytes of the other side to TLS, and sends what it answers. */
+/* Feeds received bytes to TLS and sends its reply. */
 static bool take_bytes(struct talk *talk, const void *bytes, size_t len)
 {
     struct buffer out = {0};
@@ -161,7 +161,7 @@ static bool receive(struct talk *talk)
     return count > 0 && talk->plain.len < TALK_BYTES_MAX && take_bytes(talk, bytes, (size_t)count);
 }
 
-/* Until both sides have proved the code. */
+/* Runs the handshake, in which both sides prove that they know the code. */
 static bool shake_hands(struct talk *talk)
 {
     while (talk->state == TLS_HANDSHAKE) {
@@ -172,7 +172,7 @@ static bool shake_hands(struct talk *talk)
     return talk->state == TLS_SECURED;
 }
 
-/* The next line without its end, valid until the next call; NULL: none came. */
+/* Returns the next line without its newline, valid until the next call; NULL: none came. */
 static char *read_line(struct talk *talk)
 {
     for (;;) {
@@ -211,7 +211,7 @@ static void limit_silence(int fd, uint32_t ms)
     (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof wait);
 }
 
-/* -1: *out_error is a sentence. */
+/* Returns a socket, or -1 with a message in *out_error. */
 static int connect_to(const struct setup_host *host, uint32_t timeout_ms, const char **out_error)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -243,7 +243,7 @@ static int connect_to(const struct setup_host *host, uint32_t timeout_ms, const 
 struct giver {
     struct setup *setup;
     struct code code;
-    size_t asks; /* place of the host that asks */
+    size_t asks; /* index of the requesting host */
 };
 
 static bool find_code(void *arg, const char *name, struct tls_psk *out)
@@ -260,7 +260,7 @@ static bool find_code(void *arg, const char *name, struct tls_psk *out)
     return true;
 }
 
-/* The members in one line, as both sides name them. */
+/* Formats the members as one line, which both sides compare. */
 static bool members_line(const struct setup *setup, struct buffer *out)
 {
     enum err err = ERR_OK;
@@ -302,7 +302,7 @@ static void hand_over(struct giver *giver, struct talk *talk, const char *member
     }
 }
 
-/* A replica greets whoever comes; another `quorumctl setup` waits for the first word. */
+/* True if the host runs a replica. A replica speaks first; `quorumctl setup` waits for its peer. */
 static bool has_replica(const struct setup_host *host)
 {
     const char *error = NULL;
@@ -340,7 +340,7 @@ static void serve(struct giver *giver, int listener, const char *members)
     }
     limit_silence(talk.fd, TALK_MS);
     if (recv(talk.fd, &first, 1, MSG_PEEK) == 1 && first != TLS_FIRST_BYTE) {
-        look_for_replicas(giver->setup); /* One of them looks for that of this host. */
+        look_for_replicas(giver->setup); /* A replica is trying to reach this host's replica. */
     } else if (first != 0 && (talk.tls = tls_new_server(&server)) != NULL) {
         hand_over(giver, &talk, members);
     }
@@ -358,7 +358,7 @@ static bool all_are_done(const struct setup *setup)
     return true;
 }
 
-/* On all addresses: those of other hosts may know this one by another than it does itself. -1 with errno. */
+/* Listens on all addresses: other hosts may know this host by a different one. -1 with errno. */
 static int listen_on(uint16_t port)
 {
     const int on = 1;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl snapshot: the whole tree in a file. The replica writes it into its data folder (server/host/saver.h), from
- * where this program, on the same host, takes it away.
+ * quorumctl snapshot: saves the whole tree in a file. The replica writes the file into its data
+ * folder (server/host/saver.h); this program, on the same host, moves it from there.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +19,7 @@
 
 #define COPY_BYTES (256u * KIB)
 #define LINE_BYTES 256u
-#define BUSY_TRIES 30u /* pauses of ctl_pause: a client that was killed is forgotten sooner */
+#define BUSY_TRIES 30u /* in pauses of ctl_pause; longer than it takes to forget a killed client */
 
 enum {
     WITH_KEYS = 'k'
@@ -40,7 +40,7 @@ static void show_progress(uint64_t bytes)
     }
 }
 
-/* False with errno: also after a signal that ctl_catch_signals has caught. */
+/* Returns false with errno, also after a signal caught by ctl_catch_signals. */
 static bool copy(struct ctl *ctl, int from, int to)
 {
     static uint8_t bytes[COPY_BYTES];
@@ -66,8 +66,8 @@ static bool copy(struct ctl *ctl, int from, int to)
     return len == 0;
 }
 
-/* On the same disk the file only gets another name: a copy would take its space twice. Its old name may lead to the
- * snapshot of somebody else by now. */
+/* Hard-links the file if it is on the same filesystem: a copy would double the space. Links the
+ * descriptor, because the old name may refer to another client's snapshot by now. */
 static bool take_name(int from, const char *name)
 {
     char source[64];
@@ -84,8 +84,8 @@ static bool take_name(int from, const char *name)
     return true;
 }
 
-/* The file gets its name when it is whole. Until then it has one of its own, with the `id` of this save: other hosts may
- * save to the same path on a shared disk. */
+/* The file gets its final name only when complete. Its temporary name contains the `id` of this
+ * save, because other hosts may save to the same path on a shared disk. */
 static enum ctl_exit take_to_file(struct ctl *ctl, uint64_t id, int from, const char *path)
 {
     struct buffer partial = {0};
@@ -103,7 +103,7 @@ static enum ctl_exit take_to_file(struct ctl *ctl, uint64_t id, int from, const 
         }
         goto out;
     }
-    ctl_catch_signals(ctl); /* Nobody else would remove it. */
+    ctl_catch_signals(ctl); /* Nobody else would remove the partial file. */
     to = open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (to < 0) {
         code = complain("write", name, strerror(errno));
@@ -119,7 +119,8 @@ out:
     return code;
 }
 
-/* A device or a pipe is written to. A file that takes its name would be found by all who use it, as /dev/null. */
+/* True for a device or pipe, which is written to rather than replaced: replacing /dev/null would break all its
+ * users. */
 static bool is_special(const char *path)
 {
     struct stat attr;
@@ -139,7 +140,7 @@ static enum ctl_exit take_to_special(struct ctl *ctl, int from, const char *path
     return code;
 }
 
-/* The replica of this host may be saving, too, and have its file at the same path. */
+/* True if the file has the reported size. Another replica on this host may be saving to the same path. */
 static bool is_that_of(int file, const Wire__Saved *saved)
 {
     struct stat attr;
@@ -167,7 +168,7 @@ static enum ctl_exit take(struct ctl *ctl, uint64_t id, const Wire__Saved *saved
     if (strcmp(path, "-") == 0) {
         code = copy(ctl, from, STDOUT_FILENO) ? CTL_OK : complain("write", path, strerror(errno));
     } else {
-        /* A link stays: a file in the place of /dev/stdout would take the output of all programs. */
+        /* Follow symlinks: a file in place of /dev/stdout would take the output of all programs. */
         char *real = realpath(path, NULL);
         const char *to = real != NULL ? real : path;
         code = is_special(to) ? take_to_special(ctl, from, to) : take_to_file(ctl, id, from, to);
@@ -177,7 +178,8 @@ static enum ctl_exit take(struct ctl *ctl, uint64_t id, const Wire__Saved *saved
     return code;
 }
 
-/* Somebody else is saving; or the replica was started anew, or we were silent for so long that our place was taken. */
+/* True if the save should start again: another client is saving, the replica has restarted, or this client was silent
+ * for so long that another took over. */
 static bool begins_again(enum err err, bool *begin, unsigned *tries)
 {
     if (err == ERR_NO_NODE && !*begin) {
@@ -227,7 +229,7 @@ static enum ctl_exit save(struct ctl *ctl, const char *path)
 
 /* ---- showing ---- */
 
-/* What is in it, when the checksum has been compared. */
+/* Verifies the checksum, then prints the snapshot's header. */
 static enum ctl_exit show(const char *path)
 {
     static char bytes[COPY_BYTES];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl stat: all about a node but its data.
+ * quorumctl stat: shows everything about a node except its data.
  */
 #include <stdio.h>
 
@@ -19,7 +19,7 @@ static void print_rows(const struct row *rows, size_t count)
     }
 }
 
-/* How long it lives, and what is made in it. */
+/* Prints the lifetime of the node and of nodes created in it. */
 static void print_life(const Wire__Attr *attr)
 {
     bool may_have_children =

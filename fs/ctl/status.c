@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl status: what the replica that answers says of itself.
+ * quorumctl status: shows the state that the answering replica reports.
  */
 #include <stdio.h>
 
@@ -98,7 +98,7 @@ static void keep_health(void *arg, const Wire__Health *health)
     (void)ctl_copy(WIRE(Answer, answer, .status = WIRE(Status, status, .health = &copy)), kept);
 }
 
-/* No replica serves, but one has said why. */
+/* No replica is serving, but one has reported why. */
 static enum ctl_exit fail_with_health(const struct ctl *ctl, enum err err,
                                       const Wire__Health *health)
 {
@@ -123,7 +123,7 @@ static enum ctl_exit show(const struct ctl *ctl, const Wire__Status *status)
     } else {
         print_text(status);
     }
-    /* Older replicas do not say why. */
+    /* Older replicas send no refusal, so check the leader too. */
     return status->refusal.len == 0 && status->leader != 0 ? CTL_OK : CTL_FAILED;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl top: which clients cause the load. Asks for the sessions again and again, and shows what has changed.
+ * quorumctl top: shows which clients cause the load. Polls the sessions and prints the rates of their counters.
  */
 #include <poll.h>
 #include <stdlib.h>
@@ -15,12 +15,12 @@
 
 #define DELAY_S_DEFAULT 2u
 #define DELAY_S_MAX     3600u
-#define HEAD_LINES      3 /* that are not of a session */
+#define HEAD_LINES      3 /* lines that show no session */
 
-/* A session, and what it does. */
+/* A session and its rates. */
 struct load {
     Wire__Session *session; /* in one of the pages */
-    double changes;         /* a second */
+    double changes;         /* per second */
     double reads;
 };
 
@@ -32,16 +32,16 @@ struct look {
     size_t count;
 };
 
-/* What a session had done at the look before. */
+/* A session's counters at the previous poll. */
 struct past {
     uint64_t id;
     uint64_t changes;
     uint64_t reads;
 };
 
-/* By what they are sorted. */
+/* A sort order. */
 struct order {
-    char key; /* that chooses it in the terminal */
+    char key; /* selects it in the terminal */
     const char *name;
     double (*value)(const struct load *load);
 };
@@ -55,7 +55,7 @@ struct top {
     struct past *past; /* ascending by id */
     size_t past_count;
     bool is_terminal;
-    struct termios terminal; /* as it was */
+    struct termios terminal; /* original settings */
 };
 
 /* ---- orders ---- */
@@ -112,7 +112,7 @@ static void look_done(struct look *look)
     *look = (struct look){.count = 0};
 }
 
-/* Takes over the page. */
+/* Takes ownership of the page. */
 static enum err add_page(struct look *look, Wire__Answer *page)
 {
     Wire__Answer **pages = realloc(look->pages, (look->page_count + 1) * sizeof *pages);
@@ -152,13 +152,13 @@ static enum err take_look(struct ctl *ctl, struct look *look)
     return err;
 }
 
-/* A replica that has started anew counts from 0. */
+/* A restarted replica counts from 0. */
 static double rate(uint64_t now, uint64_t before, double seconds)
 {
     return (double)(now >= before ? now - before : now) / seconds;
 }
 
-/* Compares with the look before, which this one replaces. */
+/* Computes the rates since the previous poll and saves the new counters. */
 static enum err set_rates(struct top *top, const struct look *look)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -213,7 +213,7 @@ static void print_json(const struct look *look)
     ctl_json_print(list);
 }
 
-/* What has room in the terminal; elsewhere all. */
+/* The number of sessions to show: as many as fit in a terminal, else all. */
 static size_t line_count(const struct top *top, const struct look *look)
 {
     struct winsize size = {.ws_row = 0};
@@ -250,7 +250,7 @@ static void print_text(const struct top *top, const struct look *look)
         if (load->session->is_here) {
             (void)printf("%10.1f", load->reads);
         } else {
-            (void)printf("%10s", "-"); /* the replica where it is knows that */
+            (void)printf("%10s", "-"); /* only the session's own replica counts its reads */
         }
         (void)printf(" %6llu %10llu  ", (unsigned long long)load->session->locks,
                      (unsigned long long)load->session->ephemerals);
@@ -273,7 +273,7 @@ static void take_terminal(struct top *top)
     }
 }
 
-/* Whether a key was pressed that changes what is shown. */
+/* Handles a key press. True if it selects a sort order. */
 static bool take_key(struct top *top)
 {
     struct pollfd keys = {.fd = STDIN_FILENO, .events = POLLIN};

@@ -2,8 +2,8 @@
  *
  * quorumctl watch: prints the changes at and below a path, or runs a command after them (reload.c).
  *
- * Lines are gathered a batch at a time and written as far as the reader takes them; only then the
- * replica is asked for more. A reader that is slow costs a batch of memory, and at last a gap.
+ * Lines are buffered one batch at a time. The next batch is requested only when the reader has
+ * taken them. A slow reader costs one batch of memory and eventually gets a gap.
  */
 #include "fs/ctl/watch.h"
 
@@ -19,8 +19,8 @@
 
 #define DEBOUNCE_MS_DEFAULT 100u
 #define DEBOUNCE_MS_MAX     3600000u
-#define WRITE_BYTES         4096u /* PIPE_BUF: so much fits into a pipe that polls as writable */
-#define WRITE_POLL_MS       50    /* between two looks after the connection while nobody reads */
+#define WRITE_BYTES         4096u /* PIPE_BUF: fits into a pipe that polls as writable */
+#define WRITE_POLL_MS       50    /* how often the connection is serviced while stdout blocks */
 
 /* ---- the loop ---- */
 
@@ -31,7 +31,7 @@ bool watching_is_over(const struct watching *watching)
 
 static void on_timer(uv_timer_t *timer)
 {
-    (void)timer; /* It has ended a wait. */
+    (void)timer; /* The timer only wakes the loop. */
 }
 
 void watching_wait(struct watching *watching, uint64_t until_ms)
@@ -107,7 +107,7 @@ static void put_change(FILE *to, const Wire__Change *change)
     buffer_done(&line);
 }
 
-/* Lines can be added. */
+/* Returns the stream that buffers the lines; NULL: out of memory. */
 static FILE *lines_begin(struct watching *watching)
 {
     if (watching->lines == NULL) {
@@ -172,7 +172,7 @@ static bool write_some(const char *text, size_t len, size_t *at)
     return true;
 }
 
-/* Writes the gathered lines; the connection lives meanwhile. */
+/* Writes the buffered lines, keeping the connection alive meanwhile. */
 static enum ctl_exit write_lines(struct watching *watching)
 {
     enum ctl_exit code = CTL_OK;
@@ -216,7 +216,7 @@ static enum ctl_exit print_run(struct watching *watching)
 
 /* ---- the command ---- */
 
-/* Signals and timer; none of these can fail but for a lack of memory. */
+/* Starts signals and timer. These calls fail only if memory runs out. */
 static void handles_open(struct watching *watching)
 {
     static const int numbers[2] = {SIGTERM, SIGINT};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What watch.c (the command, and printing) and reload.c (--exec) share.
+ * Declarations shared by watch.c (the command and its output) and reload.c (--exec).
  */
 #ifndef QUORUMFS_CTL_WATCH_H
 #define QUORUMFS_CTL_WATCH_H
@@ -13,7 +13,7 @@
 /* One run of the command. */
 struct watching {
     struct ctl *ctl;
-    const struct buffer *path; /* of the tree */
+    const struct buffer *path; /* in the tree */
     struct client_watch *watch;
     bool once;
     bool started; /* a replica has said where the stream begins */
@@ -28,13 +28,13 @@ struct watching {
     size_t text_len;
 
     /* --exec */
-    bool pending;          /* something has changed and has not been carried over */
+    bool pending;          /* a change has not been passed to the command yet */
     uint64_t changed_zxid; /* of the newest change */
-    uint64_t first_ms;     /* of the loop's clock: when `pending` was set, */
-    uint64_t last_ms;      /* and when it changed last */
+    uint64_t first_ms;     /* loop time at which `pending` was set */
+    uint64_t last_ms;      /* loop time of the last change */
 };
 
-/* True: something ends it (signal, error). */
+/* True if a signal or an error has ended the watch. */
 bool watching_is_over(const struct watching *watching);
 
 /* Runs the loop until something happens, or until `until_ms` of the loop's clock. */
@@ -48,11 +48,11 @@ struct reload_options {
     uint64_t debounce_ms;
 };
 
-/* The callbacks of client_watch for it. */
+/* The client_watch callbacks for --exec. */
 void reload_changes(void *arg, Wire__Change *const *changes, size_t count);
 void reload_gap(void *arg, uint64_t from, uint64_t to);
 
-/* Until it is over, or has done it --once. */
+/* Runs until the watch is over, or for one round with --once. */
 enum ctl_exit reload_run(struct watching *watching, const struct reload_options *options);
 
 #endif
