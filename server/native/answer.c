@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What all answers to native clients have in common, the promises that they grant, and the answers to writes.
- * Called by read.c, and by command.c with the outcome of a command; hands on to the connection.
+ * The parts that all answers to native clients share, the promises that they grant, and the answers to writes.
  *
- * Invariant: an answer is made of one state of the tree, the applied one, and is sent behind the
- * events of all entries up to that state.
+ * Invariant: an answer reflects one state of the tree, the applied one, and is sent after the events of all entries
+ * up to that state.
  */
 #include <stdlib.h>
 
@@ -27,7 +26,7 @@ void attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
     out->ctime_ns = attr->ctime_ns;
     out->birth_ns = attr->birth_ns;
     out->czxid = attr->czxid;
-    /* By this a mount tells whether it has the data, and a zookeeper_stats changes without it. */
+    /* Mounts validate cached data by mzxid. A zookeeper_stats node changes without a new mzxid, so send azxid. */
     out->mzxid = attr->counts ? attr->azxid : attr->mzxid;
     out->pzxid = attr->pzxid;
     out->azxid = attr->azxid;
@@ -92,7 +91,6 @@ void answer_grant(struct replica *replica, struct client *client, uint64_t ino)
     }
 }
 
-/* Begins the grants of one answer; 0: this client gets none. */
 uint64_t answer_grants(struct client *client)
 {
     return native_of(client)->promises && client->phase == CLIENT_ATTACHED
@@ -110,7 +108,7 @@ void answer_promise(struct replica *replica, struct client *client, const Wire__
 
 /* ---- writes ---- */
 
-/* The results of a transaction as messages, in memory of their own. */
+/* The results of a transaction as messages, in one allocation. */
 struct parts {
     Wire__PartResult **pointers;
     struct part_row {
@@ -158,8 +156,8 @@ void answer_write(struct replica *replica, struct client *client, uint64_t call,
     answer.call = call;
     answer.err = (int32_t)result->err;
     answer.zxid = result->zxid;
-    /* Who wants to be told by events does not take its knowledge from the answer; but what a transaction
-     * has made may be for it to watch over. */
+    /* A client that asked for events does not cache from the answer, so it gets no promises. A transaction is the
+     * exception: the client may have to watch the nodes that it created. */
     answer.grant = tell_me && result->part_count == 0 ? 0 : answer_grants(client);
     if (result->has_attr) {
         attr_to_wire(&result->attr, &attr);
@@ -186,7 +184,7 @@ void answer_write(struct replica *replica, struct client *client, uint64_t call,
     if (result->part_count != 0) {
         parts = parts_to_wire(result);
         if (parts == NULL) {
-            /* It has been applied: the client asks again on another connection. */
+            /* The command is applied; the client resends it on a new connection to get the answer. */
             replica->env.client_close(replica->env.context, client->conn, "no memory");
             return;
         }

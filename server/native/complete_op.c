@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handed operations of native clients by request.c, before they are packed.
+ * Completes the operations of native clients before they are packed. Works on copies; the request stays unchanged.
  */
 #include "server/native/complete_op.h"
 
@@ -11,7 +11,7 @@
 #include "common/version.h"
 #include "server/clients/writer.h"
 
-/* Memory for a change that is not as it came. */
+/* Storage for the modified copy of a change. */
 struct complete_change {
     Wire__Part part; /* of a transaction */
     Wire__WriteOp content;
@@ -24,7 +24,8 @@ struct complete_change {
     };
 };
 
-/* No kernel has judged what a transaction writes, and below FEATURE_POSIX its files have no limit of their own. */
+/* Writes in a transaction differ: no kernel has checked them, and below FEATURE_POSIX they get no size limit of
+ * their own. */
 static Wire__WriteOp complete_write(const struct op_context *context, const Wire__WriteOp *asked,
                                     bool is_part)
 {
@@ -39,7 +40,8 @@ static Wire__WriteOp complete_write(const struct op_context *context, const Wire
     return write;
 }
 
-/* Whoever may ask for the holder is told by the key of the client, which the client does not choose. */
+/* Appends the client's key to the holder text. The key decides who may see the holder, so the client must not choose
+ * it. */
 static ProtobufCBinaryData complete_holder(const struct op_context *context,
                                            const ProtobufCBinaryData *asked,
                                            char text[static HOLDER_BYTES_MAX])
@@ -47,11 +49,11 @@ static ProtobufCBinaryData complete_holder(const struct op_context *context,
     size_t len = 0;
 
     if (asked->len > HOLDER_BYTES_MAX || asked->len == 0) {
-        return *asked; /* The tree refuses the first one. */
+        return *asked; /* The tree refuses a text that is too long. */
     }
     len = strnlen((const char *)asked->data, asked->len);
     if (context->is_admin && len < asked->len && context->level >= FEATURE_WRITERS) {
-        return *asked; /* quorumctl restore has it with its key. */
+        return *asked; /* quorumctl restore supplies the original key. */
     }
     if (context->key == 0 || context->level < FEATURE_WRITERS) {
         return wire_bytes(asked->data, len);
@@ -75,12 +77,12 @@ static void complete_create(const struct op_context *context, bool is_part,
         create->content = &change->content;
     }
     if (context->level < FEATURE_POSIX) {
-        create->null_data = false; /* which others of the ensemble do not know yet */
+        create->null_data = false; /* other replicas may not understand these yet */
         create->umasked = 0;
     }
 }
 
-/* The change itself, or a complete copy of it. */
+/* Returns a completed copy of the change, or the change itself if it needs nothing. */
 static void *complete(const struct op_context *context, void *message, bool is_part,
                       struct complete_change *change)
 {
@@ -117,7 +119,7 @@ static enum err complete_parts(const struct op_context *context, struct complete
     const Wire__MultiOp *asked = complete_op->op.multi;
 
     if (asked->stage != 0) {
-        return ERR_UNSUPPORTED; /* What lies there came as bytes, and nobody has completed it. */
+        return ERR_UNSUPPORTED; /* Staged parts arrived as raw bytes and were never completed. */
     }
     complete_op->pointers = calloc(asked->n_parts + 1, sizeof(Wire__Part *));
     if (complete_op->pointers == NULL) {
@@ -127,7 +129,7 @@ static enum err complete_parts(const struct op_context *context, struct complete
         struct complete_change *change = &complete_op->changes[i];
         change->part = *asked->parts[i];
         if (change->part.body_case != WIRE__PART__BODY__NOT_SET) {
-            /* Every member of the union is a pointer to a message; so it is in an Op. */
+            /* Every member of the union is a pointer to a message, here and in an Op. */
             change->part.create =
                 complete(context, change->part.create, /* is_part */ true, change);
         }

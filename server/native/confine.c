@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The gate before a client whose key is bound to a directory. Handed all messages for it by native.c; hands on to
- * short_names.c.
+ * The output filter for clients whose key is bound to a directory.
  *
- * Requests for nodes outside were refused before (read.c, server/tree/tree_reach.c). What is left are neighbours
- * that come with an answer (the parent of the directory itself, the quota above it), nodes that have moved away
- * since, and changes. A node that leaves the directory is removed for such a client, one that comes is created.
- * What it still held a promise on is withdrawn with the next change: it learns that it knows no more of it.
+ * Requests for nodes outside it are refused earlier (read.c, server/tree/tree_reach.c). This module handles the
+ * rest: neighbours that come with an answer (the directory's own parent, a quota above it), nodes that have moved
+ * away since, and events. A node that leaves the directory appears removed, and one that enters appears created. A
+ * promise on a node outside is revoked at the node's next change.
  */
 #include "server/native/confine.h"
 
@@ -25,7 +24,7 @@ static bool is_inside(struct replica *replica, const struct client *client, uint
     return tree_reach_has(replica->tree, client->origin.key, ino);
 }
 
-/* The attributes as the client may see them, in `room`; NULL: not at all. */
+/* Copies the attributes, as the client may see them, to `room`. NULL: the client may not see the node. */
 static Wire__Attr *shown(struct replica *replica, const struct client *client,
                          const Wire__Attr *attr, Wire__Attr *room)
 {
@@ -42,7 +41,7 @@ static Wire__Attr *shown(struct replica *replica, const struct client *client,
 
 /* ---- answers ---- */
 
-/* The same for an answer, which came with a promise on the node. */
+/* Like shown, for an answer. Also drops the promise that the answer granted on a hidden node. */
 static Wire__Attr *answered(struct replica *replica, const struct client *client,
                             const Wire__Attr *attr, Wire__Attr *room)
 {
@@ -55,7 +54,7 @@ static Wire__Attr *answered(struct replica *replica, const struct client *client
     return own;
 }
 
-/* That of a directory above limits the client, too: it is told how much is left, not what others have. */
+/* A quota on an ancestor limits the client too. Reports how much is left, but not how much others use. */
 static void hide_quota(struct replica *replica, const struct client *client, Wire__Quota *quota)
 {
     if (is_inside(replica, client, quota->ino)) {
@@ -92,7 +91,7 @@ static void hide_counts(Wire__Status *status)
     status->promises = 0;
 }
 
-/* A file may have names elsewhere, too. Other names of answers are no paths. */
+/* Hides a path outside the directory: a file may have hard links there. Names without a leading slash are no paths. */
 static void hide_path(struct replica *replica, const struct client *client, Wire__Answer *answer)
 {
     const uint8_t *path = answer->name.data;
@@ -104,7 +103,7 @@ static void hide_path(struct replica *replica, const struct client *client, Wire
     }
 }
 
-/* What the answer points to is its maker's, who needs it no more. */
+/* Modifies the lists that `whole` points to, which the caller no longer needs. */
 static void send_answer(struct replica *replica, struct client *client, const Wire__Answer *whole)
 {
     Wire__Answer answer = *whole;
@@ -124,7 +123,7 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
         answer.name = wire_bytes(NULL, 0);
     }
     if (answer.attr == NULL || answer.attr->parent == ROOT_INO) {
-        answer.whole_name = wire_bytes(NULL, 0); /* that of a directory outside */
+        answer.whole_name = wire_bytes(NULL, 0); /* may name a directory outside */
     }
     hide_path(replica, client, &answer);
     for (size_t i = 0; i < answer.n_parts; i++) {
@@ -148,7 +147,7 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
 
 /* ---- events ---- */
 
-/* Takes back the promise on a node that lies outside by now. */
+/* Revokes the promise on a node that is now outside. */
 static void withdraw(struct replica *replica, struct client *client, uint64_t zxid, uint64_t ino)
 {
     struct watcher *watcher = &native_of(client)->watcher;
@@ -167,7 +166,7 @@ static void withdraw(struct replica *replica, struct client *client, uint64_t zx
     send(replica, client, &message);
 }
 
-/* A file has lost a name inside: for the client it is gone if its other names lie outside. */
+/* A file has lost a name inside. For the client the file is gone if its other names are outside. */
 static void set_left(struct replica *replica, const struct client *client, Wire__Event *event,
                      Wire__Attr *room)
 {
@@ -181,7 +180,7 @@ static void set_left(struct replica *replica, const struct client *client, Wire_
     }
 }
 
-/* All of an event whose directories lie inside. */
+/* Sends an event whose directories are all inside. */
 static void send_whole(struct replica *replica, struct client *client, const Wire__Event *whole)
 {
     Wire__Event event = *whole;
@@ -204,7 +203,7 @@ static void send_whole(struct replica *replica, struct client *client, const Wir
     send(replica, client, &message);
 }
 
-/* A name in a directory, and the node that came there or went. */
+/* A name in a directory, and the node that arrived there or left. */
 struct moved {
     Wire__EventKind kind; /* CREATED, REMOVED */
     uint64_t parent;
@@ -231,7 +230,7 @@ static void send_moved(struct replica *replica, struct client *client, uint64_t 
     send_whole(replica, client, &event);
 }
 
-/* A rename over the border: what was at the name inside is removed, what is there now is created. */
+/* Sends a rename across the boundary as a removal of the old node at the inside name and a creation of the new one. */
 static void send_half(struct replica *replica, struct client *client, const Wire__Event *event,
                       bool is_from_inside)
 {
@@ -267,8 +266,8 @@ static void send_half(struct replica *replica, struct client *client, const Wire
     }
 }
 
-/* Whether the names of this directory are the client's business. One that has gone with all below it was, when
- * the client was told of it. */
+/* True if the client may see the names in this directory. With `may_be_gone`, a removed directory counts as inside:
+ * it was inside when the client learned of it. */
 static bool is_dir_inside(struct replica *replica, const struct client *client, uint64_t dir,
                           bool may_be_gone)
 {
@@ -280,7 +279,7 @@ static bool is_dir_inside(struct replica *replica, const struct client *client, 
            (may_be_gone && tree_lookup(replica->tree, &at, &trusted, &attr, NULL) == ERR_STALE);
 }
 
-/* A file with a name inside has got or lost one elsewhere: all but that is the client's business. */
+/* A file with a name inside has gained or lost a link outside. Sends its new attributes, but not that name. */
 static void send_linked(struct replica *replica, struct client *client, uint64_t zxid,
                         const Wire__Attr *attr)
 {
@@ -299,7 +298,7 @@ static void send_linked(struct replica *replica, struct client *client, uint64_t
     }
 }
 
-/* Whether the directory of this name of the node is told. A file with several names changes at each of them. */
+/* True if the event's name is inside. A file with several links gets an event for each, so its directory decides. */
 static bool is_name_inside(struct replica *replica, const struct client *client,
                            const Wire__Event *event)
 {
@@ -333,7 +332,7 @@ static void send_change(struct replica *replica, struct client *client, const Wi
         send_linked(replica, client, event->zxid, event->left_attr);
         withdraw(replica, client, event->zxid, event->left_attr->ino);
     }
-    /* What was replaced inside is gone, as it was told. */
+    /* A node replaced inside needs no revocation: the client was told that it is gone. */
     bool is_replaced_inside = is_to_inside && !event->exchanged;
     const uint64_t inos[] = {event->ino, event->parent, event->to_parent,
                              is_replaced_inside ? ROOT_INO : event->replaced_ino};
@@ -342,7 +341,7 @@ static void send_change(struct replica *replica, struct client *client, const Wi
     }
 }
 
-/* What a reconnected client knew is not so any more. */
+/* Tells a reconnected client that a node it has cached has changed. */
 static void send_resync(struct replica *replica, struct client *client, const Wire__Event *whole)
 {
     Wire__Event event = *whole;
@@ -362,7 +361,7 @@ void confined_send(struct replica *replica, struct client *client, const Wire__T
     } else if (message->body_case != WIRE__TO_CLIENT__BODY_EVENT ||
                message->event->kind == WIRE__EVENT_KIND__EVENT_REVOKED ||
                message->event->kind == WIRE__EVENT_KIND__EVENT_LOCK_GRANTED) {
-        send(replica, client, message); /* about itself */
+        send(replica, client, message); /* concerns only this client */
     } else if (message->event->kind == WIRE__EVENT_KIND__EVENT_RESYNC) {
         send_resync(replica, client, message->event);
     } else {

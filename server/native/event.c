@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes of the tree as events to the clients that hold a promise. Called by replica.c for every
- * applied entry, before its answer; hands on to the connections.
+ * Turns changes of the tree into events for the clients that hold a promise. The events of an entry precede its
+ * answer.
  */
 #include "server/native/event.h"
 
@@ -26,7 +26,7 @@ static void send_event(void *arg, struct watcher *watcher)
     }
 }
 
-/* A node that has lost this name and has others is not gone, but the name is. */
+/* If the node still has other links, reports that only the name is gone. */
 static void tell_left(const struct tree_change *change, Wire__Event *event, Wire__Attr *left_attr)
 {
     if (change->kind == CHANGE_REMOVED && change->attr.links != 0) {
@@ -86,7 +86,7 @@ static void send_change(struct replica *replica, const struct tree_change *chang
     watch_each(replica->watches, inos, ino_count, send_event, &target);
 }
 
-/* The maker of a change knows it by the answer, unless its kernel did not do the change. */
+/* True if the session that made a change needs its events too, because its kernel did not make the change. */
 static bool wants_events(struct replica *replica, const struct tree_result *result)
 {
     struct proposal_key key = {
@@ -102,7 +102,7 @@ uint64_t native_maker(struct replica *replica, const struct tree_result *result)
 
 void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker)
 {
-    /* What counts for a quota is no change that anybody's kernel did. */
+    /* No kernel made the update of a quota counter, so the maker gets this event too. */
     if (watches_count(replica->watches) > 0) {
         send_change(replica, change, tree_change_is_count(change) ? 0 : maker);
     }
@@ -114,7 +114,7 @@ void native_grants(struct replica *replica, const struct tree_result *result)
         const struct tree_grant *granted = &result->grants[i];
         const struct session *session = sessions_find(replica->sessions, granted->session);
         if (session == NULL || session->client == NULL) {
-            continue; /* Another replica's; or it asks when it is back. */
+            continue; /* The client is on another replica, or asks when it reconnects. */
         }
         Wire__Event event = WIRE__EVENT__INIT;
         event.zxid = replica->applied_index;

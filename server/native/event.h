@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What native clients are told of an applied entry: each change in its order, then the locks. Asked by
- * server/telling.c.
+ * Sends native clients the events of an applied entry: each change in order, then the granted locks.
  */
 #ifndef QUORUMFS_SERVER_NATIVE_EVENT_H
 #define QUORUMFS_SERVER_NATIVE_EVENT_H
@@ -12,11 +11,12 @@ struct replica;
 struct tree_change;
 struct tree_result;
 
-/* The session that knows the changes by the answer, as its kernel did them; 0: none. */
+/* Returns the "maker": the session that needs no events for this entry, because its own kernel made the changes and
+ * the answer confirms them. 0: none. */
 uint64_t native_maker(struct replica *replica, const struct tree_result *result);
-/* To all that hold a promise but the maker. */
+/* Sends the change to all clients that hold a promise on it, except the maker. */
 void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker);
-/* To those that have a lock now for which they waited. */
+/* Notifies the clients that were granted a lock for which they waited. */
 void native_grants(struct replica *replica, const struct tree_result *result);
 
 #endif

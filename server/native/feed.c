@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The streams of changes that clients watch. Handed Watch, WatchMore and Unwatch by native.c, and
- * turns by replica.c; reads history.c; hands WatchChanges to the connections.
+ * The change streams that clients watch: handles Watch, WatchMore and Unwatch, and sends WatchChanges.
  *
- * A stream is a position in the history and nothing else: who reads slowly costs no memory, and who
- * reads so slowly that the history has dropped what comes next is told of a gap.
+ * A stream is only a position in the history (history.h), so a slow reader costs no memory. If the history drops
+ * changes that a reader has not seen, the reader is told of a gap.
  *
  * Invariants:
- *   1. All changes before `at` that match have been told, or a gap has.
- *   2. A message with changes or a gap is sent only after a WatchMore that came since the last one.
- *   3. native_of(client)->feeds are its streams, at most WATCHES_PER_CONNECTION_MAX, feed_count their number.
+ *   1. All matching changes before `at` have been reported, or a gap has.
+ *   2. A message with changes or a gap is sent only if a WatchMore arrived since the last such message.
+ *   3. native_of(client)->feeds holds the client's feed_count streams, at most WATCHES_PER_CONNECTION_MAX.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -22,32 +21,32 @@
 #include "server/native/feed.h"
 #include "server/native/read.h"
 
-#define BATCH_MAX     1024u  /* changes of one message */
-#define CHANGE_AROUND 48u    /* rough bytes of a Change beside its paths */
-#define TELL_MS       1000u  /* between two messages that only tell how far the stream is */
-#define TURN_WORK_MAX 50000u /* records looked at in one turn, one sent counts as more */
-#define WORK_BYTES    64u    /* so many bytes sent are the work of one record */
-#define WORK_RIGHTS   32u    /* a question about rights is that of so many */
+#define BATCH_MAX     1024u  /* changes per message */
+#define CHANGE_AROUND 48u    /* approximate size of a Change without its paths */
+#define TELL_MS       1000u  /* minimum interval between progress-only messages */
+#define TURN_WORK_MAX 50000u /* work budget per turn; scanning one record costs 1 */
+#define WORK_BYTES    64u    /* sending this many bytes costs 1 */
+#define WORK_RIGHTS   32u    /* cost of a permission check */
 
 struct feed {
     TAILQ_ENTRY(feed) link;
     LIST_ENTRY(feed) in_client;
     struct client *client;
-    uint64_t watch; /* the number that the client gave it */
+    uint64_t watch; /* the stream's number, chosen by the client */
     bool recursive;
     bool wanted; /* a WatchMore came */
     struct history_position at;
     uint64_t told_zxid;
     uint64_t told_ms;
     size_t path_len;
-    uint8_t path[]; /* "" is the root, so that all paths below begin with it and a slash */
+    uint8_t path[]; /* "" for the root, so that every path below is this plus a slash */
 };
 
 struct feeds {
-    TAILQ_HEAD(feed_list, feed) list; /* whose turn was longest ago comes first */
+    TAILQ_HEAD(feed_list, feed) list; /* round robin: least recently served first */
     size_t count;
-    size_t work; /* that is left in this turn */
-    /* The message that is being made. */
+    size_t work; /* budget left in this turn */
+    /* The message being built. */
     Wire__Change change[BATCH_MAX];
     Wire__Change *change_at[BATCH_MAX];
     size_t change_count;
@@ -70,7 +69,7 @@ void feeds_free(struct feeds *feeds)
     free(feeds);
 }
 
-/* ---- beginning and end ---- */
+/* ---- starting and stopping ---- */
 
 static struct feed *find(const struct client *client, uint64_t watch)
 {
@@ -111,7 +110,7 @@ static void refuse(struct replica *replica, struct client *client, uint64_t watc
     send_message(replica, client, &changes);
 }
 
-/* How far the stream is, without a change. */
+/* Sends a progress message: the stream's position, without changes. */
 static void tell(struct replica *replica, struct feed *feed)
 {
     Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
@@ -193,9 +192,9 @@ void feeds_client_closed(struct replica *replica, struct client *client)
     }
 }
 
-/* ---- what matches ---- */
+/* ---- matching ---- */
 
-/* Whether `path` is `top` or lies below it. */
+/* True if `path` is `top` or lies below it. */
 static bool is_below(const uint8_t *path, size_t len, const uint8_t *top, size_t top_len)
 {
     return len >= top_len && memcmp(path, top, top_len) == 0 &&
@@ -211,7 +210,7 @@ static bool path_matches(const struct feed *feed, const uint8_t *path, size_t le
            memchr(path + feed->path_len + 1, '/', len - feed->path_len - 1) == NULL;
 }
 
-/* A directory above that gets another name takes what is watched along. */
+/* True if a rename of `path` moves the watched path with it. */
 static bool moves_whole(const struct feed *feed, const uint8_t *path, size_t len)
 {
     return is_below(feed->path, feed->path_len, path, len);
@@ -241,7 +240,7 @@ static bool no_child(void *arg, const uint8_t *name, size_t name_len, uint64_t c
     return false;
 }
 
-/* Whether the client could list that directory now: then its names are no secret. */
+/* True if the client may list the directory now, and therefore may see its names. */
 static bool may_list(struct replica *replica, const struct client *client, uint64_t ino)
 {
     struct tree_address at = {.ino = ino};
@@ -249,12 +248,13 @@ static bool may_list(struct replica *replica, const struct client *client, uint6
     struct node_attr attr;
     bool end = false;
 
-    return who.trusted || tree_children(replica->tree, &at, &who, /* behind all */ UINT64_MAX,
-                                        no_child, NULL, &attr, &end) == ERR_OK;
+    return who.trusted ||
+           tree_children(replica->tree, &at, &who, /* past the last child */ UINT64_MAX, no_child,
+                         NULL, &attr, &end) == ERR_OK;
 }
 
-/* Whether it may be told of this name in that directory. A client whose key is bound to a directory learns of
- * one above it only what that does to its own: *path becomes that one. */
+/* True if the client may see this name in the directory `dir`. For a client whose key is bound to a directory, the
+ * path of an ancestor is replaced in *path by that of the bound directory. */
 static bool may_see(struct replica *replica, const struct client *client, uint64_t dir,
                     ProtobufCBinaryData *path)
 {
@@ -293,7 +293,8 @@ static void batch_add(struct feeds *feeds, const struct history_record *record)
     feeds->bytes += CHANGE_AROUND + record->path_len + record->to_path_len;
 }
 
-/* The same to somebody who does not see all of it. */
+/* Like batch_add, but only as far as the client may see the record. A half-visible rename becomes a removal or a
+ * creation. */
 static void batch_add_seen(struct replica *replica, const struct feed *feed,
                            const struct history_record *record)
 {
@@ -324,7 +325,7 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     feeds->change_count -= is_told ? 0 : 1;
 }
 
-/* The position before a record, or behind all. */
+/* The position before the record `next`; after all records if it is NULL. */
 static struct history_position position_before(const struct replica *replica,
                                                const struct history_record *next)
 {
@@ -335,7 +336,7 @@ static struct history_position position_before(const struct replica *replica,
                : (struct history_position){.zxid = next->zxid - 1, .skip = next->number - 1};
 }
 
-/* Gathers what comes next for this stream and moves its position behind that. */
+/* Collects the next changes of the stream, and advances its position past them. */
 static void gather(struct replica *replica, struct feed *feed)
 {
     struct feeds *feeds = replica->feeds;
@@ -354,7 +355,7 @@ static void gather(struct replica *replica, struct feed *feed)
     }
     spend(feeds, feeds->bytes / WORK_BYTES);
     struct history_position behind = position_before(replica, record);
-    if (history_before(&feed->at, &behind)) { /* It may ask for what is yet to come. */
+    if (history_before(&feed->at, &behind)) { /* The client may have asked for a future position. */
         feed->at = behind;
     }
 }
@@ -373,7 +374,7 @@ static void send_batch(struct replica *replica, struct feed *feed)
     send_message(replica, feed->client, &changes);
 }
 
-/* The history has dropped what comes next, or never had it. */
+/* Reports that the history has dropped the stream's next changes, or never had them. */
 static void send_gap(struct replica *replica, struct feed *feed)
 {
     Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The streams of changes that clients watch, each at its own pace.
+ * The change streams ("feeds") that clients watch, each at its own pace.
  */
 #ifndef QUORUMFS_SERVER_NATIVE_FEED_H
 #define QUORUMFS_SERVER_NATIVE_FEED_H
@@ -17,13 +17,13 @@ struct replica;
 
 /* NULL: no memory. */
 struct feeds *feeds_new(void);
-void feeds_free(struct feeds *feeds); /* NULL is fine; all clients have gone */
-/* ERR_MALFORMED: the number is in use. What else is wrong is answered. */
+void feeds_free(struct feeds *feeds); /* accepts NULL; all clients must be closed */
+/* Starts a stream. ERR_MALFORMED: its number is in use. Other errors are sent to the client. */
 enum err feeds_watch(struct replica *replica, struct client *client, const Wire__Watch *watch);
 void feeds_more(const struct client *client, uint64_t watch);
 void feeds_unwatch(struct replica *replica, struct client *client, uint64_t watch);
 void feeds_client_closed(struct replica *replica, struct client *client);
-/* Sends what there is to tell. True: it is not done, the next turn goes on with it. */
+/* Sends pending changes. True: work remains for the next turn. */
 bool feeds_turn(struct replica *replica);
 
 #endif

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handed nodes by the tree while it removes them; asked by answer.c when the tree does not have a node any
- * more.
+ * The table of removed nodes that clients may still read.
  *
- * Invariant: the list is in the order of arrival, which is that of the deadlines.
+ * Invariant: the list is in order of arrival, which is also the order of the deadlines.
  */
 #include "server/native/kept.h"
 
@@ -14,16 +13,16 @@
 #include "common/limits.h"
 #include "common/table.h"
 
-/* So many are dropped at a time, as the loop must go on. */
+/* Nodes dropped per call, so that the loop does not stall. */
 #define DROPPED_MAX 1000u
 
 struct kept_entry {
-    UT_hash_handle hh; /* which also keeps the order of arrival */
+    UT_hash_handle hh; /* also keeps the order of arrival */
     uint64_t ino;
     uint64_t until_ms;
     struct node_attr attr;
-    bool is_small;  /* the data is here, else the tree has it */
-    uint8_t data[]; /* attr.data_bytes, or none */
+    bool is_small;  /* the data is in `data`; otherwise the tree holds it */
+    uint8_t data[]; /* attr.data_bytes if is_small, else empty */
 };
 
 struct kept {
@@ -31,7 +30,7 @@ struct kept {
     const struct watches *watches;
     uint64_t now_ms;
     struct kept_entry *entries;
-    size_t bytes; /* of all entries, and of their data in the tree */
+    size_t bytes; /* of all entries, including their data in the tree */
 };
 
 static size_t bytes_of(const struct kept_entry *entry)
@@ -53,14 +52,15 @@ static void entry_free(struct kept *kept, struct kept_entry *entry)
     free(entry);
 }
 
-/* The tree hands over a node that it removes. */
+/* The tree calls this for a node that it removes. True: the node is kept. */
 static bool take(void *context, const struct node_attr *attr, const uint8_t *small_data)
 {
     struct kept *kept = context;
     size_t len = small_data != NULL ? (size_t)attr->data_bytes : 0;
     struct kept_entry *entry = entry_find(kept, attr->ino);
     if (entry != NULL) {
-        entry_free(kept, entry); /* It was removed by a transaction that failed, and is again. */
+        entry_free(kept,
+                   entry); /* Left over from a transaction that removed the node and then failed. */
     }
     if (!watch_is_promised(kept->watches, attr->ino)) {
         return false;
@@ -124,7 +124,7 @@ void kept_time(struct kept *kept, uint64_t now_ms)
 {
     kept->now_ms = now_ms;
     if (tree_waits(kept->tree)) {
-        return; /* What that entry has removed is still there, and would stay. */
+        return; /* An entry is half applied: the nodes it removes still exist, so a drop would not free them. */
     }
     for (unsigned i = 0; i < DROPPED_MAX && kept->entries != NULL; i++) {
         struct kept_entry *oldest = kept->entries;

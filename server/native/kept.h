@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Removed nodes, for mounts whose programs still use them: an open that was under way, a bind mount. Each is
- * kept for KEPT_MS, which is time enough for a mount to copy its data. It is no part of the replicated state: a
- * replica keeps only what its own clients hold a promise on, and a restart loses it. Thread of the loop.
+ * Keeps removed nodes for mounts whose programs still use them: an open in progress, a bind mount. Each is kept for
+ * KEPT_MS, long enough for a mount to copy its data. This is not replicated state: a replica keeps only nodes on
+ * which its own clients hold a promise, and a restart loses them. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_NATIVE_KEPT_H
 #define QUORUMFS_SERVER_NATIVE_KEPT_H
@@ -15,19 +15,19 @@
 
 struct kept;
 
-/* Lets the tree hand over the removed nodes on which there are promises; both must outlive it. NULL: no
- * memory. */
+/* Registers with the tree to receive the removed nodes that have promises. Both arguments must outlive the result.
+ * NULL: no memory. */
 struct kept *kept_new(struct tree *tree, const struct watches *watches);
 void kept_free(struct kept *kept);
 
-/* The node as it was; NULL: it is not kept. Valid until the tree or the time goes on. */
+/* The attributes of the node at its removal; NULL: it is not kept. Valid until the tree changes or kept_time runs. */
 const struct node_attr *kept_find(const struct kept *kept, uint64_t ino);
-/* Appends data[offset, offset + len) of such a node, all of which must be there. ERR_MEMORY. */
+/* Appends data[offset, offset + len) of a kept node. The range must lie within the data. ERR_MEMORY. */
 enum err kept_read(const struct kept *kept, uint64_t ino, uint64_t offset, size_t len,
                    struct buffer *out);
 
-/* Between two entries: time has come to `now_ms`. Drops what has been kept for KEPT_MS, and the oldest nodes while
- * there are more than KEPT_BYTES_MAX. */
+/* Advances the time to `now_ms`; call between two entries. Drops the nodes kept for KEPT_MS, and the oldest nodes
+ * while the total exceeds KEPT_BYTES_MAX. */
 void kept_time(struct kept *kept, uint64_t now_ms);
 
 #endif

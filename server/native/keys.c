@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The answers to KeysRead: the keys of clients, without their secrets, and how many sessions each has. Called by
- * read.c; hands on to the connection.
+ * Answers KeysRead: the keys of clients, without their secrets, and the number of sessions of each.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "server/native/read.h"
 
-/* A page of keys while it is gathered. */
+/* A page of keys being collected. */
 struct page {
     size_t count;
-    bool is_full; /* there are more */
+    bool is_full; /* more keys follow */
     Wire__Key *pointers[KEYS_PAGE_MAX];
     Wire__Key rows[KEYS_PAGE_MAX];
     struct tree_client_key keys[KEYS_PAGE_MAX];

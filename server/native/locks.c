@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What an operator asks when something stands still: who has the locks of a node, and which changes took long. Handed
- * requests by read.c, which has judged whether the client may ask.
+ * Diagnostic reads for operators: who holds the locks of a node, and which changes were slow. The client's
+ * permission is checked before, in read.c.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +11,7 @@
 
 /* ---- locks ---- */
 
-/* The locks of a node while they are gathered. */
+/* The locks of a node being collected. */
 struct page {
     size_t count;
     Wire__Lock *pointers[LOCKS_PAGE_MAX];
@@ -38,8 +38,8 @@ static bool page_add(void *arg, enum lock_space space, bool waits, const struct 
     return page->count < LOCKS_PAGE_MAX;
 }
 
-/* Who they are, which the tree does not tell while it lists locks. With a key for a directory one is told only of those
- * with the same key. */
+/* Adds the names of the clients, which the tree's lock listing lacks. An asker whose key is bound to a directory
+ * sees only clients with the same key. */
 static void name_clients(struct replica *replica, const struct client *asker, struct page *page)
 {
     for (size_t i = 0; i < page->count; i++) {

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A connection of the native protocol: its hello, its pings, its session, and who answers each of its
- * messages. Handed these by the rim.
+ * A connection of the native protocol: its hello, pings and session, and the dispatch of its messages.
  *
- * Invariant: every request of a living connection ends in exactly one Answer.
+ * Invariant: every request of a live connection ends in exactly one Answer.
  */
 #include "server/native/native.h"
 
@@ -26,8 +25,8 @@
 #include "server/native/status_health.h"
 
 #define PROTOCOL_VERSION 1u
-#define PINGS_IN_MS      2u /* that a replica asks for, from all of its clients together */
-#define CONFIRMED_PARTS  4u /* of its timeout: so often a client hears that a ping is confirmed */
+#define PINGS_IN_MS      2u /* pings per ms that a replica asks for, from all clients together */
+#define CONFIRMED_PARTS  4u /* confirmations sent to a client per session timeout */
 
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message)
 {
@@ -79,7 +78,7 @@ void native_serving(struct replica *replica)
     }
 }
 
-/* The client learns why it has to wait for its Welcome. */
+/* Tells the client why it has to wait for its Welcome. */
 static void send_health(struct replica *replica, struct client *client)
 {
     struct status_health health;
@@ -143,7 +142,7 @@ static void send_pong(struct replica *replica, struct client *client)
     native_send(replica, client, &message);
 }
 
-/* The answer to the next ping tells it, unless the lease of the client would become short. */
+/* Normally the next Pong reports the confirmation. Sends one at once if the client's lease would run short. */
 static void ping_confirmed(struct replica *replica, struct client *client, uint64_t ping)
 {
     struct native_client *native = native_of(client);
@@ -183,8 +182,8 @@ static void send_opened(struct replica *replica, struct client *client, enum err
         opened.password = wire_bytes(result->password, PASSWORD_BYTES);
         opened.epoch = result->epoch;
         opened.timeout_ms = result->timeout_ms;
-        /* Not of the entry that opened the session, which may be older: if its client asks again after a
-         * start, both may be in a copy that was made meanwhile. */
+        /* Use the applied entry, not the one that opened the session, which may be older: if the client resends its
+         * open after a restart, a copy made meanwhile may contain both. */
         opened.zxid = replica->applied_index;
         opened.mark = restored_mark(replica);
         opened.restored = restored;
@@ -235,8 +234,8 @@ static void opened(struct replica *replica, struct client *client, const struct 
     }
     send_opened(replica, client, result->err, result, restored);
     if (restored && result->session_attached && client->session != 0) {
-        /* The copy was made while the session lived: the numbers of its commands do not fit. If the close is
-         * refused, the session expires. */
+        /* The copy was made during this session, so its sequence numbers no longer match. If the close is refused,
+         * the session expires. */
         (void)command_close(replica, client, /* call */ 0);
     }
 }

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The protocol of mounts and quorumctl (common/wire.proto): what its files share. Messages come by
- * native_message to native.c, which hands requests to request.c and promise.c, streams of changes to
- * feed.c; answer.c and status.c make the answers. Changes of others reach the clients by event.c. Thread of the
- * loop.
+ * The native protocol of mounts and quorumctl (common/wire.proto): declarations that its files share. native.c
+ * dispatches each message: requests to request.c and promise.c, change streams to feed.c. answer.c and status.c
+ * build the answers, and event.c sends the changes of other clients. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_NATIVE_NATIVE_H
 #define QUORUMFS_SERVER_NATIVE_NATIVE_H
@@ -22,17 +21,17 @@ struct native_wait;
 struct node_attr;
 
 struct native_client {
-    bool hello_waits;      /* ClientHello came before this replica serves */
-    bool is_leaderless;    /* so it was told */
-    bool promises;         /* it caches what it is told, so it is told what changes */
-    bool knows_faces;      /* an older mount shows nodes by their content alone */
-    size_t name_bytes_max; /* longer names are told it shortened (short_names.h) */
+    bool hello_waits;      /* ClientHello arrived before this replica serves */
+    bool is_leaderless;    /* the client was last told that there is no leader */
+    bool promises;         /* the client caches answers, so it is sent events */
+    bool knows_faces;      /* false for an older mount, which types nodes by content alone */
+    size_t name_bytes_max; /* longer names are sent shortened (short_names.h) */
     uint64_t confirmed_ping;
-    uint64_t told_ping;   /* the newest one of these that it was told, */
-    uint64_t told_ms;     /* and when */
-    uint64_t marked_zxid; /* the newest entry that it says to know (restored.h); 0: none */
+    uint64_t told_ping;   /* the newest confirmed ping reported to the client */
+    uint64_t told_ms;     /* time of that report */
+    uint64_t marked_zxid; /* the newest entry the client knows (restored.h); 0: none */
     uint64_t mark;
-    struct watcher watcher; /* its promises */
+    struct watcher watcher; /* the client's promises */
     size_t feed_count;
     LIST_HEAD(, feed) feeds;
     LIST_HEAD(, native_wait) waits;
@@ -45,28 +44,28 @@ static inline bool is_native(const struct client *client)
     return client->protocol == &native_protocol;
 }
 
-/* What is known of a native client. */
+/* The protocol state of a native client. */
 static inline struct native_client *native_of(const struct client *client)
 {
     return client->own;
 }
 
-/* One message of the client. Not ERR_OK: close the connection. */
+/* Handles one message of the client. On an error the caller must close the connection. */
 enum err native_message(struct replica *replica, struct client *client,
                         const Wire__ToReplica *message);
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message);
-/* This replica serves from now on: welcomes those that waited for it. */
+/* Call when this replica starts to serve. Welcomes the clients that were waiting. */
 void native_serving(struct replica *replica);
-/* There is a leader, or none any more: tells all clients that believe otherwise. So none has to ask again and again
+/* Call when a leader is found or lost. Notifies all clients that believe otherwise, so that they need not poll
  * during an election. */
 void native_leader_changed(struct replica *replica);
 
 /* ---- request.c ---- */
 
-/* Answers a request, at once or later. ERR_MALFORMED: it can have none. */
+/* Answers a request, at once or later. ERR_MALFORMED: the request is invalid and gets no answer. */
 enum err native_request(struct replica *replica, struct client *client,
                         const Wire__ToReplica *message);
-/* Who asks. Only a trusted connection may speak for somebody else, and by some keys not for root. */
+/* The identity to use for a request. Only a trusted connection may act for another user, and some keys not for root. */
 Wire__Identity request_identity(const struct client *client, const Wire__Identity *claimed);
 void native_waits_drop(struct replica *replica, struct native_client *native);
 
@@ -74,43 +73,44 @@ void native_waits_drop(struct replica *replica, struct native_client *native);
 
 void attr_to_wire(const struct node_attr *attr, Wire__Attr *out);
 
-/* Sends an Answer that is filled in but for what every one of them tells. */
+/* Fills in the fields that all answers share, and sends the Answer. */
 void answer_send(struct replica *replica, struct client *client, Wire__Answer *answer);
 /* Executes a read of the tree at its present state and sends the Answer, with promises. */
 void answer_read(struct replica *replica, struct client *client, const Wire__Request *request);
-/* Whether that would not wait for the disk (tree_near.h). */
+/* True if the read would not block on the disk (tree_near.h). */
 bool answer_is_near(struct replica *replica, const Wire__Request *request);
-/* Sends the Answer of a write; tell_me: without promises but on what a transaction names. */
+/* Sends the Answer of a write. With tell_me it grants no promises, except on the nodes of a transaction. */
 void answer_write(struct replica *replica, struct client *client, uint64_t call,
                   const struct tree_result *result, bool tell_me);
 void answer_error(struct replica *replica, struct client *client, uint64_t call, enum err err);
-/* Begins the grants of one answer, and gives their number; 0: this client gets none. */
+/* Starts the grants of one answer and returns their number; 0: this client gets no promises. */
 uint64_t answer_grants(struct client *client);
-/* Grants a promise on `ino` with the answer, if it has that number. */
+/* Grants a promise on `ino` with the answer, if the answer has a grant number. */
 void answer_promise(struct replica *replica, struct client *client, const Wire__Answer *answer,
                     uint64_t ino);
-/* Grants a promise on `ino` under the number of the answer that is being made. */
+/* Grants a promise on `ino` under the number of the answer being built. */
 void answer_grant(struct replica *replica, struct client *client, uint64_t ino);
 
 /* ---- status.c ---- */
 
 void status_answer(struct replica *replica, struct client *client, uint64_t call);
-/* A page of the sessions of the ensemble. */
+/* Answers with a page of the sessions of the ensemble. */
 void status_sessions_answer(struct replica *replica, struct client *client,
                             const Wire__Request *request);
 void status_members_answer(struct replica *replica, struct client *client, uint64_t call);
-/* Asks for a change of the members; answered when it has begun, or at once if it cannot be. */
+/* Requests a membership change. Answers when it has begun, or at once if it is refused. */
 void status_members_change(struct replica *replica, struct client *client,
                            const Wire__Request *request);
-/* Ends a session for a trusted client; answered when that is applied. */
+/* Answers a request to start, poll or finish the saving of a snapshot. */
 void save_answer(struct replica *replica, struct client *client, const Wire__Request *request);
+/* Ends a session for an administrator. Answers when the close is applied. */
 void session_kill(struct replica *replica, struct client *client, const Wire__Request *request);
 
 /* ---- promise.c ---- */
 
-/* The client has dropped nodes: their promises go, but for newer ones. */
+/* The client has dropped nodes from its cache. Removes their promises, unless those were granted again since. */
 void promises_forget(struct replica *replica, struct client *client, const Wire__Forget *forget);
-/* It holds nodes from before: promises on them, and how they are now if they have changed.
+/* After a reconnect, renews the promises on the client's cached nodes, and sends the state of the changed ones.
  * ERR_MALFORMED. */
 enum err promises_reclaim(struct replica *replica, struct client *client,
                           const Wire__Reclaim *reclaim);

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Promises that clients give back, or ask for again after a change of replica (docs/consensus.md,
- * "Promises"). Handed messages by native.c; hands on to watch.c. They are granted with answers
- * (answer.c) and kept by events (event.c).
+ * Promises that clients give back, or reclaim after a change of replica (docs/consensus.md, "Promises"). Answers
+ * grant them (answer.c) and events fulfil them (event.c).
  */
 #include "common/plant.h"
 #include "server/base/state.h"
@@ -25,7 +24,8 @@ struct naming {
     const struct node_attr *attr;
 };
 
-/* The client knows a file by one of its names, but its programs may watch the directories of others. */
+/* Sends an event for one link of a file. The client knows the file by one name, but its programs may watch the
+ * directories of the others. */
 static void tell_at_name(void *arg, uint64_t parent, struct node_name name, uint64_t moved)
 {
     const struct naming *naming = arg;
@@ -51,7 +51,7 @@ static void tell_at_name(void *arg, uint64_t parent, struct node_name name, uint
     native_send(naming->replica, naming->client, &message);
 }
 
-/* Tells one node of a Reclaim as it is, if it is not what the client knew. */
+/* Sends the current state of one node of a Reclaim, if it differs from what the client knows. */
 static void resync(struct replica *replica, struct client *client, const Wire__Reclaim__One *known)
 {
     struct tree_address at = {.ino = known->ino};

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Executes what native clients read, at the present state of the tree, and sends the answers, each with the
- * promises that it grants. Handed requests by request.c.
+ * Executes the reads of native clients against the current state of the tree, and sends the answers with their
+ * promises.
  */
 #include "server/native/read.h"
 
@@ -96,7 +96,8 @@ static void read_lookup(struct replica *replica, struct client *client,
     buffer_done(&target);
 }
 
-/* A removed node, as the asker knew it: it was told of it, or may speak for all users. */
+/* Reads a removed node that is still kept. The client must be trusted, or hold a promise on it and be allowed to
+ * read it. */
 static enum err read_removed(struct replica *replica, const struct client *client,
                              const struct tree_identity *who, const Wire__DataRead *read,
                              uint64_t bytes_max, struct node_attr *out_attr, struct buffer *out)
@@ -116,8 +117,8 @@ static enum err read_removed(struct replica *replica, const struct client *clien
     return len > 0 ? kept_read(replica->kept, attr->ino, read->offset, (size_t)len, out) : ERR_OK;
 }
 
-/* Who reads data. The kernel of a mount has judged the mode when the file was opened, and its owner goes on to read
- * it, whatever the mode is by now. */
+/* The identity for a data read. A mount's kernel has checked the mode at open, so the file's owner may go on reading
+ * even if the mode has changed since. */
 static struct tree_identity reader_of(struct replica *replica, const struct client *client,
                                       const struct tree_address *at, const Wire__Identity *claimed)
 {
@@ -236,16 +237,16 @@ static void read_members(struct replica *replica, struct client *client,
     status_members_answer(replica, client, request->call);
 }
 
-/* ---- the gate ---- */
+/* ---- access checks ---- */
 
-/* Whether the client may ask for what the addresses in the message name. */
+/* Checks that the client's key covers all addresses in the message. */
 static enum err check_nodes(struct replica *replica, const struct client *client,
                             const ProtobufCMessage *message)
 {
     return tree_reach_check_all(replica->tree, client->origin.key, message);
 }
 
-/* A removed node lies nowhere any more; whoever was told of it while it was there may go on to read it. */
+/* A removed node is in no directory any more. A client that holds a promise on it may go on reading it. */
 static enum err check_data(struct replica *replica, const struct client *client,
                            const ProtobufCMessage *message)
 {
@@ -258,7 +259,7 @@ static enum err check_data(struct replica *replica, const struct client *client,
     return is_known ? ERR_OK : err;
 }
 
-/* What its session has it may ask about, wherever the node is now. */
+/* A session may ask about its own locks, wherever the node is now. */
 static enum err check_lock(struct replica *replica, const struct client *client,
                            const ProtobufCMessage *message)
 {
@@ -280,7 +281,7 @@ static enum err check_admin(struct replica *replica, const struct client *client
     if (client->origin.admin) {
         return ERR_OK;
     }
-    /* What older clients know. */
+    /* Return the errors that older clients expect. */
     if (!has_key && message->descriptor == &wire__members_change__descriptor) {
         return ERR_ACCESS;
     }
@@ -288,8 +289,8 @@ static enum err check_admin(struct replica *replica, const struct client *client
                                                                               : ERR_NOT_ADMIN;
 }
 
-/* Who answers what is asked for: all requests but operations; and who judges before whether the client may ask
- * (confine.c takes out of the answer what is not for it). */
+/* The handler of each request other than an operation, and the access check that runs before it. confine.c then
+ * filters the answer. */
 static const struct read {
     void (*answer)(struct replica *replica, struct client *client, const Wire__Request *request);
     enum err (*check)(struct replica *replica, const struct client *client,
@@ -348,7 +349,7 @@ bool answer_is_near(struct replica *replica, const Wire__Request *request)
     } else if (request->body_case == WIRE__REQUEST__BODY_STATFS) {
         at = request->statfs->at;
     } else {
-        return true; /* It is about no node. */
+        return true; /* The request reads no node. */
     }
     const struct tree_address address = read_address(at);
     return tree_is_near(replica->tree, &address, &rest);

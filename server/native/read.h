@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files that answer reads share: read.c and read_lists.c.
+ * Declarations that the handlers of reads share.
  */
 #ifndef QUORUMFS_SERVER_NATIVE_READ_H
 #define QUORUMFS_SERVER_NATIVE_READ_H
@@ -11,10 +11,10 @@
 struct tree_address read_address(const Wire__Address *at);
 /* request_identity for a read; points into `claimed`. */
 struct tree_identity read_identity(const struct client *client, const Wire__Identity *claimed);
-/* The Answer of a read, which may come with promises. */
+/* Starts the Answer of a read. `grant` is the number of its promises; 0: none. */
 Wire__Answer read_answer(const struct replica *replica, const Wire__Request *request,
                          uint64_t grant);
-/* The quota that the node lies under, into `out` and the answer, if there is one. */
+/* If a quota applies to the node, fills in `out` and attaches it to the answer. */
 void read_quota(struct replica *replica, uint64_t ino, Wire__Quota *out, Wire__Answer *answer);
 
 /* ---- locks.c ---- */

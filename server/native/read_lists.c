@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads whose answers are lists: the extended attributes of a node, and a page of a directory. Called by read.c.
+ * Reads that return lists: the extended attributes of a node, and a page of a directory.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -10,12 +10,12 @@
 #include "server/native/read.h"
 
 #define CHILDREN_BYTES_DEFAULT (64u * KIB)
-#define ENTRY_BYTES_AROUND     160u /* rough size of an Entry beside its name */
+#define ENTRY_BYTES_AROUND     160u /* approximate size of an Entry without its name */
 
-/* Attributes while they are gathered: they live in `bytes`, which moves as it grows. */
+/* Extended attributes being collected. Only lengths are stored, because `bytes` moves as it grows. */
 struct xattrs {
     struct buffer bytes;
-    struct buffer lengths; /* be64 of each name, be64 of each value */
+    struct buffer lengths; /* per attribute: be64 name length, be64 value length */
     enum err err;
 };
 
@@ -80,12 +80,13 @@ void read_xattrs(struct replica *replica, struct client *client, const Wire__Req
     struct buffer writer = {0};
     struct node_attr attr;
     bool is_of_mode = false;
-    who.free_of_modes = replica->is_free_of_modes; /* as are those whom the ACL is for */
+    who.free_of_modes =
+        replica->is_free_of_modes; /* as for the ZooKeeper clients that the ACL applies to */
     enum err err = tree_xattrs(replica->tree, &at, &who, xattrs_add, &xattrs, &attr, &holder);
     err = err == ERR_OK ? xattrs.err : err;
     err = err == ERR_OK ? tree_acl(replica->tree, &at, &who, &attr, &acl, &is_of_mode) : err;
     err = err == ERR_OK ? tree_path(replica->tree, attr.ino, &path) : err;
-    /* Who was told the ACLs for users alone, as the kernel asks for them, may not read the node. */
+    /* This may fail: the kernel is given the POSIX ACLs even for a user who may not read the node. */
     if (err == ERR_OK &&
         tree_writer(replica->tree, &at, &who, &writer, &answer.written_ns) == ERR_OK) {
         answer.writer = writer_shown(client, &writer);
@@ -118,7 +119,7 @@ void read_xattrs(struct replica *replica, struct client *client, const Wire__Req
     buffer_done(&xattrs.bytes);
 }
 
-/* A page of a listing while it is gathered. */
+/* A page of a directory listing being collected. */
 struct page {
     size_t bytes;
     size_t bytes_max;
@@ -129,7 +130,7 @@ struct page {
         size_t name_len;
         uint64_t cookie;
     } * entries;
-    struct buffer names; /* of all, one behind the other */
+    struct buffer names; /* all names, concatenated */
     enum err err;
 };
 

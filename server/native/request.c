@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides for each request of a native client: a read now, a read that waits for a state, or a command for the
- * log. Handed them by native.c; hands on to answer.c and to the clients' command.h and wait.h.
+ * Routes each request of a native client: to an immediate read, a read that waits (wait.h), or a command for the log
+ * (command.h).
  */
 #include <stdlib.h>
 
@@ -15,16 +15,15 @@
 
 /* ---- reads that wait ---- */
 
-/* So long a read waits for other threads to read the disk; then it does so itself. */
+/* A read waits this long for other threads to fetch its rows from disk; then it reads them itself. */
 #define FAR_MS_MAX 10000u
 
 struct native_wait {
-    struct wait wait; /* first: it is found by this one */
+    struct wait wait; /* must be first: callbacks cast from it */
     LIST_ENTRY(native_wait) link;
     Wire__ToReplica *message; /* owned */
     uint64_t begin_us;        /* replica_read_begins */
-    uint64_t
-        near_ms; /* from then on it does not matter whether its rows are near; 0: not known yet */
+    uint64_t near_ms;         /* after this time, read even from disk; 0: not set yet */
 };
 
 static void wait_free(struct native_wait *wait)
@@ -39,7 +38,7 @@ static enum wait_obstacle find_obstacle(struct replica *replica, struct client *
 {
     const struct replica_env *env = &replica->env;
     struct native_wait *wait = (struct native_wait *)over;
-    /* Many may be over at once: a client that does not take their answers fast enough gets them later. */
+    /* Many waits may end at once. A client that reads its answers too slowly gets them later. */
     if (!env->client_has_room(env->context, client->conn, /* for_large */ false)) {
         return WAIT_NO_ROOM;
     }
@@ -103,8 +102,8 @@ static enum err read_later(struct replica *replica, struct client *client,
 
 /* ---- commands ---- */
 
-/* What nodes of native clients have for ZooKeeper's. Empty: none, also where everybody may do everything
- * (is_free_of_modes). */
+/* The ACL that new nodes of native clients get, for ZooKeeper clients. Empty: none, also if the default ACL is open
+ * to all (is_free_of_modes). */
 static const struct buffer *default_acl(const struct replica *replica)
 {
     static const struct buffer none;
@@ -113,7 +112,7 @@ static const struct buffer *default_acl(const struct replica *replica)
     return has_one ? &replica->default_acl : &none;
 }
 
-/* A host that may not speak for root, nor for its group: its users are judged by the modes, like others. */
+/* Maps root's user and group to nobody, for a host that may not act as root. Its users are subject to the modes. */
 static Wire__Identity without_root(const Wire__Identity *claimed)
 {
     Wire__Identity identity = WIRE__IDENTITY__INIT;
@@ -149,7 +148,7 @@ Wire__Identity request_identity(const struct client *client, const Wire__Identit
     return identity;
 }
 
-/* What the log will hold of this request. */
+/* Completes the request's operation and proposes it for the log. */
 static enum err take_change(struct replica *replica, struct client *client,
                             const Wire__Request *request)
 {
@@ -195,7 +194,7 @@ static enum err take_op(struct replica *replica, struct client *client,
     if (client->phase != CLIENT_ATTACHED) {
         err = ERR_SESSION_EXPIRED;
     } else if (client->session == 0) {
-        err = ERR_SESSION_MOVED; /* The end of this connection is on its way. */
+        err = ERR_SESSION_MOVED; /* This connection is about to close. */
     } else if (body == WIRE__OP__BODY_SESSION_CLOSE) {
         client->is_closing = true;
         err = command_close(replica, client, request->call);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See restored.h. Asked by native.c when a client opens its session or attaches to it.
+ * Computes and compares the marks of entries (see restored.h).
  */
 #include "server/native/restored.h"
 
@@ -33,7 +33,7 @@ bool restored_lacks(const struct replica *replica, uint64_t zxid, uint64_t mark)
     struct raft_entry *entry = NULL;
     size_t count = 0;
     if (mark == 0 || zxid == 0) {
-        return false; /* It knows none. */
+        return false; /* The client knows no entry. */
     }
     if (zxid >= replica->applied_index) {
         return true;

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Notices that the data of the ensemble was restored from an older copy while clients live on: they know
- * entries that are not in its history any more. Numbers do not tell, as other entries get them again, and
- * terms are used again, too. So clients remember the mark of the newest entry that they know: a hash of its
- * number, term and date.
+ * Detects that the ensemble was restored from an older copy while clients kept running, so that they know entries
+ * which are no longer in its history. Indexes and terms cannot show this, because both are reused. So a client
+ * remembers the "mark" of the newest entry that it knows: a hash of its index, term and time.
  */
 #ifndef QUORUMFS_SERVER_NATIVE_RESTORED_H
 #define QUORUMFS_SERVER_NATIVE_RESTORED_H
@@ -13,13 +12,13 @@
 
 struct replica;
 
-/* The mark of the newest applied entry; 0, which clients do not take, while the tree has one more, of which not all is
- * told yet. */
+/* The mark of the newest applied entry. Returns 0, which clients ignore, while the tree is one entry ahead whose
+ * events are not all sent yet. */
 uint64_t restored_mark(const struct replica *replica);
 
-/* Whether the entry that a client knows by this mark is missing here. To be asked when an entry that this
- * client has asked for has just been applied: what it knew before that was committed, and is below. An
- * entry that the log does not hold any more is taken for the same. */
+/* True if the entry that a client knows by this mark is missing here. Call just after applying an entry that this
+ * client requested: everything it knew before was committed and has a lower index. An entry that is no longer in the
+ * log is assumed to match. */
 bool restored_lacks(const struct replica *replica, uint64_t zxid, uint64_t mark);
 
 #endif

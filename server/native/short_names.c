@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The last gate before all native clients. Handed their messages by native.c and confine.c; hands on to the
- * connection.
+ * The last output filter for all native clients: replaces overlong names by short ones.
  */
 #include "server/native/short_names.h"
 
@@ -12,7 +11,7 @@
 #include "server/base/state.h"
 #include "server/native/native.h"
 
-/* A text of a message with short names in it. */
+/* A copy of a name or path with its names shortened. */
 struct text {
     SLIST_ENTRY(text) link;
     size_t len;
@@ -28,7 +27,7 @@ struct texts {
 
 typedef void text_fn(struct texts *texts, ProtobufCBinaryData *text);
 
-/* Calls it for all names and paths of a message. */
+/* Calls `call` for every name and path in the message. */
 static void each_text(struct texts *texts, const Wire__ToClient *message, text_fn *call)
 {
     if (message->body_case == WIRE__TO_CLIENT__BODY_EVENT) {
@@ -59,7 +58,7 @@ static size_t name_end(const ProtobufCBinaryData *text, size_t at)
     return slash != NULL ? (size_t)(slash - text->data) : text->len;
 }
 
-/* Whether a name, or one of a path, is too long. */
+/* Sets texts->has_long if the name, or a component of the path, is too long. */
 static void look(struct texts *texts, ProtobufCBinaryData *text)
 {
     for (size_t at = 0; at < text->len && text->len - at > texts->name_max && !texts->has_long;) {
@@ -85,7 +84,7 @@ static void shorten(struct texts *texts, ProtobufCBinaryData *text)
     if (!texts->has_long) {
         return;
     }
-    made = malloc(sizeof *made + text->len); /* which only gets shorter */
+    made = malloc(sizeof *made + text->len); /* the text only gets shorter */
     if (made == NULL) {
         texts->err = ERR_MEMORY;
         return;
@@ -123,7 +122,7 @@ void short_names_send(struct replica *replica, struct client *client, const Wire
         answer = *message->answer;
         own.answer = &answer;
     } else if (texts.has_long && message->body_case == WIRE__TO_CLIENT__BODY_EVENT) {
-        event = *message->event; /* others are sent the same one */
+        event = *message->event; /* copy it: other clients are sent the same event */
         own.event = &event;
     }
     if (texts.has_long) {
@@ -135,7 +134,7 @@ void short_names_send(struct replica *replica, struct client *client, const Wire
         SLIST_REMOVE_HEAD(&texts.made, link);
         free(text);
     }
-    if (texts.err != ERR_OK) { /* It has been told a name that it cannot take. */
+    if (texts.err != ERR_OK) { /* The client was sent a name that is too long for it. */
         replica->env.client_close(replica->env.context, client->conn, "no memory for names");
     }
 }

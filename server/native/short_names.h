@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Names that a client has no room for: a mount shows what its kernel takes, older programs took 255 bytes.
- * Such a client is told short names (tree_short_name), and may use them in its requests. Thread of the loop.
+ * Shortens names that are too long for a client: a mount is limited by its kernel, and older programs to 255 bytes.
+ * Such a client is sent short names (tree_short_name), and may use them in its requests. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_NATIVE_SHORT_NAMES_H
 #define QUORUMFS_SERVER_NATIVE_SHORT_NAMES_H
@@ -11,7 +11,7 @@
 struct client;
 struct replica;
 
-/* Sends a message, in which no name is longer than the client takes. The texts of its lists are changed. */
+/* Sends a message with all overlong names shortened. Modifies the names in the message's lists in place. */
 void short_names_send(struct replica *replica, struct client *client,
                       const Wire__ToClient *message);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a replica says of itself and of who is there: the answers to StatusRead, MembersRead and
- * SessionsRead; and the end of a session that an operator asks for. Handed requests by answer.c; hands on to the connection.
+ * Administrative requests: StatusRead, MembersRead and SessionsRead, membership changes, saving a snapshot, and
+ * killing a session.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -138,11 +138,11 @@ void save_answer(struct replica *replica, struct client *client, const Wire__Req
 
 /* ---- sessions ---- */
 
-/* A page of sessions while it is gathered. */
+/* A page of sessions being collected. */
 struct page {
-    uint64_t key; /* not 0: only those of this key */
+    uint64_t key; /* if not 0, list only the sessions of this key */
     size_t count;
-    bool is_full; /* there are more */
+    bool is_full; /* more sessions follow */
     Wire__Session *pointers[SESSIONS_PAGE_MAX];
     Wire__Session rows[SESSIONS_PAGE_MAX];
     struct client_name names[SESSIONS_PAGE_MAX];
@@ -167,7 +167,7 @@ static bool page_add(void *arg, const struct tree_session *session)
     return !page->is_full;
 }
 
-/* What the tree does not tell while it lists them. */
+/* Adds the details that the tree's session listing lacks. */
 static void fill_in(struct replica *replica, Wire__Session *row, const struct client_name *name)
 {
     const struct session *session = sessions_find(replica->sessions, row->id);
@@ -179,7 +179,7 @@ static void fill_in(struct replica *replica, Wire__Session *row, const struct cl
         row->is_here = true;
         row->address = wire_bytes(client->origin.address, strlen(client->origin.address));
         row->reads = client->reads;
-        name = &client->name; /* also of one that came before the ensemble kept names */
+        name = &client->name; /* known even if the session predates stored names */
     }
     row->host = wire_bytes(name->host, strlen(name->host));
     row->program = wire_bytes(name->program, strlen(name->program));
@@ -208,9 +208,8 @@ void status_sessions_answer(struct replica *replica, struct client *client,
     free(page);
 }
 
-/* Its client is told at once by the connection that it loses. If it cannot be reached it goes on
- * believing in its locks until its lease ends, as others have them already: a fence (the zxid of
- * a lock) tells the two apart. */
+/* The session's client notices at once, because it loses its connection. An unreachable client believes in its locks
+ * until its lease ends, although others already hold them. A fence (the zxid of a lock) tells the two holders apart. */
 void session_kill(struct replica *replica, struct client *client, const Wire__Request *request)
 {
     const struct session *session =

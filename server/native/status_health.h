@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The health of the ensemble for a native client. Thread of the loop.
+ * The health of the ensemble for a native client. Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_NATIVE_STATUS_HEALTH_H
 #define QUORUMFS_SERVER_NATIVE_STATUS_HEALTH_H

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of promises. Handed grants by answer.c and changes by event.c; hands on
- * nothing: it only tells who is interested.
+ * The table of promises. It sends nothing; it only finds the watchers of a node.
  *
  * Invariants:
- *   1. A promise stands in exactly two lists: its node's and its watcher's.
+ *   1. A promise is in exactly two lists: its node's and its watcher's.
  *   2. A node is in the table exactly while its list is not empty.
  *   3. A watcher's list is ordered by grant number, oldest first.
  */
@@ -18,7 +17,7 @@
 #include "common/plant.h"
 #include "common/table.h"
 
-/* Ordered by watcher: thousands of mounts know the same nodes. */
+/* A tree ordered by watcher, because thousands of mounts may cache the same node. */
 RB_HEAD(promise_tree, promise);
 
 struct watched {

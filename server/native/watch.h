@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Promises (callbacks): which connection was told what about which node and is therefore sent every
- * change of it. A promise on a directory covers its names, missing ones too. Numbered grants make a
- * FORGET that crosses a newer answer harmless (docs/consensus.md, "Promises"). Thread of the loop.
+ * Promises (callbacks): records which connection has cached which node, and is therefore sent every change of it. A
+ * promise on a directory covers its names, missing ones too. Numbered grants make a FORGET that crosses a newer
+ * answer harmless (docs/consensus.md, "Promises"). Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_NATIVE_WATCH_H
 #define QUORUMFS_SERVER_NATIVE_WATCH_H
@@ -16,37 +16,38 @@
 struct watches;
 struct promise;
 
-/* The part of a connection that holds its promises; embedded by the owner, zeroed at first. */
+/* The promises of one connection. Embedded in its owner; must start zeroed. */
 struct watcher {
     struct promise *oldest; /* list by age of the grant */
     struct promise *newest;
     size_t count;
     uint64_t last_grant;
     uint64_t number; /* of this watcher; 0: it never had a promise */
-    uint64_t stamp;  /* of the last watch_collect that met this watcher */
+    uint64_t stamp;  /* of the last watch_each that visited this watcher */
     void *owner;
 };
 
 struct watches *watches_new(void); /* NULL: no memory */
 void watches_free(struct watches *watches);
 
-/* Notes that `watcher` was told about `ino` under the number `grant` (never less than before).
- * At PROMISES_PER_SESSION_MAX the oldest promise is dropped and *out_revoked set to its node (the
- * caller tells the client), else to UINT64_MAX. ERR_MEMORY: nothing is promised. */
+/* Grants `watcher` a promise on `ino` under the number `grant`, which must not decrease. At
+ * PROMISES_PER_SESSION_MAX, drops the oldest promise and sets *out_revoked to its node, and the caller must tell the
+ * client; otherwise *out_revoked is UINT64_MAX. ERR_MEMORY: nothing is promised. */
 enum err watch_grant(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant,
                      uint64_t *out_revoked);
 
-/* Takes a promise back unless a newer grant than `grant` was given. */
+/* Drops a promise, unless it has a newer grant than `grant`. */
 void watch_forget(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant);
 
-/* Whether anybody / this watcher was told about the node. */
+/* True if any watcher (watch_is_promised) or this watcher (watch_has) holds a promise on the node. */
 bool watch_is_promised(const struct watches *watches, uint64_t ino);
 bool watch_has(const struct watches *watches, const struct watcher *watcher, uint64_t ino);
 
 /* Drops all promises of a watcher. */
 void watch_drop(struct watches *watches, struct watcher *watcher);
 
-/* Calls each() once for every watcher with a promise on any of the `count` nodes. It may drop promises of that watcher. */
+/* Calls each() once for every watcher with a promise on any of the `count` nodes. each() may drop promises of that
+ * watcher. */
 void watch_each(struct watches *watches, const uint64_t *inos, size_t count,
                 void (*each)(void *arg, struct watcher *watcher), void *arg);
 
