@@ -19,7 +19,7 @@ struct replica;
 bool requests_have_session_left(struct replica *replica, bool is_zookeeper);
 /* The largest data size that a client may give a node. */
 uint64_t requests_file_bytes_max(const struct replica *replica);
-/* Checks the names, size and disk space that the operation needs. ERR_FILE_TOO_BIG, ERR_DISK_LOW. */
+/* Checks the names, size and disk space of the operation. ERR_BAD_NAME, ERR_FILE_TOO_BIG, ERR_LIMIT, ERR_DISK_LOW. */
 enum err requests_check_op(struct replica *replica, const Wire__Op *op);
 /* Checks that all replicas understand this packed command. ERR_UNSUPPORTED. */
 enum err requests_check_command(const struct replica *replica, const struct buffer *packed);

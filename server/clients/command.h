@@ -31,7 +31,7 @@ struct change {
 };
 
 /* Proposes the change; client_protocol.applied reports the outcome. Nothing was proposed on an error: ERR_BAD_NAME,
- * ERR_FILE_TOO_BIG, ERR_DISK_LOW, ERR_UNSUPPORTED, ERR_MEMORY. */
+ * ERR_FILE_TOO_BIG, ERR_LIMIT, ERR_DISK_LOW, ERR_UNSUPPORTED, ERR_MEMORY. */
 enum err command_change(struct replica *replica, struct client *client,
                         const struct change *change);
 /* Opens a session or attaches to one; `nonce` has 16 bytes. client_protocol.opened reports the outcome. */
