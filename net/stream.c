@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Bytes of a socket to frames. The connections of replicas and clients get their frames from it; stream_open.c
- * gives it sockets, stream_write.c takes the other direction, tls.c decrypts. The invariants stand in
+ * The input side of a stream: turns the bytes of a socket into frames. Also holds the hub. The invariants are in
  * stream_internal.h.
  */
 #include <stdlib.h>
@@ -123,7 +122,7 @@ static bool may_read(const struct stream *stream)
            (!stream_is_over(stream) && stream->tls != NULL && !stream->is_secured);
 }
 
-/* By a clock that is cheap and moves every few milliseconds. */
+/* Uses a cheap clock with a resolution of a few milliseconds. */
 static uint64_t now_ns(void)
 {
     struct timespec now = {0};
@@ -139,13 +138,13 @@ bool stream_is_time_over(const struct stream *stream)
     return !stream->events->is_urgent && hub->turn_end_ns != 0 && now_ns() >= hub->turn_end_ns;
 }
 
-/* Whether its next frame belongs to another turn. */
+/* True if the stream's next frame must wait for a later turn. */
 static bool has_to_wait(const struct stream *stream)
 {
     return stream_is_time_over(stream) || (stream->hub->is_held && !stream->events->is_urgent);
 }
 
-/* Work for a stream begins: that of this part of the turn, if it is the first. */
+/* Starts the time budget of this part of the turn, unless it is running already. */
 static void note_time(struct stream_hub *hub)
 {
     if (hub->turn_end_ns == 0) {
@@ -185,7 +184,7 @@ static size_t cut_frames(struct stream *stream, const uint8_t *bytes, size_t len
     return offset;
 }
 
-/* Takes bytes that lie in the shared buffer: what is not a whole frame moves into `in`. */
+/* Delivers frames from the shared buffer and moves the remaining bytes into `in`. */
 static void take_shared(struct stream *stream, const uint8_t *bytes, size_t len)
 {
     size_t taken = cut_frames(stream, bytes, len);
@@ -196,7 +195,7 @@ static void take_shared(struct stream *stream, const uint8_t *bytes, size_t len)
     }
 }
 
-/* Takes what lies in `in`. */
+/* Delivers frames from `in`. */
 static void take_own(struct stream *stream)
 {
     size_t taken = cut_frames(stream, stream->in.data, stream->in.len);
@@ -221,7 +220,7 @@ void stream_note_resumed(struct stream *stream)
 
 /* ---- TLS ---- */
 
-/* The other side hears of it too, if the kernel takes that at once. */
+/* Breaks the stream. Sends the TLS alert if the kernel takes it at once. */
 static void tell_insecure(struct stream *stream)
 {
     uv_buf_t alert = uv_buf_init((char *)stream->sealed.data, (unsigned)stream->sealed.len);
@@ -235,7 +234,7 @@ static void tell_insecure(struct stream *stream)
 static void tell_secured(struct stream *stream)
 {
     stream->is_secured = true;
-    stream_note_change(stream); /* what waited in `out` */
+    stream_note_change(stream); /* output may have waited in `out` */
     if (stream->is_dialed) {
         stream->is_dialed = false;
         stream->events->connected(stream->arg);
@@ -277,7 +276,7 @@ static void take_sealed(struct stream *stream, const uint8_t *bytes, size_t len)
     }
 }
 
-/* What lies in `in` came behind the last frame that was not encrypted. */
+/* Switches to TLS. The bytes in `in` followed the last unencrypted frame. */
 static void cross_over(struct stream *stream)
 {
     struct buffer rest = stream->in;
@@ -308,7 +307,7 @@ static void decide_tls(struct stream *stream, uint8_t first)
 
 /* ---- reading ---- */
 
-/* What comes now has to be decrypted. */
+/* True if incoming bytes must be decrypted. */
 static bool is_sealed(const struct stream *stream)
 {
     return stream->tls != NULL && !stream->is_tls_next;
@@ -320,7 +319,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
     uint8_t *room = stream->hub->read_bytes;
 
     (void)suggested;
-    /* The kernel keeps it, and tells of it again in the next turn, the longest told first. */
+    /* The kernel keeps the data and reports the socket again in the next turn, longest waiting first. */
     stream->is_late = has_to_wait(stream);
     if (stream->is_late) {
         *buf = uv_buf_init(NULL, 0);
@@ -457,7 +456,7 @@ void stream_hub_resume(struct stream_hub *hub)
 
     hub->turn_end_ns = 0;
     hub->turn++;
-    /* What resumes meanwhile belongs to the next turn; it stands behind. */
+    /* Streams that resume meanwhile are at the end of the list and wait for the next turn. */
     while (stream != NULL && stream->resumed_turn != hub->turn) {
         if (has_to_wait(stream)) {
             stream = TAILQ_NEXT(stream, in_resumed);
@@ -467,7 +466,7 @@ void stream_hub_resume(struct stream_hub *hub)
         stream->is_resumed = false;
         take_own(stream);
         go_on(stream);
-        stream = TAILQ_FIRST(&hub->resumed); /* any other may have gone */
+        stream = TAILQ_FIRST(&hub->resumed); /* a callback may have removed any other stream */
     }
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of a stream share: stream.c (life, reading, the hub), stream_open.c (accepting and dialing),
- * stream_write.c (sending). Nobody else includes this.
+ * Declarations shared by stream.c (life, reading, the hub), stream_open.c (accepting and dialing), stream_write.c
+ * (sending). Private to these files. "Sealed" means encrypted.
  */
 #ifndef QUORUMFS_NET_STREAM_INTERNAL_H
 #define QUORUMFS_NET_STREAM_INTERNAL_H
@@ -12,15 +12,15 @@
 #define KEEP_BYTES (64u * KIB) /* empty buffers above this are freed */
 
 /* Invariants:
- *   1. At most one write request is under way; what comes meanwhile gathers in `out`.
+ *   1. At most one write request is under way; later output gathers in `out`.
  *   2. The struct is freed when its handle is closed and no resolver request is under way, nowhere
  *      else.
  *   3. After `broken`, stream_end or stream_close no frame is handed over.
- *   4. Half a frame lies in `in`, decrypted; a stream without one needs no buffer of its own.
- *   5. While more than CHOKE_BYTES are unsent no further frame is handed over: who asks without
- *      reading the answers waits, and only what nobody asked for can fill the queue.
- *   6. However many ask for however much, or leave, each of the three parts of a turn (what waited, what is to be
- *      written, what comes) ends after hub->turn_ns. The rest waits for the next turn, the oldest first.
+ *   4. A partial frame lies in `in`, decrypted; a stream without one needs no buffer of its own.
+ *   5. While more than CHOKE_BYTES are unsent no further frame is handed over: a peer that does not read its
+ *      answers has to wait, so only unsolicited messages can fill the queue.
+ *   6. Under any load, each of the three parts of a turn (resumed input, output, new input) ends after
+ *      hub->turn_ns. The remaining work waits for the next turn, oldest first.
  *   7. With TLS the bytes go from `out` to `sealed` to the kernel, and nothing of `out` before both sides
  *      have proved the key. */
 struct stream {
@@ -40,34 +40,34 @@ struct stream {
     TAILQ_ENTRY(stream) in_changed;
     TAILQ_ENTRY(stream) in_resumed;
     struct tls *tls;                     /* NULL: none yet, or never */
-    const struct tls_server *offers_tls; /* nothing has come yet; NULL: it is decided */
-    struct buffer writing;               /* bytes of the request under way, */
-    size_t written;                      /* but so many, which the kernel took before */
-    struct buffer sealed;                /* as they are to be written */
+    const struct tls_server *offers_tls; /* set until the first byte decides for or against TLS */
+    struct buffer writing;               /* bytes of the running write request */
+    size_t written;                      /* how many of them the kernel had taken before */
+    struct buffer sealed;                /* bytes ready for the wire */
     struct buffer out;
-    size_t out_sealed; /* the first ones of `out` that are in `sealed` too */
+    size_t out_sealed; /* leading bytes of `out` that are already in `sealed` */
     struct buffer in;
     size_t large_bytes;    /* of stream_send_large */
-    uint64_t handed_bytes; /* all that the kernel took or libuv still keeps for it */
-    uint64_t seen_bytes;   /* that the kernel had taken at the last stream_moves */
-    int dial_status;       /* an error of stream_dial, told at the next flush */
-    uint64_t resumed_turn; /* when it came into hub->resumed */
+    uint64_t handed_bytes; /* total given to the kernel or to libuv */
+    uint64_t seen_bytes;   /* total that the kernel had taken at the last stream_moves */
+    int dial_status;       /* an error of stream_dial, reported at the next flush */
+    uint64_t resumed_turn; /* the turn in which it entered hub->resumed */
     bool is_unix;
     bool resolving;
     bool is_connected;
-    bool is_dialed;     /* by stream_dial: `connected` is still to be told */
-    bool is_tls_next;   /* TLS begins behind the frame at hand */
+    bool is_dialed;     /* from stream_dial, and `connected` has not been called yet */
+    bool is_tls_next;   /* TLS begins after the current frame */
     bool is_secured;    /* the handshake is done */
-    bool has_said_end;  /* in TLS */
-    bool has_heard_end; /* the same of the other side */
+    bool has_said_end;  /* we have sent TLS close_notify */
+    bool has_heard_end; /* the other side has sent it */
     bool is_reading;
     bool is_writing;
     bool is_changed; /* in hub->changed */
     bool is_resumed; /* in hub->resumed */
-    bool is_late;    /* nothing was read, as the time of the turn was over */
+    bool is_late;    /* the read was skipped because the turn ran out of time */
     bool is_paused;  /* by the owner */
     bool is_choked;  /* invariant 5 */
-    bool no_memory;  /* for bytes to send: breaks at the next flush */
+    bool no_memory;  /* no memory for output: breaks at the next flush */
     bool is_full;    /* the same: SEND_QUEUE_BYTES_MAX */
     bool ending;
     bool broken;
@@ -79,19 +79,19 @@ struct stream {
 
 bool stream_is_over(const struct stream *stream);
 
-/* It has something to do at the next flush. */
+/* Schedules the stream for the next flush. */
 void stream_note_change(struct stream *stream);
 
-/* Frames go on in the next turn, not within the call that allowed it. */
+/* Schedules frame delivery for the next turn, not for the current call. */
 void stream_note_resumed(struct stream *stream);
 
-/* Nothing comes any more but `closed`; the owner hears why. */
+/* Marks the stream as broken and tells the owner why. Only `closed` follows. */
 void stream_give_up(struct stream *stream, enum stream_break what, const char *reason);
 
-/* If it is connected and may hand over frames. */
+/* Starts reading if the stream is connected and may deliver frames. */
 void stream_start_reading(struct stream *stream);
 
-/* Frees it if nothing is under way any more (invariant 2). */
+/* Frees the stream if no request is pending (invariant 2). */
 void stream_release(struct stream *stream);
 
 /* Invariant 6. */
@@ -99,10 +99,10 @@ bool stream_is_time_over(const struct stream *stream);
 
 /* ---- stream_write.c ---- */
 
-/* Writes what there is and finds out how it goes on. */
+/* Writes pending output, then breaks, closes or unchokes the stream as needed. */
 void stream_flush(struct stream *stream);
 
-/* The bytes of stream_send_large are no large ones any more. */
+/* Stops counting the bytes of stream_send_large separately. */
 void stream_forget_large(struct stream *stream);
 
 #endif

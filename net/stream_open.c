@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How a stream begins: takes over a socket or makes a connection, and starts TLS. Hands on to stream.c.
+ * Opens a stream: takes over a socket or dials, and starts TLS.
  */
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -40,7 +40,7 @@ static void set_up_socket(struct stream *stream)
 {
     stream->is_connected = true;
     if (!stream->is_unix) {
-        /* Answers must not wait for more of them; failing is harmless. */
+        /* Send answers without delay. A failure is harmless. */
         (void)uv_tcp_nodelay(&stream->uv.tcp, 1);
         (void)uv_tcp_keepalive(&stream->uv.tcp, 1, KEEPALIVE_SECOND);
     }
@@ -72,7 +72,7 @@ struct stream *stream_accept(struct stream_hub *hub, int fd, const struct stream
         (void)close(fd);
         stream->dial_status = status;
     }
-    /* A failure of these is told at the next flush: no event comes from within this function. */
+    /* Failures are reported at the next flush: this function raises no events. */
     stream_start_reading(stream);
     stream_note_change(stream);
     return stream;
@@ -104,7 +104,7 @@ void stream_begin_tls(struct stream *stream, const struct tls_psk *key,
         stream_send_end(stream, ERR_MEMORY);
         return;
     }
-    stream->sealed = stream->out; /* this one goes as it is */
+    stream->sealed = stream->out; /* earlier output goes out unencrypted */
     stream->out = (struct buffer){0};
     if (key != NULL) {
         begin_handshake(stream);
@@ -144,7 +144,7 @@ static int dial_address(struct stream *stream, const struct sockaddr *address)
     return uv_tcp_connect(&stream->connect, &stream->uv.tcp, address, on_connect);
 }
 
-/* One of those that a name has; the next attempt takes the next one. */
+/* Dials one of the name's addresses; each attempt takes the next one. */
 static int dial_one(struct stream *stream, const struct addrinfo *list)
 {
     size_t count = 0;
@@ -226,7 +226,7 @@ struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *t
     return stream;
 }
 
-/* ---- what is known of it ---- */
+/* ---- queries ---- */
 
 int stream_fd(const struct stream *stream)
 {
@@ -259,7 +259,7 @@ void stream_address(const struct stream *stream, char *to, size_t to_bytes)
         return;
     }
     if (address.ss_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr)) {
-        /* It came to [::]; ACLs and limits know it by its own address. */
+        /* An IPv4 client connected to [::]. ACLs and limits need its IPv4 address. */
         (void)inet_ntop(AF_INET, &v6->sin6_addr.s6_addr[12], host, sizeof(host));
         (void)snprintf(to, to_bytes, "%s:%u", host, (unsigned)ntohs(v6->sin6_port));
     } else if (address.ss_family == AF_INET && uv_ip4_name(v4, host, sizeof(host)) == 0) {

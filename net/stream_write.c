@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a stream sends: gathers it during a turn, encrypts it, hands it to libuv. Called by the owners of
- * streams, and by stream.c at the end of a turn.
+ * The output side of a stream: collects output during a turn, encrypts it and hands it to libuv.
  */
 #include <string.h>
 
@@ -9,7 +8,7 @@
 #include "net/stream_internal.h"
 
 #define CHOKE_BYTES (1u * MIB)
-#define SEAL_BYTES  (256u * KIB) /* that are encrypted at a time */
+#define SEAL_BYTES  (256u * KIB) /* encrypted at a time */
 
 void stream_forget_large(struct stream *stream)
 {
@@ -55,7 +54,7 @@ bool stream_is_choked(const struct stream *stream)
 
 bool stream_moves(struct stream *stream, bool *out_is_slow)
 {
-    /* Not the length of what is unsent: a client that asks the same again and again always has as much. */
+    /* The amount of unsent output shows no progress: it stays constant for a client that repeats one request. */
     uint64_t taken = stream->handed_bytes - uv_stream_get_write_queue_size(&stream->uv.stream);
     bool has_taken = taken != stream->seen_bytes;
 
@@ -84,7 +83,7 @@ static bool seal(struct stream *stream)
         return false;
     }
     stream->out_sealed += count;
-    /* What is left is moved only when it is less than what went before. */
+    /* Move the rest only when it is shorter than the consumed part. */
     if (stream->out_sealed > out->len / 2) {
         buffer_consume(out, stream->out_sealed);
         stream->out_sealed = 0;
@@ -93,7 +92,8 @@ static bool seal(struct stream *stream)
     return true;
 }
 
-/* ZooKeeper's C client asks the socket, not OpenSSL, whether there is more. It overlooks a second answer in a record. */
+/* True if each answer needs its own TLS record. ZooKeeper's C client polls the socket, not OpenSSL, so it would
+ * miss a second answer in a record. */
 static bool needs_own_records(const struct stream *stream)
 {
     return stream->is_secured && tls_key_name(stream->tls)[0] == '\0';
@@ -139,7 +139,7 @@ static void on_written(uv_write_t *request, int status)
     }
 }
 
-/* Hands what the kernel did not take at once to a write request: it is not moved, as it may be long. */
+/* Hands the bytes that the kernel did not take to a write request. Swaps buffers, because a copy could be long. */
 static void write_rest(struct stream *stream, struct buffer *bytes, size_t written)
 {
     struct buffer empty = stream->writing;
@@ -198,7 +198,7 @@ static void write_all(struct stream *stream)
     }
 }
 
-/* Nothing is unsent. With TLS the other side is told that this is the end, not a cut. */
+/* Closes once all output is written. With TLS it first sends close_notify. */
 static void finish(struct stream *stream)
 {
     if (stream->tls != NULL && !stream->has_said_end) {

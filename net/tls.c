@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * TLS by OpenSSL, which gets its bytes from a call and writes into the buffer of that call. Used by
- * stream.c.
+ * TLS with OpenSSL, through a BIO that reads and writes the buffers of the current call.
  *
  * Invariants:
  *   1. OpenSSL takes all bytes of a call before the call returns: half a record waits in OpenSSL.
- *   2. A side that dials is secured only with a key that both have proved; a certificate counts for
- *      nothing there.
+ *   2. The dialing side is secured only by a key that both sides have proved; it accepts no certificate.
  */
 #include <ctype.h>
 #include <openssl/err.h>
@@ -25,7 +23,7 @@ struct tls {
     const struct tls_server *server; /* NULL: this side dials */
     struct tls_psk psk;              /* after the handshake only its name */
     enum tls_state state;
-    bool is_unknown; /* the key that the other side names */
+    bool is_unknown; /* the other side named an unknown key */
     const uint8_t *from;
     size_t from_len;
     struct buffer *to;
@@ -56,7 +54,7 @@ static int on_write(BIO *bio, const char *bytes, int len)
 
     BIO_clear_retry_flags(bio);
     if (tls->is_unknown) {
-        return len; /* refuse_unknown says it better */
+        return len; /* refuse_unknown sends a better alert */
     }
     return buffer_append(tls->to, bytes, (size_t)len) == ERR_OK ? len : -1;
 }
@@ -71,7 +69,7 @@ static long on_control(BIO *bio, int command, long number, void *pointer)
 
 /* ---- keys ---- */
 
-/* As OpenSSL wants a key; NULL: no memory. */
+/* Wraps a key in the session object that OpenSSL expects. NULL: no memory. */
 static SSL_SESSION *session_of(SSL *ssl, const struct tls_psk *psk)
 {
     static const unsigned char aes_128_gcm_sha256[] = {0x13, 0x01};
@@ -103,7 +101,7 @@ static int on_use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **out_
     return *out != NULL;
 }
 
-/* Anybody may have sent it, and it comes into the log. */
+/* Validates a key name, which is untrusted input and goes into the log. */
 static bool is_name(const unsigned char *name, size_t len)
 {
     for (size_t i = 0; i < len; i++) {
@@ -114,7 +112,7 @@ static bool is_name(const unsigned char *name, size_t len)
     return len != 0 && len <= KEY_NAME_BYTES_MAX;
 }
 
-/* The side that accepts looks for it. */
+/* The accepting side looks up the key. */
 static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESSION **out)
 {
     struct tls *tls = SSL_get_app_data(ssl);
@@ -136,7 +134,7 @@ static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESS
     return 0;
 }
 
-/* ---- what all connections share ---- */
+/* ---- state shared by all connections ---- */
 
 static struct {
     pthread_once_t once;
@@ -151,7 +149,7 @@ static SSL_CTX *make_context(const SSL_METHOD *method)
 
     if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) != 1 ||
-        /* Those that fit a key whose digest is SHA-256. */
+        /* The suites that fit a key whose digest is SHA-256. */
         SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256") !=
             1 ||
         SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384") != 1 ||
@@ -162,7 +160,7 @@ static SSL_CTX *make_context(const SSL_METHOD *method)
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION);
     (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     (void)SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
-    /* No certificate is good, as there is no authority. */
+    /* The client trusts no authority, so it rejects every certificate. */
     SSL_CTX_set_verify(context, method == TLS_client_method() ? SSL_VERIFY_PEER : SSL_VERIFY_NONE,
                        NULL);
     SSL_CTX_set_psk_use_session_callback(context, on_use_key);
@@ -251,11 +249,11 @@ void tls_free(struct tls *tls)
 
 /* ---- failures ---- */
 
-/* Of the other side, in the words of both logs. */
+/* Failures of the other side, worded to suit the logs of both sides. */
 static const struct cause {
     int code;
     const char *text;
-    bool with_name; /* that of the key stands behind the text */
+    bool with_name; /* append the name of the key to the text */
 } causes[] = {
     {SSL_R_TLSV1_ALERT_UNKNOWN_PSK_IDENTITY, "it does not know the key", true},
     {SSL_R_CERTIFICATE_VERIFY_FAILED, "it does not know the key", true},
@@ -281,7 +279,7 @@ static void fail(struct tls *tls, const char *text, bool with_name)
     }
 }
 
-/* OpenSSL would call it an internal error. */
+/* Sends unknown_psk_identity. OpenSSL would report an internal error. */
 static void refuse_unknown(struct tls *tls)
 {
     static const uint8_t unknown_psk_identity[] = {0x15, 3, 3, 0, 2, 2, 115};
@@ -301,7 +299,7 @@ static void explain(struct tls *tls)
     int code = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
     const char *text = ERR_reason_error_string(error);
 
-    /* The result alone says nothing: a connection with a key has none that is good. */
+    /* Check the code too: `verified` is never OK on a connection with a key. */
     if (tls->server != NULL && code == SSL_R_CERTIFICATE_VERIFY_FAILED) {
         (void)snprintf(tls->reason, sizeof(tls->reason), "its certificate: %s",
                        X509_verify_cert_error_string(verified));
@@ -317,7 +315,7 @@ static void explain(struct tls *tls)
     fail(tls, text != NULL ? text : "no memory", false);
 }
 
-/* After a call of OpenSSL that did not succeed. */
+/* Handles an unsuccessful OpenSSL call. */
 static void settle(struct tls *tls, int result)
 {
     switch (SSL_get_error(tls->ssl, result)) {
@@ -374,7 +372,7 @@ static void take_records(struct tls *tls, struct buffer *plain)
 enum tls_state tls_take(struct tls *tls, const void *bytes, size_t len, struct buffer *plain,
                         struct buffer *out)
 {
-    ERR_clear_error(); /* else SSL_get_error sees those of others */
+    ERR_clear_error(); /* or SSL_get_error would see older errors */
     tls->from = bytes;
     tls->from_len = len;
     tls->to = out;

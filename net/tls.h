@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One side of a TLS connection as bytes in and bytes out: no socket, no loop. TLS 1.3 with a key that both
- * sides know (RFC 8446, 2.2), which authenticates both. Each connection has secrets of its own (psk_dhe_ke), so
- * that a key which becomes known later opens no recorded one. There are no early data, tickets or
- * resumed sessions: a ticket would outlive its key.
+ * One side of a TLS connection as bytes in and bytes out: no socket, no loop. TLS 1.3 with a pre-shared key (RFC
+ * 8446, 2.2), which authenticates both. Each connection has its own secrets (psk_dhe_ke), so a key that leaks later
+ * cannot decrypt recorded traffic. There are no early data, tickets or resumed sessions: a ticket would outlive its
+ * key.
  *
- * A side that accepts may have a certificate too. Then TLS 1.2 and 1.3 are also spoken with those who show one
- * of the same authority. A ticket that such a client has from another server is ignored.
+ * The accepting side may also have a certificate. It then also speaks TLS 1.2 and 1.3 with clients that show a
+ * certificate of the same authority. A ticket that such a client has from another server is ignored.
  *
  * One thread at a time for each struct tls.
  */
@@ -29,9 +29,9 @@ struct tls_psk {
     uint8_t secret[KEY_SECRET_BYTES];
 };
 
-/* Whom a side accepts. */
+/* The credentials that a server accepts. */
 struct tls_server {
-    /* Whether there is a key of this name, which anybody may have sent; it is copied to *out. */
+    /* Looks up a key by its name, which is untrusted input. If the key exists, copies it to *out and returns true. */
     bool (*find)(void *arg, const char *name, struct tls_psk *out);
     void *arg;
     const struct tls_certificates *certificates; /* NULL: only keys; outlives the connections */
@@ -39,9 +39,9 @@ struct tls_server {
 
 struct tls_certificates;
 
-/* Reads the certificate (with those between it and the authority behind it), its key, and the certificates of the
- * authorities whose clients are accepted, all as PEM. An authority need not be a root. ERR_CONFIG, also for a key with a
- * pass phrase: `error` gets a sentence with the file. */
+/* Reads the certificate (followed by its intermediates), its key, and the certificates of the authorities whose
+ * clients are accepted, all as PEM. An authority need not be a root. ERR_CONFIG, also for a key with a pass phrase:
+ * `error` gets a sentence with the file. */
 enum err tls_certificates_read(const char *certificate, const char *key, const char *authorities,
                                struct tls_certificates **out, struct buffer *error);
 /* New connections use those of `from`, which is freed. */
@@ -54,37 +54,36 @@ void tls_certificates_free(struct tls_certificates *certificates); /* NULL is fi
 enum tls_state {
     TLS_HANDSHAKE, /* nothing can be sent yet */
     TLS_SECURED,   /* both sides have proved the key, or shown a certificate */
-    TLS_ENDED,     /* the other side has said that nothing comes any more; one can still send */
-    TLS_FAILED,    /* tls_reason tells why; what was put into `out` is still to be sent */
+    TLS_ENDED,     /* the other side has sent close_notify; sending is still possible */
+    TLS_FAILED,    /* tls_reason tells why; the bytes in `out` should still be sent */
 };
 
 struct tls;
 
-/* The side that dials, with its key (copied), and the side that accepts, for which `server` outlives it. NULL: no
- * memory. */
+/* Create the dialing side (copies the key) and the accepting side (`server` must outlive it). NULL: no memory. */
 struct tls *tls_new_client(const struct tls_psk *psk);
 struct tls *tls_new_server(const struct tls_server *server);
 void tls_free(struct tls *tls); /* NULL is fine */
 
-/* Takes all of these bytes from the other side. Appends what they say to `plain`, and to `out` what
- * is to be sent back. A client begins with no bytes. */
+/* Consumes all these bytes from the other side. Appends the plaintext to `plain` and any reply to `out`. A client
+ * starts the handshake by passing no bytes. */
 enum tls_state tls_take(struct tls *tls, const void *bytes, size_t len, struct buffer *plain,
                         struct buffer *out);
 
 /* Encrypts bytes into `out`; not during the handshake. ERR_MEMORY, ERR_CLOSED: it has failed. */
 enum err tls_send(struct tls *tls, const void *bytes, size_t len, struct buffer *out);
 
-/* Tells the other side that nothing comes any more. */
+/* Writes close_notify to `out`. */
 void tls_end(struct tls *tls, struct buffer *out);
 
-/* The name of the key that was proved; "" before TLS_SECURED, and for who has shown a certificate. */
+/* The name of the key that was proved; "" before TLS_SECURED, and for a peer with a certificate. */
 const char *tls_key_name(const struct tls *tls);
 
-/* Appends whom the certificate of the other side names, as Java writes it (RFC 2253), such as "CN=web1,O=Example";
- * nothing if it has shown none. ERR_MEMORY. */
+/* Appends the subject of the peer's certificate in Java's format (RFC 2253), such as "CN=web1,O=Example"; nothing
+ * if the peer has shown none. ERR_MEMORY. */
 enum err tls_subject(const struct tls *tls, struct buffer *out);
 
-/* Why it has failed, as a sentence for the log of this side. Valid as long as the struct. */
+/* The reason for a failure, as a sentence for the local log. Valid as long as the struct. */
 const char *tls_reason(const struct tls *tls);
 
 #endif

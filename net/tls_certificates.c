@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Certificates of an acceptor and the names in those of its clients. Used by tls.c; the owner of the
- * configuration reads them.
+ * Loads a server's certificates, and formats the names in client certificates.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -28,7 +27,7 @@ static enum err complain(const char *file, const char *what, struct buffer *erro
     return ERR_CONFIG;
 }
 
-/* OpenSSL would ask at the terminal, which a service lacks. `arg` is a bool that notes the question. */
+/* OpenSSL would prompt at the terminal, which a service lacks. Sets the bool at `arg` instead. */
 // NOLINTNEXTLINE(readability-non-const-parameter): the type is OpenSSL's
 static int refuse_pass_phrase(char *to, int size, int is_writing, void *arg)
 {
@@ -92,11 +91,11 @@ enum err tls_certificates_read(const char *certificate, const char *key, const c
 
     if (certificates == NULL || context == NULL ||
         SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) != 1 ||
-        /* Of TLS 1.2 only those whose recorded connections stay closed when a key becomes known. */
+        /* For TLS 1.2, allow only ciphers with forward secrecy. */
         SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20") != 1) {
         goto out;
     }
-    /* OpenSSL wants one when it verifies, also for keys. */
+    /* OpenSSL requires a session id context when it verifies peers, even for keys. */
     (void)SSL_CTX_set_session_id_context(context, (const unsigned char *)"quorumfs", 8);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     /* As in a truststore of Java, an authority counts without the root above it. */
@@ -193,7 +192,7 @@ static enum err append_entry(const X509_NAME_ENTRY *entry, struct buffer *out)
     return err == ERR_OK ? append_value(X509_NAME_ENTRY_get_data(entry), name == NULL, out) : err;
 }
 
-/* Where the set begins that ends with this entry: several of one set hang together by a plus. */
+/* Returns the first entry of the set that ends at `last`. Entries of one set are joined by a plus. */
 static int find_first(const X509_NAME *name, int last)
 {
     int first = last;

@@ -13,7 +13,7 @@ struct tls_certificates {
     SSL_CTX *context;
 };
 
-/* What an acceptor needs for keys; for SSL_CTX_free. NULL: no memory. */
+/* Returns a server context for pre-shared keys, to be freed with SSL_CTX_free. NULL: no memory. */
 SSL_CTX *tls_make_server_context(void);
 
 /* Appends a name as Java's X500Principal.getName does. ERR_MEMORY. */
