@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ACLs as bytes and text. Used by the tree, which judges by them, and by all that show or set them.
+ * Encodes, parses, validates and prints ACLs.
  */
 #include "common/acl.h"
 
@@ -92,7 +92,7 @@ bool acl_is_anyone(const struct acl_line *line)
 
 /* ---- addresses ---- */
 
-/* The bytes of an address; 0: it is none. */
+/* Parses an IP address. Returns its length in bytes, or 0 if it is invalid. */
 static size_t take_address(const uint8_t *text, size_t len, uint8_t *out)
 {
     char name[INET6_ADDRSTRLEN];
@@ -149,7 +149,7 @@ bool acl_is_in_network(const struct acl_line *who, const struct acl_line *line)
     return bits % 8 == 0 || ((address[bits / 8] ^ wanted[bits / 8]) >> (8 - bits % 8)) == 0;
 }
 
-/* ---- what a client may set ---- */
+/* ---- lines that a client may set ---- */
 
 /* ZooKeeper's DigestAuthenticationProvider.isValid: two parts, as Java splits, which drops empty ones
  * at the end. */

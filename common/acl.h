@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lists of who may do what with a node: ZooKeeper's ACLs, as bytes and as text. Any thread.
+ * ZooKeeper's access control lists, as bytes and as text. A "line" is one entry of a list. Any thread.
  *
  * As bytes, in rows, commands and answers, a list is a run of lines: be32 permissions, length of the
  * scheme (a byte), scheme, be16 length of the id, id; at most ACL_BYTES_MAX. As text a line is
- * `SCHEME:ID:PERMISSIONS`, the permissions some of the letters cdrwa, and the lines are parted by
- * commas: what zkCli.sh takes.
+ * `SCHEME:ID:PERMISSIONS`, the permissions some of the letters cdrwa, and the lines are separated by commas, as in
+ * zkCli.sh.
  */
 #ifndef QUORUMFS_COMMON_ACL_H
 #define QUORUMFS_COMMON_ACL_H
@@ -27,8 +27,8 @@ enum acl_perm {
     ACL_ALL = 31,
 };
 
-/* The mode of the nodes that ZooKeeper's clients make, which only ACLs keep from them; mounts add what
- * a directory needs. */
+/* The mode of nodes created by ZooKeeper clients, which only ACLs restrict. Mounts add the bits that a directory
+ * needs. */
 #define PLAIN_MODE 0644u
 
 /* One line; points into the list, or at memory of the caller. */
@@ -43,16 +43,16 @@ struct acl_line {
 /* world:anyone:cdrwa: the same as no list at all. */
 extern const struct acl_line acl_open;
 
-/* The line at *at, which moves behind it; false at the end, or where the bytes are none. */
+/* Reads the line at *at and advances *at. False at the end, or if the bytes are malformed. */
 bool acl_next(const uint8_t *list, size_t len, size_t *at, struct acl_line *out);
 
 /* ERR_MEMORY, ERR_TOO_BIG leave the list as it was. */
 enum err acl_append(struct buffer *list, const struct acl_line *line);
 
-/* Whether these bytes are a list. */
+/* True if these bytes are a valid list. */
 bool acl_is_valid(const uint8_t *list, size_t len);
 
-/* Whether a list says no more than that there is none. */
+/* True if the list is empty or equals acl_open. */
 bool acl_is_open(const uint8_t *list, size_t len);
 
 bool acl_is_scheme(const struct acl_line *line, const char *scheme);
@@ -60,18 +60,18 @@ bool acl_is_scheme(const struct acl_line *line, const char *scheme);
 /* world:anyone */
 bool acl_is_anyone(const struct acl_line *line);
 
-/* Whether a client may put this line into an ACL: world:anyone, an id of digest (USER:HASH), of ip
- * (ADDRESS or ADDRESS/BITS), of sasl (a user) or of x509 (the name in a certificate). */
+/* True if a client may put this line into an ACL: world:anyone, an id of digest (USER:HASH), of ip (ADDRESS or
+ * ADDRESS/BITS), of sasl (a user) or of x509 (the name in a certificate). */
 bool acl_is_allowed(const struct acl_line *line);
 
-/* Whether the address in the id of `who` lies in the network of `line`; both of the scheme ip. */
+/* True if the address in the id of `who` lies in the network of `line`. Both have the scheme ip. */
 bool acl_is_in_network(const struct acl_line *who, const struct acl_line *line);
 
-/* From text; each line is allowed, and there are 1 to ACL_LINES_MAX. ERR_ACL_INVALID, also for more
- * than ACL_BYTES_MAX; ERR_MEMORY. *out is set anew. */
+/* Parses text into *out, replacing its content. There must be 1 to ACL_LINES_MAX lines, all allowed.
+ * ERR_ACL_INVALID, also for more than ACL_BYTES_MAX; ERR_MEMORY. */
 enum err acl_parse(const char *text, size_t len, struct buffer *out);
 
-/* Appends the text of a list; of an empty one that of acl_open. ERR_MEMORY. */
+/* Appends the text of a list. An empty list prints as acl_open. ERR_MEMORY. */
 enum err acl_print(const uint8_t *list, size_t len, struct buffer *out);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A growing run of bytes: what connections read into and what messages are packed into.
+ * A growable byte buffer, used to read from connections and to pack messages.
  *
  * Invariants:
  *   1. len <= capacity, and len <= max where there is a maximum.
@@ -20,7 +20,7 @@
 /* The first allocation: most messages fit, so that they cost one malloc. */
 #define CAPACITY_MIN 256u
 
-/* Whether `len` more bytes stay within the maximum. */
+/* True if `len` more bytes stay within the maximum. */
 static bool has_room(const struct buffer *buffer, size_t len)
 {
     size_t max = buffer->max != 0 ? buffer->max : SIZE_MAX / 4;
@@ -126,7 +126,8 @@ enum err buffer_printf(struct buffer *buffer, const char *format, ...)
     if (!has_room(buffer, (size_t)len)) {
         return ERR_TOO_BIG;
     }
-    err = grow(buffer, buffer->len + (size_t)len + 1); /* the closing NUL counts for no maximum */
+    /* the NUL does not count against the maximum */
+    err = grow(buffer, buffer->len + (size_t)len + 1);
     if (err != ERR_OK) {
         return err;
     }
@@ -141,7 +142,7 @@ enum err buffer_printf(struct buffer *buffer, const char *format, ...)
 
 uint8_t *buffer_reserve(struct buffer *buffer, size_t len)
 {
-    /* One byte at least: the result of a reservation of nothing must not look like a failure. */
+    /* Reserve at least one byte, so that an empty reservation does not return NULL. */
     size_t room = len != 0 ? len : 1;
 
     if (!has_room(buffer, len) || grow(buffer, buffer->len + room) != ERR_OK) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A growing run of bytes with a maximum, and big-endian numbers in byte runs.
+ * A growable byte buffer with a maximum size, and helpers for big-endian numbers.
  *
  * A zeroed struct buffer is an empty one without a maximum of its own. Not thread safe.
  */
@@ -32,12 +32,12 @@ enum err buffer_append_be16(struct buffer *buffer, uint16_t value);
 enum err buffer_append_be32(struct buffer *buffer, uint32_t value);
 enum err buffer_append_be64(struct buffer *buffer, uint64_t value);
 
-/* printf to the end, without the closing NUL in len (but it is there: data is a C string). */
+/* Appends formatted text. data is NUL-terminated afterwards, but len does not count the NUL. */
 enum err buffer_printf(struct buffer *buffer, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Makes room for `len` more bytes behind buffer->len and returns where, or NULL (memory, max).
- * buffer->len is unchanged; add what was written to it. */
+/* Reserves `len` more bytes after buffer->len and returns their address, or NULL (memory, max). buffer->len is
+ * unchanged; the caller adds the number of bytes written. */
 uint8_t *buffer_reserve(struct buffer *buffer, size_t len);
 
 /* Removes the first `len` (<= buffer->len) bytes. */

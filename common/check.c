@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The end of a program in which CHECK found a bug. Allocates nothing, takes no lock.
+ * Aborts a program in which CHECK found a bug. Allocates nothing, takes no lock.
  */
 #include "common/check.h"
 
@@ -21,7 +21,7 @@ void check_failed(const char *file, int line, const char *what, int64_t a, int64
         len = (int)sizeof(text) - 1;
         text[len - 1] = '\n';
     }
-    /* Nobody is left to hear about a failing write. */
+    /* A failed write cannot be reported anywhere. */
     if (len > 0 && write(STDERR_FILENO, text, (size_t)len) < 0) {
         abort();
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * CHECK: for what only a bug of ours can break. On in release builds. Data from outside is never
+ * CHECK asserts conditions that only a bug of ours can break. On in release builds. Data from outside is never
  * CHECKed but refused.
  */
 #ifndef QUORUMFS_COMMON_CHECK_H

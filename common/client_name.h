@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a client calls itself, to be shown. Nothing depends on it.
+ * The name that a client gives itself. It is only displayed.
  */
 #ifndef QUORUMFS_COMMON_CLIENT_NAME_H
 #define QUORUMFS_COMMON_CLIENT_NAME_H
@@ -9,7 +9,7 @@
 
 /* C strings, "" if it is not known. */
 struct client_name {
-    char host[HOST_NAME_BYTES_MAX + 1]; /* of a ZooKeeper client its address */
+    char host[HOST_NAME_BYTES_MAX + 1]; /* the address, for a ZooKeeper client */
     char program[PROGRAM_BYTES_MAX + 1];
 };
 

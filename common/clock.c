@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The clocks of the machine, for the loops and the mounts. The only caller of clock_gettime.
+ * The clocks of the machine, for the loops and the mounts.
  */
 #include "common/clock.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The clocks of the machine. Only the rim reads them: the pure rooms get time in their events.
+ * The clocks of the machine. Only I/O code reads them: pure modules get the time in their events.
  */
 #ifndef QUORUMFS_COMMON_CLOCK_H
 #define QUORUMFS_COMMON_CLOCK_H
@@ -17,8 +17,8 @@ uint64_t clock_boottime_ms(void);
 /* CLOCK_REALTIME in nanoseconds: time stamps of files. */
 int64_t clock_realtime_ns(void);
 
-/* A date in nanoseconds since 1970. One that does not fit, before 1677 or from 2262 on, becomes the nearest
- * whole second that does. */
+/* Converts a date to nanoseconds since 1970. A date that does not fit (before 1677 or from 2262 on) becomes the
+ * nearest whole second that does. */
 int64_t clock_date_ns(const struct timespec *date);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Large files. Used by those who write snapshots.
+ * Incremental writeback for large files such as snapshots.
  */
 #include "common/disk.h"
 

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Large files on a disk that others wait for.
+ * Writes large files without stalling other users of the disk.
  */
 #ifndef QUORUMFS_COMMON_DISK_H
 #define QUORUMFS_COMMON_DISK_H
 
-/* Sends what was written to the file since the last call on its way to the disk, when what came before has arrived. To
- * be called after each few hundred KiB: an fsync of a hundred MiB at the end would delay those of all other files, the
- * log's with them, by a quarter of a second. The fsync is still needed.
+/* Waits for the previous writeback of the file, then starts writeback of the data written since. Call it every few
+ * hundred KiB: one final fsync of a hundred MiB would delay all other fsyncs, including the log's, by a quarter of
+ * a second. The final fsync is still needed.
  *
- * 0, or -1 with errno, as fsync: what was written before is lost then, or a part of it. The system tells each error
- * only once, so a later fsync may succeed all the same. Pipes, and file systems that cannot do this, give 0. */
+ * Returns 0, or -1 with errno like fsync; some or all earlier writes are then lost. The kernel reports each error
+ * only once, so a later fsync may still succeed. Returns 0 for pipes and for file systems without support. */
 int disk_flow(int fd) __attribute__((warn_unused_result));
 
 #endif

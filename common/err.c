@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The error table of err.h as functions. Everybody calls them; they call nobody.
+ * The error table of err.h as functions.
  *
  * Invariant: each number stands in one row only (tests/unit/test_common_err.c).
  */
@@ -59,7 +59,7 @@ enum err err_from_number(int number)
     return find(number) != NULL ? (enum err)number : ERR_INTERNAL;
 }
 
-/* Not the table backwards: several errors share an errno, and EROFS of a disk, say, does not mean
+/* This is not the inverse of the table: several errors share an errno, and EROFS from a disk, say, does not mean
  * that the ensemble has no leader. */
 enum err err_from_errno(int errno_value)
 {

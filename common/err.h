@@ -3,7 +3,7 @@
  * One list of all errors of quorumfs: number, name, errno and text.
  *
  * The numbers cross the wire and lie in stored answers: they never change and are never used
- * again. ERR_OK is zero. The precise cause travels inside; errno appears only at the FUSE rim.
+ * again. ERR_OK is zero. The precise cause travels inside; errno appears only in replies to FUSE.
  */
 #ifndef QUORUMFS_COMMON_ERR_H
 #define QUORUMFS_COMMON_ERR_H

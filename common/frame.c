@@ -1,21 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Bytes of a stream to checked frames and back. The connections of both programs hand their bytes
- * to frame_parse and its messages on to wire.c; wire.c begins and ends frames for them.
+ * Parses and builds checksummed frames.
  *
  * Invariants:
- *   1. What frame_parse calls whole lies within the given bytes and within every limit, and its
+ *   1. A frame that frame_parse reports as whole lies within the given bytes and within every limit, and its
  *      checksum is right.
- *   2. Lengths are judged before anything is computed from them, and as soon as they are there: a
- *      connection never waits for (or allocates) more than FRAME_BYTES_MAX.
+ *   2. Lengths are checked before anything is computed from them, and as soon as they are there: a connection never
+ *      waits for (or allocates) more than FRAME_BYTES_MAX.
  */
 #include "common/frame.h"
 
 #include <stdbool.h>
 #include <string.h>
 
-/* Compiled in: only so is the state a complete type that can lie on the stack, and a checksum
- * never fails for want of memory. */
+/* Inlined, so that the hash state is a complete type that fits on the stack and a checksum needs no allocation. */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
@@ -32,7 +30,7 @@ enum offset {
 
 static const uint8_t magic[4] = {0xd1, 'Q', 'F', 0x01};
 
-/* Whether a frame of these lengths may be. */
+/* True if these lengths are within the limits. */
 static bool lengths_are_allowed(size_t message_len, size_t raw_len)
 {
     const size_t body_bytes_max = FRAME_BYTES_MAX - FRAME_HEADER_BYTES;
@@ -41,7 +39,7 @@ static bool lengths_are_allowed(size_t message_len, size_t raw_len)
            raw_len <= body_bytes_max - message_len;
 }
 
-/* Over the header up to the checksum, and over the body behind it. */
+/* Covers the header up to the checksum, and the body. */
 static uint64_t checksum(const uint8_t *frame, size_t body_len)
 {
     XXH3_state_t state;
@@ -53,7 +51,7 @@ static uint64_t checksum(const uint8_t *frame, size_t body_len)
     return XXH3_64bits_digest(&state);
 }
 
-/* Judges as much of the header as there is; sets the lengths when it is whole. */
+/* Checks as much of the header as has arrived; sets the lengths when it is complete. */
 static enum frame_state parse_header(const uint8_t *bytes, size_t len, size_t *out_message_len,
                                      size_t *out_raw_len)
 {

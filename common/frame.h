@@ -4,7 +4,7 @@
  *
  *     offset 0  4 bytes  magic D1 'Q' 'F' 01 (the last is the frame format)
  *            4  be32     length of the message (protobuf)
- *            8  be32     length of the raw bytes behind it
+ *            8  be32     length of the raw bytes after it
  *           12  be32     zero
  *           16  be64     XXH3-64 over the first 16 bytes, the message and the raw bytes
  *           24           message, raw bytes
@@ -37,7 +37,7 @@ enum frame_state {
     FRAME_MALFORMED, /* magic, lengths (FRAME_BYTES_MAX, FRAME_RAW_BYTES_MAX) or checksum */
 };
 
-/* Looks at the start of `bytes`. A wrong magic or length is told as soon as it is there. */
+/* Parses a frame at the start of `bytes`. Reports a wrong magic or length as soon as those bytes have arrived. */
 enum frame_state frame_parse(const uint8_t *bytes, size_t len, struct frame *out);
 
 /* Begins a frame at the end of `out`: reserves the header and returns its offset in *out_start.

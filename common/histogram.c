@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Counts times by size. Written by the parts of a replica, read by server/http.
+ * A histogram of durations with buckets that double in size.
  */
 #include "common/histogram.h"
 

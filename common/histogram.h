@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How long things took, counted by size. The counts only grow: the difference of two copies tells what happened
- * between them. Not thread safe.
+ * A histogram of durations. The counts only grow, so the difference of two copies describes the time between them.
+ * Not thread safe.
  */
 #ifndef QUORUMFS_COMMON_HISTOGRAM_H
 #define QUORUMFS_COMMON_HISTOGRAM_H
@@ -13,8 +13,8 @@
 
 struct histogram {
     uint64_t bucket
-        [HISTOGRAM_BUCKETS]; /* took at most histogram_bound_us(i), and longer than that of i - 1 */
-    uint64_t longer;         /* than all of them */
+        [HISTOGRAM_BUCKETS]; /* durations in (histogram_bound_us(i - 1), histogram_bound_us(i)] */
+    uint64_t longer;         /* durations above the last bound */
     uint64_t total_us;
 };
 
@@ -26,11 +26,11 @@ static inline uint64_t histogram_bound_us(size_t i)
 
 void histogram_add(struct histogram *histogram, uint64_t us);
 uint64_t histogram_count(const struct histogram *histogram);
-/* Adds what the other one counted. */
+/* Adds the counts of `from` to `to`. */
 void histogram_join(struct histogram *to, const struct histogram *from);
-/* What was added since `before`, an earlier copy. */
+/* Returns the counts added since `before`, an earlier copy. */
 struct histogram histogram_since(const struct histogram *now, const struct histogram *before);
-/* The bound that this part of them (0 to 1) did not exceed; 0: there are none. */
+/* Returns the bucket bound of the quantile `part` (0 to 1); 0 if the histogram is empty. */
 uint64_t histogram_quantile_us(const struct histogram *histogram, double part);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Makes lines of a configuration or key file. Called by those who know what they mean.
+ * Splits a configuration or key file into lines. The callers interpret them.
  */
 #include "common/ini.h"
 
@@ -19,7 +19,7 @@
 
 /* ---- reading ---- */
 
-/* Whether others than the owner of the file can open it. */
+/* True if group or others have any access to the file. */
 static bool is_open(int fd, struct buffer *error)
 {
     struct stat attr = {0};
@@ -61,7 +61,7 @@ static enum err read_all(const char *path, bool is_secret, struct buffer *to, st
 
 /* ---- encodings ---- */
 
-/* The bytes of a character in UTF-8; 0: there is no such one. */
+/* Encodes a character as UTF-8. Returns the length, or 0 if the character is invalid. */
 static size_t put_utf8(uint8_t to[4], uint32_t character)
 {
     if (character < 0x80) {
@@ -77,7 +77,7 @@ static size_t put_utf8(uint8_t to[4], uint32_t character)
         to[0] = (uint8_t)(0xE0 | character >> 12);
         to[1] = (uint8_t)(0x80 | (character >> 6 & 0x3F));
         to[2] = (uint8_t)(0x80 | (character & 0x3F));
-        return character >= 0xD800 && character < 0xE000 ? 0 : 3; /* half of a pair */
+        return character >= 0xD800 && character < 0xE000 ? 0 : 3; /* a lone surrogate */
     }
     to[0] = (uint8_t)(0xF0 | character >> 18);
     to[1] = (uint8_t)(0x80 | (character >> 12 & 0x3F));
@@ -130,7 +130,7 @@ static bool begins_with(const struct buffer *bytes, const char *mark, size_t len
     return bytes->len >= len && memcmp(bytes->data, mark, len) == 0;
 }
 
-/* A file without a mark begins with an ASCII character, which UTF-16 gives a zero byte. */
+/* Converts the text to UTF-8. A file without a byte order mark begins with ASCII, so a zero byte reveals UTF-16. */
 static enum err to_utf8(struct ini *text, struct buffer *error)
 {
     struct buffer *bytes = &text->bytes;
@@ -223,7 +223,7 @@ static char *trim(char *text)
     return begin;
 }
 
-/* Ends the text where one of `signs` stands behind a blank. */
+/* Cuts the text at the first of `signs` that follows a blank. */
 static void cut_comment(char *text, const char *signs)
 {
     for (char *at = text; *at != '\0';) {
@@ -235,7 +235,7 @@ static void cut_comment(char *text, const char *signs)
     }
 }
 
-/* Takes the quotes away from around a value; behind them only a comment may follow. */
+/* Removes the quotes around a value. Only a comment may follow them. */
 static char *unquote(char *value, struct buffer *error)
 {
     char *end = strchr(value + 1, value[0]);
@@ -264,7 +264,7 @@ static char *take_value(char *value, struct buffer *error)
     return trim(value);
 }
 
-/* What older releases made of a value. */
+/* Parses a value as older releases did. */
 static const char *take_literal(struct ini *text, const char *value)
 {
     (void)snprintf(text->literal, sizeof(text->literal), "%s", value);
@@ -280,7 +280,7 @@ static bool take_section(char *line, struct ini_line *out, struct buffer *error)
         (void)buffer_printf(error, "neither KEY = VALUE nor [SECTION]");
         return false;
     }
-    *end = '\0'; /* what stands behind it means nothing */
+    *end = '\0'; /* the rest of the line is ignored */
     *out = (struct ini_line){.section = trim(line + 1)};
     return true;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Jute. Used by the files of this room around every packet; owns nothing.
+ * Reads and writes Jute, the encoding of ZooKeeper's packets. Owns no memory.
  */
 #include "common/jute.h"
 

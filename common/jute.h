@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Jute, the encoding of ZooKeeper's packets: numbers big-endian, a boolean in a byte, bytes and text
- * behind their be32 length (-1: null), a vector behind its count (-1: null). Any thread.
+ * after their be32 length (-1: null), a vector after its count (-1: null). Any thread.
  */
 #ifndef QUORUMFS_COMMON_JUTE_H
 #define QUORUMFS_COMMON_JUTE_H
@@ -14,7 +14,7 @@
 
 /* ---- reading ----
  * The first field that is not there, or whose length is impossible, sets `bad`; from then on all
- * fields are zero and empty. So a packet is read as a whole and judged once. */
+ * fields are zero and empty. So the caller reads a whole packet and checks once. */
 
 struct jute_in {
     const uint8_t *at;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads and writes key files. Called by mounts and quorumctl; gets its lines from ini.c.
+ * Reads and writes key files.
  */
 #include "common/key_file.h"
 
@@ -21,7 +21,7 @@ struct key {
     bool has_secret;
 };
 
-/* False: it is no base64 of so many bytes. */
+/* False if the text is not the base64 of KEY_SECRET_BYTES bytes. */
 static bool take_secret(const char *text, uint8_t secret[KEY_SECRET_BYTES])
 {
     uint8_t bytes[KEY_SECRET_BYTES + 2]; /* OpenSSL writes zeros for the padding */
@@ -29,7 +29,7 @@ static bool take_secret(const char *text, uint8_t secret[KEY_SECRET_BYTES])
     bool is_good = strlen(text) == SECRET_TEXT_BYTES &&
                    EVP_DecodeBlock(bytes, (const uint8_t *)text, (int)SECRET_TEXT_BYTES) > 0;
 
-    /* Only one text is right for each secret. */
+    /* Accept only the canonical encoding. */
     (void)EVP_EncodeBlock(again, bytes, (int)KEY_SECRET_BYTES);
     is_good = is_good && memcmp(again, text, SECRET_TEXT_BYTES) == 0;
     if (is_good) {
@@ -38,7 +38,7 @@ static bool take_secret(const char *text, uint8_t secret[KEY_SECRET_BYTES])
     return is_good;
 }
 
-/* What is wrong with a line; NULL: nothing. */
+/* Returns a description of the line's fault, or NULL. */
 static const char *take_line(struct key *key, const struct ini_line *line)
 {
     if (line->section != NULL) {
@@ -64,10 +64,10 @@ static const char *take_line(struct key *key, const struct ini_line *line)
     return "neither the name nor the secret of a key";
 }
 
-/* What is wrong with the file, with the line in text->line, or 0; NULL: nothing. */
+/* Returns a description of the file's fault, or NULL. text->line is the faulty line, or 0. */
 static const char *take_lines(struct ini *text, struct key *key)
 {
-    struct buffer unfit = {0}; /* not to be told: it may show the secret */
+    struct buffer unfit = {0}; /* never reported: it may show the secret */
     struct ini_line line;
     const char *wrong = NULL;
 

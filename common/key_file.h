@@ -6,7 +6,7 @@
  *     name = web1
  *     secret = BASE64
  *
- * How it is written: common/ini.h; the names of both lines count in capitals too. Thread: any.
+ * The syntax is that of common/ini.h; `name` and `secret` are case-insensitive. Thread: any.
  */
 #ifndef QUORUMFS_COMMON_KEY_FILE_H
 #define QUORUMFS_COMMON_KEY_FILE_H
@@ -17,9 +17,9 @@
 #include "common/err.h"
 #include "common/limits.h"
 
-/* Reads a file that nobody but its owner can open. `name` gets a C string. ERR_CONFIG: `error` gets a sentence that
- * begins with the file and, if there is one, the line at fault, and never shows the secret; both arrays are
- * as they were. */
+/* Reads a key file, which only its owner may access. `name` gets a C string. ERR_CONFIG: `error` gets a sentence
+ * that begins with the file and, if there is one, the line at fault, and never shows the secret; both arrays are as
+ * they were. */
 enum err key_file_read(const char *path, char name[KEY_NAME_BYTES_MAX + 1],
                        uint8_t secret[KEY_SECRET_BYTES], struct buffer *error);
 

@@ -11,97 +11,96 @@
 /* Tree. */
 #define PATH_BYTES_MAX        4096u                 /* PATH_MAX of Linux */
 #define NAME_BYTES_MAX        (PATH_BYTES_MAX - 1u) /* a name that fills a path */
-#define NAME_BYTES_OLD        255u         /* below FEATURE_POSIX, and for mounts of that time */
+#define NAME_BYTES_OLD        255u         /* below FEATURE_POSIX, and for mounts that old */
 #define SHORT_NAME_BYTES_MAX  255u         /* NAME_MAX of Linux: every mount can show it */
 #define NAME_BYTES_SHOWN      1024u        /* in a mount: FUSE_NAME_MAX of Linux 5.15 */
 #define XATTR_NAME_BYTES_MAX  255u         /* XATTR_NAME_MAX of Linux */
 #define FILE_BYTES_MAX        (1u * MIB)   /* data in one log entry; the lowest file_bytes_max */
 #define FILE_BYTES_LIMIT      (64u * MIB)  /* data of one node; file_bytes_max by default */
-#define DATA_CHUNK_BYTES      (1u * MIB)   /* of large data, in a row each */
+#define DATA_CHUNK_BYTES      (1u * MIB)   /* large data is stored in rows of this size */
 #define STAGE_PARTS_MAX       1024u        /* parts of one staged write */
-#define STAGED_BYTES_MAX      (128u * MIB) /* of all stages of a session, each part with */
-#define STAGE_PART_BYTES      1024u        /* what it takes beside its bytes: bounds the rows too */
-#define FILE_NAMES_MAX        1000u        /* hard links of a file: each is told of a change */
+#define STAGED_BYTES_MAX      (128u * MIB) /* all staged writes of a session */
+#define STAGE_PART_BYTES      1024u        /* overhead counted per part: bounds the rows too */
+#define FILE_NAMES_MAX        1000u        /* hard links of a file: each gets change events */
 #define XATTRS_BYTES_MAX      (64u * KIB)  /* names and values of the stored attributes of a node */
-#define POSIX_ACL_BYTES_MAX   4096u        /* of an ACL for users: what Linux reads at once */
+#define POSIX_ACL_BYTES_MAX   4096u        /* of a POSIX ACL: Linux reads this much at once */
 #define DATA_INLINE_BYTES_MAX 1024u        /* up to here the data lies in the node's row */
 #define HOLDER_BYTES_MAX      255u         /* holder of a node, in its row */
-#define WRITER_BYTES_MAX      160u         /* of who wrote a node last, in its row */
+#define WRITER_BYTES_MAX      160u         /* identity of a node's last writer, in its row */
 #define ACL_BYTES_MAX         (16u * KIB)  /* of a node, and of the ids of a ZooKeeper client */
-#define ACL_LINES_MAX         256u         /* that a client may set at once */
+#define ACL_LINES_MAX         256u         /* lines that a client may set at once */
 #define GROUPS_MAX            64u          /* supplementary groups in an identity */
 #define PATCH_RANGES_MAX      4096u        /* ranges in one write command */
 #define MULTI_PARTS_MAX       4096u        /* changes in one transaction */
-#define MULTI_PARTS_LIMIT     65536u /* of ZooKeeper clients: more than a request has room for */
-#define MULTI_BYTES_MAX       (256u * MIB)    /* of long rows in one transaction: all in memory */
-#define TTL_MS_MAX            0xffffffffffull /* 40 bits, as in ZooKeeper: 34 years */
-#define ZXID_ABOVE_MAX        0x3fffffffffffffffull /* that imported nodes may have: a half of all */
-#define ZXID_BASES_MAX        256u                  /* times that shown zxids have leapt */
+#define MULTI_PARTS_LIMIT     65536u       /* for ZooKeeper clients: more than fit into a request */
+#define MULTI_BYTES_MAX       (256u * MIB) /* of long rows in one transaction: all in memory */
+#define TTL_MS_MAX            0xffffffffffull       /* 40 bits, as in ZooKeeper: 34 years */
+#define ZXID_ABOVE_MAX        0x3fffffffffffffffull /* of imported nodes: half of all zxids */
+#define ZXID_BASES_MAX        256u                  /* jumps of the zxids that clients see */
 #define QUOTAS_MAX            1024u                 /* directories with a quota; all in memory */
 #define QUOTA_COUNT_MAX       100000u /* nodes counted by the one entry that sets a quota */
 #define REAP_MAX              1000u   /* nodes named in one ReapOp */
 
 /* Log entries and messages. */
-#define COMMAND_BYTES_MAX   (FILE_BYTES_MAX + 64u * KIB) /* data and what stands around it */
+#define COMMAND_BYTES_MAX   (FILE_BYTES_MAX + 64u * KIB) /* data plus the rest of the command */
 #define FRAME_BYTES_MAX     (4u * MIB)   /* one frame: some entries, or one answer */
-#define FRAME_RAW_BYTES_MAX (3u * MIB)   /* raw bytes behind the message of a frame */
+#define FRAME_RAW_BYTES_MAX (3u * MIB)   /* raw bytes after the message of a frame */
 #define READDIR_BYTES_MAX   (256u * KIB) /* one page of a directory listing */
 
 /* Sessions and connections. */
-#define SESSION_WINDOW           512u /* slots of kept answers: writes in flight and their cancels */
+#define SESSION_WINDOW           512u   /* remembered answers: writes in flight and their cancels */
 #define WRITES_IN_FLIGHT_MAX     256u   /* unanswered writes of one session */
 #define SESSIONS_MAX             65536u /* sessions of an ensemble */
 #define ZK_SESSIONS_MAX          49152u /* of ZooKeeper's clients: the rest is kept for mounts */
 #define CONNECTIONS_MAX          32768u /* client connections of a replica: half the sessions */
-#define FILES_KEPT               512u /* open files that no client may take: store, log, replicas */
-#define REQUESTS_WAITING_MAX     4096u /* requests of one connection that wait for something */
-#define WRITES_WAITING_BYTES_MAX (16u * MIB) /* and bytes of its writes; above: it is not read */
-#define PROPOSALS_MAX            65536u      /* writes that wait in a replica, and their bytes; */
-#define PROPOSALS_BYTES_MAX      (96u * MIB) /* above: nobody who writes is read */
+#define FILES_KEPT               512u   /* descriptors reserved for store, log and replicas */
+#define REQUESTS_WAITING_MAX     4096u  /* requests of one connection that wait for something */
+#define WRITES_WAITING_BYTES_MAX (16u * MIB) /* bytes of its waiting writes; above: reading stops */
+#define PROPOSALS_MAX            65536u      /* writes that wait in a replica */
+#define PROPOSALS_BYTES_MAX      (96u * MIB) /* their bytes; above: writers are not read */
 #define FORWARD_UNSENT_BYTES_MAX (4u * MIB)  /* to the leader; above: no more is forwarded */
 #define SEND_QUEUE_BYTES_MAX     (16u * MIB) /* unsent bytes of one connection; above: closed */
-#define LARGE_ANSWERS_BYTES_MAX  (64u * MIB) /* unsent, of all; above: none is begun */
+#define LARGE_ANSWERS_BYTES_MAX  (64u * MIB) /* unsent, over all connections; above: none starts */
 #define PROMISES_PER_SESSION_MAX 1000000u    /* callbacks; at the limit the oldest is revoked */
 #define ZK_PACKET_BYTES_MAX      0xfffffu    /* of a request: ZooKeeper's jute.maxbuffer */
-#define ZK_WAITING_BYTES_MAX     (64u * MIB) /* of requests of all that wait for their turn; */
-                                             /* above: nobody who waits is read */
-#define ZK_LISTING_PAGE   2000u              /* names that are read for one in a turn */
-#define ZK_ROLL_NAMES_MIN 100u               /* of a directory whose names are kept in memory, */
-#define ZK_ROLLS_BYTES_MAX \
-    (96u * MIB) /* and bytes of all of them; longer listings are read twice */
-#define ZK_ROLL_KEPT_MS         600000u /* behind the last listing */
-#define ZK_ROLL_PAGE            8000u   /* names that are read for all of them in a turn */
-#define ZK_MULTI_READ_BYTES_MAX (FILE_BYTES_LIMIT + 16u * MIB) /* of one answer: the largest file */
-                                                               /* and much beside it */
+/* all queued requests; above, clients with queued requests are not read */
+#define ZK_WAITING_BYTES_MAX (64u * MIB)
+#define ZK_LISTING_PAGE      2000u       /* names read per listing and turn */
+#define ZK_ROLL_NAMES_MIN    100u        /* smallest directory whose names are cached */
+#define ZK_ROLLS_BYTES_MAX   (96u * MIB) /* all cached listings; longer listings are read twice */
+#define ZK_ROLL_KEPT_MS      600000u     /* cache lifetime after the last listing */
+#define ZK_ROLL_PAGE         8000u       /* names read per turn for all cached listings */
+/* one answer: the largest file and much more */
+#define ZK_MULTI_READ_BYTES_MAX    (FILE_BYTES_LIMIT + 16u * MIB)
 #define ZK_WATCHES_BYTES_MAX       (128u * MIB)  /* of a connection: 400,000 on paths of 64 bytes */
 #define ZK_WATCHES_ALL_BYTES_MAX   (1024u * MIB) /* of all connections of a replica */
-#define ZK_WATCH_BYTES             256u          /* that each of them takes beside its path */
+#define ZK_WATCH_BYTES             256u          /* overhead per watch, besides its path */
 #define ZK_WORDS_BYTES_MAX         255u          /* of the list of four-letter words */
 #define ZK_CONNECTIONS_DEFAULT     60u           /* of one address: ZooKeeper's maxClientCnxns */
-#define ZK_TIMEOUT_MS_MIN          4000u /* of sessions: two and twenty of ZooKeeper's ticks of 2 s, */
-#define ZK_TIMEOUT_MS_MAX          40000u /* unless the configuration says more */
+#define ZK_TIMEOUT_MS_MIN          4000u         /* of sessions: 2 of ZooKeeper's ticks of 2 s */
+#define ZK_TIMEOUT_MS_MAX          40000u        /* 20 ticks, unless the configuration says more */
 #define ZK_SUPER_DIGEST_BYTES_MAX  255u
 #define ZK_DEFAULT_ACL_BYTES_MAX   255u   /* of zk_default_acl in a configuration */
 #define PASSWORD_BYTES             16u    /* of a session */
-#define PROGRAM_BYTES_MAX          64u    /* of a client's name that are kept, to be shown */
+#define PROGRAM_BYTES_MAX          64u    /* stored length of a client's name, for display */
 #define HOST_NAME_BYTES_MAX        64u    /* HOST_NAME_MAX of Linux */
 #define SESSIONS_PAGE_MAX          1000u  /* sessions in one answer */
 #define LOCKS_PAGE_MAX             1000u  /* locks of a node in an answer */
 #define LOCKS_PER_SESSION_MAX      65536u /* locks held and waited for */
-#define EPHEMERALS_PER_SESSION_MAX 10000u /* nodes that go with it in one entry, children too */
-#define ENDING_NODES_MAX           250u   /* that go in one entry when their session ends: 10 ms */
+#define EPHEMERALS_PER_SESSION_MAX 10000u /* nodes removed with it in one entry, with children */
+#define ENDING_NODES_MAX           250u   /* removed per entry when their session ends: 10 ms */
 #define ENDING_NODES_OLD           1000u /* the same below FEATURE_PARTS, if it had more than 10,000 */
-#define ENDING_LOCKS_MAX           1000u /* that go in one entry when their session has ended */
+#define ENDING_LOCKS_MAX           1000u /* released per entry after their session has ended */
 #define SESSION_TIMEOUT_MS_MIN     1000u
 #define SESSION_TIMEOUT_MS_MAX     600000u
 #define SESSION_TIMEOUT_MS_DEFAULT 10000u
 
-#define UID_NOBODY 65534u /* who has not proved who it is; also its group */
+#define UID_NOBODY 65534u /* uid and gid of an unauthenticated client */
 
 /* Keys of hosts and replicas. */
 #define KEY_NAME_BYTES_MAX 64u
 #define KEY_SECRET_BYTES   32u
-/* Of their names. */
+/* Characters allowed in key names. */
 #define KEY_NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_@"
 #define KEYS_MAX            65536u /* of hosts; as many as sessions */
 #define KEYS_PAGE_MAX       256u   /* keys in one answer */
@@ -122,17 +121,17 @@
 #define LOG_SEGMENT_BYTES     (64u * MIB)  /* a segment is sealed at this size */
 #define LOG_GROUP_BYTES_MAX   (4u * MIB)   /* entries of one fdatasync */
 #define OVERLAY_BYTES_MAX     (32u * MIB)  /* results not yet in RocksDB; above: apply waits */
-#define OVERLAY_FREEZE_MS     500u         /* age at which the overlay is handed to RocksDB, */
-#define OVERLAY_FREEZE_BYTES  (1u * MIB)   /* and size: more at once would delay what else runs */
+#define OVERLAY_FREEZE_MS     500u         /* age at which the overlay is handed to RocksDB */
+#define OVERLAY_FREEZE_BYTES  (1u * MIB)   /* likewise its size: more would delay other work */
 #define LOG_KEEP_BYTES        (256u * MIB) /* entries kept for members that fall behind */
 #define SNAPSHOT_CHUNK_BYTES  (1u * MIB)   /* of one SnapshotChunk */
 #define SNAPSHOT_FILES_MAX    100000u      /* of one snapshot */
-#define ROWS_FETCHED_MAX      64u         /* that threads read at once, so that the loop need not */
-#define STORE_FLUSH_LOG_BYTES (16u * MIB) /* log since the last flush; bounds the start time */
+#define ROWS_FETCHED_MAX      64u          /* rows prefetched at once for the loop */
+#define STORE_FLUSH_LOG_BYTES (16u * MIB)  /* log since the last flush; bounds the start time */
 
-/* Changes that a replica can tell of (server/clients/history.h). */
-#define HISTORY_CHANGES_MAX        100000u     /* that it remembers, */
-#define HISTORY_BYTES_MAX          (32u * MIB) /* and their bytes in memory */
+/* The history of changes that a replica keeps for clients (server/clients/history.h). */
+#define HISTORY_CHANGES_MAX        100000u     /* changes remembered */
+#define HISTORY_BYTES_MAX          (32u * MIB) /* their bytes in memory */
 #define WATCHES_PER_CONNECTION_MAX 64u
 #define WATCH_BYTES_MAX            (64u * KIB) /* of changes in one message, roughly */
 
@@ -141,7 +140,7 @@
 #define KEPT_MS        60000u
 
 /* Mount. */
-#define NAMES_KNOWN_MAX         100000u /* whose meaning is in memory (fs/mount/nodes/names.h) */
+#define NAMES_KNOWN_MAX         100000u     /* cached name lookups (fs/mount/nodes/names.h) */
 #define CONTENT_CACHE_BYTES_MAX (64u * MIB) /* contents of closed files, unless cache= says more */
 
 #endif

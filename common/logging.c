@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes log lines to stderr. All modules but the pure ones call it; it calls the clock.
+ * Writes log lines to stderr.
  *
  * Invariants:
  *   1. One event is one line and one write(2): lines of several threads do not mix.
  *   2. A line has no control character but its closing newline, whatever the values hold: nobody
  *      outside can forge a line.
- *   3. errno is the caller's own afterwards.
+ *   3. errno is preserved.
  */
 #include "common/logging.h"
 
@@ -108,7 +108,7 @@ void logging_write(enum log_level level, const char *at, const char *event, cons
         len += added > 0 ? (size_t)added : 0;
     }
     len = close_line(line, sizeof(line), len);
-    /* A log that cannot be written must not stop what it tells about. */
+    /* Ignore errors: a failing log must not stop the program. */
     while (write(STDERR_FILENO, line, len) < 0 && errno == EINTR) {
     }
     errno = errno_before;

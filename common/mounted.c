@@ -71,7 +71,7 @@ bool mounted_find(const char *path, struct mounted *out)
         return false;
     }
     while (getline(&next.line, &size, file) > 0) {
-        /* Of two on the same path the later one hides the other. */
+        /* Of two mounts on the same path, the later one hides the earlier. */
         if (parse(&next) && lies_in(path, next.path) &&
             (out->line == NULL || strlen(next.path) >= strlen(out->path))) {
             mounted_done(out);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What is mounted where, as /proc/self/mountinfo says. No mounted file is looked at: a file system
- * whose servers are gone would make us hang.
+ * Looks up mounts in /proc/self/mountinfo. It touches no mounted file, because a file system whose servers are gone
+ * would hang.
  */
 #ifndef QUORUMFS_COMMON_MOUNTED_H
 #define QUORUMFS_COMMON_MOUNTED_H
@@ -19,8 +19,8 @@ struct mounted {
     char *line;     /* owned */
 };
 
-/* The mount that holds this absolute path, in which there are no links and no "..". False: it cannot be
- * told. *out is for mounted_done in any case. */
+/* Finds the mount that holds this absolute path, which must contain no links and no "..". False if that cannot be
+ * determined. Call mounted_done on *out in any case. */
 bool mounted_find(const char *path, struct mounted *out);
 void mounted_done(struct mounted *mounted);
 

@@ -19,18 +19,18 @@
 
 #include "common/check.h"
 
-/* Chunks grow from the one size to the other: most transactions have few rows. */
+/* Chunks grow from the minimum to the maximum, because most transactions have few rows. */
 #define CHUNK_BYTES_MIN 1024u
 #define CHUNK_BYTES_MAX (64u * 1024u)
 #define APART_BYTES     2048u /* larger entries are freed one by one */
 
-/* A value that shrinks below a quarter of a room above this gets a smaller room. */
+/* Above this size, a value's room is reallocated when the value shrinks below a quarter of it. */
 #define ROOM_KEPT_BYTES 4096u
 
 struct node {
-    struct omap_entry entry; /* first: omap_next() finds the node of an entry by it */
+    struct omap_entry entry; /* must be first: omap_next() casts an entry to its node */
     RB_ENTRY(node) links;
-    size_t room;     /* for the value, behind the key */
+    size_t room;     /* capacity for the value, which follows the key */
     uint8_t bytes[]; /* key, then value */
 };
 
@@ -124,7 +124,7 @@ static struct node *node_new(struct omap *map, const void *key, size_t key_len, 
     return node;
 }
 
-/* A node that is in no tree. */
+/* Frees a node that is in no tree. */
 static void node_free(struct omap *map, struct node *node)
 {
     if (is_apart(node)) {
@@ -146,7 +146,7 @@ static void node_set_value(struct node *node, const void *value, size_t value_le
     }
 }
 
-/* Puts `node` on the place of `old`, which is freed; their keys are the same. */
+/* Puts `node` in the place of `old`, which has the same key and is freed. */
 static void replace_node(struct omap *map, struct node *old, struct node *node)
 {
     struct node *parent = RB_PARENT(old, links);
@@ -168,7 +168,7 @@ static void replace_node(struct omap *map, struct node *old, struct node *node)
     node_free(map, old);
 }
 
-/* Whether the value goes into the present room without wasting most of a large one. */
+/* True if the value fits the current room without wasting most of a large one. */
 static bool room_suits(const struct node *node, size_t value_len)
 {
     if (value_len > node->room) {
@@ -238,8 +238,8 @@ void omap_free(struct omap *map)
 
 /* Where a key is in the tree, or belongs. */
 struct place {
-    struct node *node;   /* that has the key, or NULL: */
-    struct node *parent; /* of a new one; NULL: the tree is empty */
+    struct node *node;   /* the node with the key, or NULL */
+    struct node *parent; /* the parent for a new node; NULL: the tree is empty */
     int order;           /* on which side of the parent */
 };
 
@@ -259,7 +259,7 @@ static struct place find_place(const struct omap *map, const void *key, size_t k
     return place;
 }
 
-/* What RB_INSERT does, without walking down a second time. */
+/* Like RB_INSERT, but without walking down a second time. */
 static void insert(struct omap *map, const struct place *place, struct node *node)
 {
     RB_SET(node, place->parent, links);
@@ -300,7 +300,7 @@ static void remove_node(struct omap *map, struct node *node)
     map->count--;
 }
 
-/* The map gets what the entries of `from` lie in, behind the chunk that it fills itself. */
+/* Moves the chunks of `from` into the map's list, after the chunk that the map is filling. */
 static void take_chunks(struct omap *map, struct omap *from)
 {
     struct chunk **place = map->chunks != NULL ? &map->chunks->next : &map->chunks;
@@ -318,7 +318,7 @@ static void take_chunks(struct omap *map, struct omap *from)
     from->bytes = 0;
 }
 
-/* Moves the entries of `from`. Where both maps have a key, that of `from` stays if it is newer. */
+/* Moves the entries of `from`. Where both maps have a key, the entry of `from` wins if is_newer. */
 static void move_all(struct omap *map, struct omap *from, bool is_newer)
 {
     struct node *node = NULL;

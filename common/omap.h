@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * An ordered map from byte strings to byte strings, in memory (red-black tree of libbsd's
- * sys/tree.h). Order is memcmp order, a prefix before what it begins. Not thread safe, but
- * concurrent readers are fine while nobody writes.
+ * sys/tree.h). Order is memcmp order, and a prefix sorts first. Not thread safe, but concurrent readers are fine
+ * while nobody writes.
  */
 #ifndef QUORUMFS_COMMON_OMAP_H
 #define QUORUMFS_COMMON_OMAP_H
@@ -35,8 +35,8 @@ static inline uint64_t omap_word(const uint8_t *bytes)
     return be64toh(word);
 }
 
-/* The order of the map, for those who merge it with another: below 0, 0 or above 0. By words: a call of memcmp takes
- * longer than that, and most keys differ early. */
+/* The order of the map, for callers that merge it with another: below 0, 0 or above 0. Compares 8 bytes at a time,
+ * which is faster than calling memcmp because most keys differ early. */
 static inline int omap_compare(const void *a, size_t a_len, const void *b, size_t b_len)
 {
     const uint8_t *left = a;
@@ -65,8 +65,8 @@ void omap_free(struct omap *map);
 enum err omap_put(struct omap *map, const void *key, size_t key_len, const void *value,
                   size_t value_len);
 
-/* Moves all entries of `from` into the map, tombstones too; they take the place of those with the same keys.
- * Nothing is copied, and nothing can fail. */
+/* Moves all entries of `from` into the map, tombstones too; they replace entries with the same keys. Nothing is
+ * copied, and nothing can fail. */
 void omap_take(struct omap *map, struct omap *from);
 
 /* Removes an entry for good; nothing if there is none. */
@@ -78,7 +78,7 @@ const struct omap_entry *omap_get(const struct omap *map, const void *key, size_
 /* The first entry with a key >= key (key_len 0: the very first), or NULL. */
 const struct omap_entry *omap_seek(const struct omap *map, const void *key, size_t key_len);
 
-/* The entry behind `entry`, or NULL. */
+/* The entry after `entry`, or NULL. */
 const struct omap_entry *omap_next(const struct omap *map, const struct omap_entry *entry);
 
 size_t omap_count(const struct omap *map);

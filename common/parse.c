@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Text from command lines, configuration and clients to numbers and addresses. Called by options
- * and configuration of all programs; calls nobody.
+ * Parses numbers and addresses from command lines, configuration and clients.
  *
  * Invariant: an out parameter changes only together with ERR_OK, and the whole text counts: no
  * blanks, signs or tails are skipped.
@@ -106,8 +105,8 @@ static bool is_alphanumeric(char c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
 }
 
-/* A host name or IPv4 address, or with `v6` an IPv6 address (maybe with a zone). Not whether it
- * exists: that the resolver tells. */
+/* True if the text looks like a host name or IPv4 address or, with `v6`, an IPv6 address (maybe with a zone). The
+ * resolver decides whether the host exists. */
 static bool host_is_plausible(const char *host, size_t len, bool v6)
 {
     const char *others = v6 ? ":.%_-" : ".-_";

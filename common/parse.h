@@ -25,22 +25,22 @@ enum err parse_mode(const char *text, uint32_t *out);
 enum err parse_address(const char *text, uint16_t default_port, char *host, size_t host_bytes,
                        uint16_t *out_port);
 
-/* Whether a host, as parse_address gives it, is the machine itself. A name that begins with 127 may be that of any
+/* True if a host from parse_address is this machine. A host name that begins with 127 does not count: it may be any
  * host. */
 bool parse_is_loopback(const char *host);
 
-/* Whether a key may have this name: 1 to KEY_NAME_BYTES_MAX letters and digits of ASCII and .-_@ */
+/* True if this is a valid key name: 1 to KEY_NAME_BYTES_MAX ASCII letters, digits and .-_@ */
 bool parse_is_key_name(const void *text, size_t len);
 
 /* The source of a mount: SERVERS[,key=FILE][,SUBTREE]. */
 struct source {
-    size_t servers_len; /* SERVERS begins it */
+    size_t servers_len; /* SERVERS is the prefix of this length */
     const char *key;    /* the path of a key file; NULL: none */
     size_t key_len;
     const char *subtree; /* up to the end; NULL: none */
 };
 
-/* SUBTREE begins with a slash; without a comma it may stand behind a HOST:PORT. */
+/* SUBTREE begins with a slash. It may follow a HOST:PORT without a comma. */
 void parse_source(const char *source, struct source *out);
 
 #endif

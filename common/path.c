@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Names and paths of the tree. The rims check what comes in with it, the tree walks with it.
+ * Names and paths of the tree.
  *
- * Invariant: path_next and path_split see only paths that path_check has let through; that they
- * rely on this is a CHECK.
+ * Invariant: path_next and path_split take only paths that path_check has accepted, and CHECK what they rely on.
  */
 #include "common/path.h"
 
@@ -29,7 +28,7 @@ enum err path_name_check(const uint8_t *name, size_t len, size_t name_max)
     return ERR_OK;
 }
 
-/* Where the name that begins at `begin` ends. */
+/* Returns the end of the name that starts at `begin`. */
 static size_t name_end(const char *path, size_t len, size_t begin)
 {
     const char *slash = memchr(path + begin, '/', len - begin);
@@ -50,7 +49,7 @@ enum err path_check(const char *path, size_t len, size_t name_max)
     if (len == 1) {
         return ERR_OK;
     }
-    /* `begin` may reach `len`: behind a closing slash stands an empty name, which is refused. */
+    /* `begin` may reach `len`: a trailing slash is followed by an empty name, which is refused. */
     while (begin <= len) {
         size_t end = name_end(path, len, begin);
         enum err err = path_name_check((const uint8_t *)path + begin, end - begin, name_max);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Bugs that are planted on purpose, to see whether the simulator finds them (`make sim-teeth`). The
- * programs and all other tests are built without QUORUMFS_PLANTS: nothing of them is there.
+ * programs and all other tests are built without QUORUMFS_PLANTS: they contain none of these bugs.
  */
 #ifndef QUORUMFS_COMMON_PLANT_H
 #define QUORUMFS_COMMON_PLANT_H
 
 enum plant {
     PLANT_NONE,
-    /* In what the simulator does for a replica: disk, store, network. */
+    /* In the simulated disk, store and network. */
     PLANT_NO_SYNC,
     PLANT_VOTE_NOT_SAVED,
     PLANT_EARLY_SAVED,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Called by the HTTP port of replicas and by mounts.
+ * Writes metrics in the Prometheus text format.
  */
 #include "common/prometheus.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Figures in the text format that Prometheus reads. All names begin with quorumfs_, which stands in no argument.
+ * Metrics in the Prometheus text format. The functions add the prefix quorumfs_ to every name.
  */
 #ifndef QUORUMFS_COMMON_PROMETHEUS_H
 #define QUORUMFS_COMMON_PROMETHEUS_H
@@ -11,7 +11,8 @@
 #include "common/err.h"
 #include "common/histogram.h"
 
-/* The lines that stand before the values of a figure. `type` is gauge, counter or histogram. ERR_MEMORY, as all. */
+/* Appends the HELP and TYPE lines of a metric. `type` is gauge, counter or histogram. All functions here may return
+ * ERR_MEMORY. */
 enum err prometheus_head(struct buffer *out, const char *name, const char *type, const char *help);
 /* `labels` is empty, or NAME="VALUE",... */
 enum err prometheus_value(struct buffer *out, const char *name, const char *labels, uint64_t value);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Called by the parts of a replica that refuse somebody; hands on to logging.c.
+ * Rate-limits the log lines about refused connections.
  */
 #include "common/refusal.h"
 
@@ -25,7 +25,7 @@ struct said {
 
 static struct said said[SAID_MAX];
 
-/* The one of this key, or else the oldest. */
+/* Returns the slot of this key, or else the oldest slot. */
 static struct said *find(const char *key)
 {
     struct said *oldest = &said[0];

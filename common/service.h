@@ -10,9 +10,9 @@
 
 #define SERVICE_FOLDER "/etc/quorumfs" /* of its configuration */
 
-/* NULL: no package has given the service a user of its own. Valid until the next getpwnam. */
+/* Returns the service's own user, or NULL if no package has set one up. Valid until the next getpwnam. */
 const struct passwd *service_user(void);
-/* Whether the unit is installed, and the administrator has neither replaced nor extended it. */
+/* True if the unit is installed, and the administrator has neither replaced nor extended it. */
 bool service_is_as_shipped(void);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Text for terminals and scripts. Called by quorumctl and the mount.
+ * Escapes and formats text for terminals and scripts.
  */
 #include "common/text.h"
 
@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Length of the UTF-8 character at `bytes`; 0: none. Overlong forms and surrogates are none. */
+/* Returns the length of the UTF-8 character at `bytes`, or 0 if it is invalid, overlong or a surrogate. */
 static size_t utf8_len(const uint8_t *bytes, size_t len)
 {
     static const struct {
@@ -70,7 +70,7 @@ static unsigned hex_digit(char letter)
     return letter >= 'a' && letter <= 'f' ? (unsigned)(letter - 'a') + 10u : NO_DIGIT;
 }
 
-/* The byte that the escape at `text` stands for, and its length; 0: it is none. */
+/* Decodes the escape at `text` into *out. Returns its length, or 0 if it is invalid. */
 static size_t escape_at(const char *text, size_t len, uint8_t *out)
 {
     if (len >= 2 && text[1] == '\\') {

@@ -10,10 +10,9 @@
 /* The release, and in programs built in a clone also time and commit: 0.1.0+20261223.094912.f6e418b0. */
 extern const char version_text[];
 
-/* Levels of what replicas understand of each other (docs/consensus.md, "Feature levels"):
- * commands, rows, the digest. The level of an ensemble lies in its tree and rises when all
- * members know a higher one; it never falls. Whatever needs a level asks for its name below,
- * never for a number. */
+/* Feature levels: the formats that replicas support (docs/consensus.md, "Feature levels"): commands, rows, the
+ * digest. The level of an ensemble lies in its tree and rises when all members know a higher one; it never falls.
+ * Code tests for a level by its name below, never by its number. */
 #define FEATURE_BASE      1u  /* an empty tree */
 #define FEATURE_FILES     3u  /* stored attributes, large files, transactions, locks */
 #define FEATURE_ZOOKEEPER 4u  /* lifetimes, quotas, semaphores, ZooKeeper's clients */
@@ -22,13 +21,13 @@ extern const char version_text[];
 #define FEATURE_STAMPS    6u  /* versions and times of imported nodes */
 #define FEATURE_PARTS     6u  /* a large session ends by several entries */
 #define FEATURE_LINKS     6u  /* files with several names */
-#define FEATURE_POSIX     7u  /* ACLs for users, copies by the ensemble, long names, null as data */
-#define FEATURE_WRITERS   8u  /* who wrote a file last, directories restored from snapshots */
+#define FEATURE_POSIX     7u  /* POSIX ACLs, server-side copies, long names, null data */
+#define FEATURE_WRITERS   8u  /* last writer of a file, directory restore from snapshots */
 #define FEATURE_LARGE     8u  /* transactions larger than an entry, many attributes at once */
 #define FEATURE_CLIENTS   8u  /* names of clients, times of locks */
-#define FEATURE_RIGHTS    9u  /* mode and owner that give way to newer ones */
-#define FEATURE_CANCELS   10u /* a create that is given up leaves what others have written */
-#define FEATURE_HEIRS     11u /* files that replace an application's node become its own */
+#define FEATURE_RIGHTS    9u  /* mode and owner of a new file yield to newer ones */
+#define FEATURE_CANCELS   10u /* a canceled create keeps other clients' writes */
+#define FEATURE_HEIRS     11u /* an application owns files that replace its node */
 #define FEATURE_ROOT_ACL  11u /* ZooKeeper clients may set the ACL of the root */
 #define FEATURE_LEVEL_MAX FEATURE_ROOT_ACL
 

@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Bytes to messages of wire.proto and back. Connections, peers and the tree hand over checked
- * frames or log entries; frame.c gives the frame around what is packed here.
+ * Packs and unpacks the messages of wire.proto.
  *
- * protobuf-c takes what it unpacks from an arena: few calls of malloc a message, one call to free
- * it, and a maximum on what a hostile message can make us allocate.
+ * protobuf-c unpacks into an arena: few calls of malloc a message, one call to free it, and a maximum on what a
+ * hostile message can make us allocate.
  *
  * Invariants:
- *   1. The message lies right behind its arena, at the start of the first chunk: wire_free finds
- *      the arena by it.
+ *   1. The message lies right after its arena, at the start of the first chunk: wire_free finds the arena by it.
  *   2. A message that is given out has a body in each oneof and known numbers in each enum field,
  *      at every depth.
  */
@@ -24,7 +22,7 @@
 #define ALIGNMENT 16u
 
 /* A message takes more memory than bytes: an element of 6 bytes becomes a struct of 48, a pointer
- * and some bookkeeping. What needs more than this is made to hurt. */
+ * and some bookkeeping. A message that needs more than this is hostile. */
 #define ARENA_BYTES_MIN      ((size_t)256 * KIB)
 #define ARENA_BYTES_PER_BYTE 32u
 
@@ -123,7 +121,7 @@ static void *arena_take(void *arg, size_t len)
     return bytes;
 }
 
-/* Memory goes back with the arena only. */
+/* Does nothing: memory is freed only with the whole arena. */
 static void arena_give_back(void *arg, void *pointer)
 {
     (void)arg;
@@ -211,13 +209,13 @@ static bool message_is_valid(const ProtobufCMessage *message, bool strict)
     return true;
 }
 
-/* ---- Usual messages ---- */
+/* ---- fast path for usual messages ---- */
 
 #define TAG_BYTES    2u
 #define LENGTH_BYTES 4u
 #define NUMBER_BYTES 9u
 
-/* False: it is cut off or longer than bytes_max, which is at most NUMBER_BYTES. */
+/* Reads a varint. False if it is cut off or longer than bytes_max, which is at most NUMBER_BYTES. */
 static bool read_number(const uint8_t **at, const uint8_t *end, unsigned bytes_max, uint64_t *out)
 {
     uint64_t number = 0;
@@ -236,7 +234,7 @@ static bool read_number(const uint8_t **at, const uint8_t *end, unsigned bytes_m
 static ProtobufCMessage *read_usual(const ProtobufCMessageDescriptor *type, struct arena *arena,
                                     const uint8_t *at, const uint8_t *end);
 
-/* Memory that the arena has already; NULL: it would have to grow. */
+/* Allocates without growing the arena; NULL if there is no room. */
 static void *take_at_hand(struct arena *arena, size_t len)
 {
     const struct chunk *chunk = arena->newest;
@@ -244,7 +242,7 @@ static void *take_at_hand(struct arena *arena, size_t len)
     return aligned(len) <= chunk->room - chunk->used ? arena_take(arena, len) : NULL;
 }
 
-/* Gives a field its number. */
+/* Sets a numeric field. */
 static bool set_number(const ProtobufCFieldDescriptor *field, uint64_t number, void *member)
 {
     ProtobufCType type = field->type;
@@ -266,7 +264,7 @@ static bool set_number(const ProtobufCFieldDescriptor *field, uint64_t number, v
             protobuf_c_enum_descriptor_get_value(field->descriptor, (int)number) != NULL);
 }
 
-/* Gives a field its bytes, or the message in them. */
+/* Sets a bytes field or a submessage. */
 static bool set_bytes(const ProtobufCFieldDescriptor *field, struct arena *arena,
                       const uint8_t *bytes, size_t len, void *member)
 {
@@ -287,7 +285,7 @@ static bool set_bytes(const ProtobufCFieldDescriptor *field, struct arena *arena
     return true;
 }
 
-/* The next field of a message, with a higher number than that before it. */
+/* Reads the next field, whose number must be higher than the previous one's. */
 static bool read_field(ProtobufCMessage *message, struct arena *arena, const uint8_t **at,
                        const uint8_t *end, uint64_t *id)
 {
@@ -324,7 +322,7 @@ static bool read_field(ProtobufCMessage *message, struct arena *arena, const uin
     return set_bytes(field, arena, *at - number, (size_t)number, base + field->offset);
 }
 
-/* Whether each oneof of the message has a body. */
+/* True if each oneof of the message has a body. */
 static bool oneofs_are_set(const ProtobufCMessageDescriptor *type, const uint8_t *base)
 {
     for (unsigned i = 0; i < type->n_fields; i++) {
@@ -336,9 +334,9 @@ static bool oneofs_are_set(const ProtobufCMessageDescriptor *type, const uint8_t
     return true;
 }
 
-/* A message with its fields in the order of their numbers, each once, as wire_pack writes them, and none of them
- * repeated. Most log entries are so, and protobuf-c, which is ready for anything, takes several times as long. What
- * comes out is the same, and valid. NULL: it is something else, or malformed; protobuf-c finds out. */
+/* The fast path. It reads a message whose fields are in ascending order, each once and none repeated, as wire_pack
+ * writes them. Most log entries are like that, and the general parser of protobuf-c takes several times as long.
+ * The result is the same, and valid. NULL: the message is unusual or malformed; protobuf-c then decides. */
 static ProtobufCMessage *read_usual(const ProtobufCMessageDescriptor *type, struct arena *arena,
                                     const uint8_t *at, const uint8_t *end)
 {

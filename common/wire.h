@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The only road between bytes and the messages of wire.proto; the only file that includes the
- * generated header. Generated structs are used as they are: a second set of the same structs
- * would stand twice.
+ * Converts between bytes and the messages of wire.proto. This is the only file that includes the generated header.
+ * The generated structs are used directly, because our own would only duplicate them.
  *
  * Everything an unpack function returns lies in one block; free it with wire_free. Any thread.
  */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by fs/mount and fs/ctl.
+ * The user-visible words for node kinds and lifetimes.
  */
 #include "common/word.h"
 

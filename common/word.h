@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The words by which users know values of the protocol: in attributes of a mount, in what quorumctl
- * prints. Pure; what is returned has static storage.
+ * The user-visible words for protocol values, in the attributes of a mount and the output of quorumctl. Pure;
+ * returned strings are static.
  */
 #ifndef QUORUMFS_WORD_H
 #define QUORUMFS_WORD_H
@@ -11,11 +11,11 @@
 #include "common/err.h"
 #include "common/wire.h"
 
-/* A number that we do not know is "none". */
+/* An unknown number gives "none". */
 const char *word_of_kind(Wire__Kind kind);
 
-/* `persistent`, `session`, `fd`, `process`, `parent`, `group`. A number that we do not know is "session",
- * the least that all but the first are. */
+/* `persistent`, `session`, `fd`, `process`, `parent`, `group`. An unknown number gives "session", because every
+ * lifetime but `persistent` ends with the session at the latest. */
 const char *word_of_lifetime(Wire__Lifetime lifetime);
 
 /* ERR_INVALID: there is no such word; *out unchanged. */
