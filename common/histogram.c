@@ -60,6 +60,5 @@ uint64_t histogram_quantile_us(const struct histogram *histogram, double part)
             break;
         }
     }
-    return histogram_bound_us(
-        i); /* what took longer than all bounds counts as twice the last one */
+    return histogram_bound_us(i); /* longer durations count as twice the last bound */
 }

@@ -10,7 +10,7 @@
 
 struct reports;
 
-/* Whether one replica reaches another. */
+/* The reachability of one replica as another sees it. */
 struct absence {
     bool is_absent;
     int64_t since_ms; /* monotonic; negative if it began before this machine started */

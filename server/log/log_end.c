@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The file `end` is a second record of where the log ends. Lost sectors look like space that was never written, so
- * a log without its last groups looks intact. This file reveals the loss, and the replica does not vote before it
- * has the entries again (docs/consensus.md, "Damaged and old disks").
+ * a log without its last groups looks intact. This file reveals the loss, and the replica then votes only for
+ * candidates that have the lost entries (docs/consensus.md, "Damaged and old disks").
  *
  *     sector: magic number, index, term, zeros, checksum (struct log_slot)
  *

@@ -235,7 +235,7 @@ void raft_on_heartbeat(struct raft *raft, const struct raft_message *message)
     if (leader != NULL) {
         uint64_t had =
             raft->leader_durable < raft->verified ? raft->leader_durable : raft->verified;
-        raft_loss_note(raft, leader, had, 0 /* not told */);
+        raft_loss_note(raft, leader, had, 0 /* term unknown */);
     }
     if (message->context != 0) {
         raft_send(raft, (struct raft_message){

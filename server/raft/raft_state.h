@@ -70,7 +70,7 @@ struct raft_inflight {
     size_t bytes;
 };
 
-/* The state of one peer. Apart from `closed` and `vote`, the fields serve the leader. */
+/* The state of one peer. Apart from its identity, `closed`, `vote` and `had`, the fields serve the leader. */
 struct raft_progress {
     uint64_t id;
     uint64_t incarnation;
