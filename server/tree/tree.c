@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The tree as a whole: its state row, its beginning, and the reads. Reads are asked for by the
- * request path; they change no row.
+ * The tree as a whole: its state row, its initialisation, and the reads, which change no row.
  *
- * Invariant: between two entries the counters in memory are those of the state row.
+ * Invariant: between two entries, the counters in memory equal those in the state row.
  */
 #include "server/tree/tree.h"
 
@@ -18,7 +17,7 @@
 #include "server/tree/tree_patch.h"
 #include "server/tree/tree_posix_acl.h"
 
-/* Of the state row. The newest one is written; folders of older programs have the others, too. */
+/* Formats of the state row. The newest is written; data folders of older releases may hold the others. */
 #define STATE_FORMAT_BASE  1u
 #define STATE_FORMAT_LEVEL 2u
 #define STATE_FORMAT_OWNED 3u
@@ -51,7 +50,7 @@ static size_t state_row_bytes(uint8_t format)
 
 /* ---- state ---- */
 
-/* Not part of the digest, which it holds. */
+/* The state row contains the digest, so it is not part of it. */
 void tree_state_store(struct tree *tree)
 {
     struct row_key key = key_of_state();
@@ -71,7 +70,7 @@ void tree_state_store(struct tree *tree)
     tree->kv.put(tree->kv.context, key.bytes, key.len, row, sizeof(row));
 }
 
-/* The format of this state row, which must be one. */
+/* Validates a state row and returns its format. */
 static uint8_t state_check(const struct buffer *row)
 {
     CHECK_OP(row->len, >=, STATE_ROW_BYTES_BASE);
@@ -104,7 +103,7 @@ static bool state_load(struct tree *tree)
     return true;
 }
 
-/* The rows of an empty tree: the same on every replica. */
+/* Writes the rows of an empty tree, which are the same on every replica. */
 static void found(struct tree *tree)
 {
     struct node *root = tree->at.node;
@@ -302,7 +301,7 @@ static enum err find_readable(struct tree *tree, const struct tree_address *at,
     enum err err = place_find(tree, at, who, place);
 
     if (err != ERR_OK || (place->node->attr.kind == NODE_SYMLINK && who->zookeeper_len == 0)) {
-        return err; /* anybody may follow a link that can be reached; to ZooKeeper it is data */
+        return err; /* a reachable symlink needs no read permission, except for ZooKeeper clients */
     }
     return access_check_node(tree, &place->node->attr, who, ACCESS_READ, ACL_READ);
 }
@@ -316,7 +315,7 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
     enum err err = find_readable(tree, at, who, place);
 
     attr = &place->node->attr;
-    /* The data of a directory is a file in it. */
+    /* A directory's data counts as a file inside it, so it needs search permission. */
     if (err == ERR_OK && attr->kind == NODE_DIR && attr->data_bytes != 0 &&
         who->zookeeper_len != 0) {
         err = access_check_search(tree, attr, who);
@@ -375,7 +374,7 @@ enum err tree_writer(struct tree *tree, const struct tree_address *at,
     return buffer_append(out, writer, len);
 }
 
-/* A listing on its way. */
+/* A listing in progress. */
 struct children {
     struct tree *tree;
     tree_child_fn *each;
@@ -490,7 +489,7 @@ enum err tree_path(struct tree *tree, uint64_t ino, struct buffer *out)
     if (!node_load(tree, ino, place->node)) {
         return ERR_STALE;
     }
-    /* From the node up to the root, each name put before what is there. */
+    /* Walk up to the root, prepending each name. */
     while (place->node->attr.ino != ROOT_INO) {
         const struct node_name *name = &place->node->name;
         CHECK_OP(steps++, <=, tree->node_count);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The replicated tree: what a committed command does to nodes, sessions and kept answers, and how
- * they are read. Pure and deterministic: a function of (rows in the kv, entry) only. Times, ids and
- * identities come in the entry (docs/consensus.md, "Applying entries").
- *
- * All functions from one thread. Names are bytes, not NUL-terminated.
+ * The replicated tree: applies committed commands to nodes, sessions and kept answers, and reads them. Pure and
+ * deterministic: results depend only on the rows in the kv and on the entry, which supplies times, ids and identities
+ * (docs/consensus.md, "Applying entries"). A "kept answer" is the stored result of a command, for its retries. A "turn"
+ * is one iteration of the event loop.
+ * Call all functions from one thread. Names are bytes, not NUL-terminated.
  */
 #ifndef QUORUMFS_TREE_H
 #define QUORUMFS_TREE_H
@@ -39,57 +39,56 @@ struct tree;
  * directory (ino 0, mode 0755, uid 0). NULL: no memory. */
 struct tree *tree_new(const struct kv *kv);
 
-/* Somebody who keeps the data of removed nodes, outside of the replicated state. */
+/* Keeps the data of removed nodes, outside the replicated state. */
 struct tree_keeper {
     void *context;
-    /* The node as it was; whether it is kept. Small data is handed over, and valid during the call. NULL: the data
-     * stays in the kv until it is dropped. It must not ask the tree. */
+    /* Offers a removed node; returns true to keep it. `small_data` is valid during the call. If it is NULL, the data
+     * stays in the kv until tree_removed_drop. Must not call into the tree. */
     bool (*take)(void *context, const struct node_attr *attr, const uint8_t *small_data);
 };
 void tree_set_keeper(struct tree *tree, const struct tree_keeper *keeper);
-/* Appends data[offset, offset + len), all of which must be there, of a node that was taken without its data.
+/* Appends data[offset, offset + len) of a removed node whose data stayed in the kv. The whole range must exist.
  * ERR_MEMORY. */
 enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint64_t offset,
                            size_t len, struct buffer *out);
-/* Between two entries: its data is needed no more. Nothing if there is none, or the node is there again. */
+/* Drops such data; call between entries. Does nothing if there is none, or if the removal was rolled back. */
 void tree_removed_drop(struct tree *tree, uint64_t ino);
 void tree_free(struct tree *tree);
 
-/* Applies one committed entry: rows, applied index, term and digest go into the kv; *out tells the
- * rest. A malformed or refused command is a result (out->err), not an error of this function, and
- * changes nothing but the applied index (and the kept answer). Check order: session known
- * (SESSION_EXPIRED), epoch (SESSION_MOVED), kept answer (replayed), then the operation.
- * False: the entry takes longer than a turn of the loop may. Nothing has changed for those who read; the next
- * thing that is applied must be the same entry again, until it is true. */
+/* Applies one committed entry: writes rows, applied index, term and digest to the kv, and the outcome to *out. A
+ * malformed or refused command sets out->err and changes only the applied index and the kept answer. Order of checks:
+ * session (SESSION_EXPIRED), epoch (SESSION_MOVED), kept answer (replayed), then the operation.
+ * Returns false if the entry needs more than one turn. Readers then see no change yet, and the caller must apply the
+ * same entry again, before any other, until the function returns true. */
 bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_result *out);
 
-/* Such an entry is under way. */
+/* True while such an entry is in progress. */
 bool tree_waits(const struct tree *tree);
 
-/* What the kv holds as applied. 0 in an empty one. */
+/* The last applied entry in the kv; 0 if the kv is empty. */
 uint64_t tree_applied_index(const struct tree *tree);
 uint64_t tree_applied_term(const struct tree *tree);
 int64_t tree_applied_time_ns(const struct tree *tree);
 uint64_t tree_digest(const struct tree *tree); /* equal on all replicas */
 
-/* What all replicas of this tree know (common/version.h). */
+/* The feature level that all replicas support (common/version.h). */
 uint32_t tree_feature_level(const struct tree *tree);
 
-/* Whether all programs of this feature level (common/version.h) know every field of a packed command,
- * which could be unpacked. A tree of the level refuses it if not. */
+/* True if this feature level (common/version.h) defines every field of a packed command, which must be well-formed. A
+ * tree at that level refuses the command otherwise. */
 bool tree_command_is_known(const uint8_t *bytes, size_t len, uint32_t level);
 
-/* Whether its commands belong to a session. */
+/* True if commands with this operation belong to a session. */
 bool tree_op_has_session(const Wire__Op *op);
-/* Whether it takes space, or a part of it does. */
+/* True if the operation, or one of its parts, uses more space. */
 bool tree_op_grows(const Wire__Op *op);
-/* Whether is_meant() is true of a name that it, or a part of it, gives to a node. */
+/* True if is_meant() accepts a name that the operation, or one of its parts, gives to a node. */
 bool tree_op_makes_name(const Wire__Op *op, bool (*is_meant)(const Wire__Address *name));
 
 /* The applied index that the kv would hold after a crash now. */
 uint64_t tree_durable_index(struct tree *tree);
 
-/* Whether a row of the store is about keys of hosts, whose secrets are no part of a snapshot that people keep. */
+/* True if the row belongs to the keys of hosts. Their secrets must stay out of backup snapshots. */
 bool tree_row_is_secret(const uint8_t *key, size_t len);
 
 /* The newest members entry is kept beside the applied index, as opaque bytes. */
@@ -107,14 +106,14 @@ struct tree_address {
     size_t name_len;
 };
 
-/* Who reads: `trusted`, or a ZooKeeper client (tree_acl.h), or the mode bits decide. */
+/* The caller's identity: `trusted`, a ZooKeeper client (tree_acl.h), or a user whom the mode bits restrict. */
 struct tree_identity {
     bool trusted;
     const uint8_t *zookeeper; /* its ids, as an ACL; not empty: a ZooKeeper client */
     size_t zookeeper_len;
-    bool free_of_modes; /* a ZooKeeper client that only ACLs bind */
-    uint64_t key; /* of its connection, 0: none; operations alone are judged by it (tree_reach.c) */
-    const uint8_t *writer; /* how it is named as the writer of data; operations only */
+    bool free_of_modes; /* a ZooKeeper client restricted by ACLs only */
+    uint64_t key;       /* of its connection, 0: none; checked for operations only (tree_reach.c) */
+    const uint8_t *writer; /* name to record as the writer of data; operations only */
     size_t writer_len;
     uint32_t uid;
     uint32_t gid;
@@ -130,8 +129,8 @@ enum err tree_lookup(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct node_attr *out,
                      struct node_attr *parent_attr);
 
-/* The same, of a path; *out_moved: the newest zxid of a rename of the node or of a directory above it,
- * by which this path became that of the node. 0: none. */
+/* Like tree_lookup, for a path. *out_moved is the zxid of the newest rename, of the node or an ancestor, that gave the
+ * node this path; 0: none. */
 enum err tree_lookup_moved(struct tree *tree, const struct tree_address *at,
                            const struct tree_identity *who, struct node_attr *out,
                            uint64_t *out_moved);
@@ -141,27 +140,27 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
                    const struct tree_identity *who, uint64_t offset, uint64_t bytes_max,
                    struct node_attr *out_attr, struct buffer *out);
 
-/* The stored attributes, ascending by name, and the holder (replaces *out_holder). The pointers
- * given to each() are valid during the call. Errors as tree_read. */
+/* Calls each() for the extended attributes, ascending by name, and replaces *out_holder with the holder (the creating
+ * process). The pointers given to each() are valid during the call. Errors as tree_read. */
 typedef void tree_xattr_fn(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
                            size_t value_len);
 enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, tree_xattr_fn *each, void *arg,
                      struct node_attr *out_attr, struct buffer *out_holder);
 
-/* Who wrote the data last (replaces *out; empty: nobody is known), and when. Errors as tree_read. */
+/* Replaces *out with the last writer of the data (empty: unknown) and gives the time. Errors as tree_read. */
 enum err tree_writer(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct buffer *out, int64_t *out_time_ns);
 
-/* Calls each() for the nodes that a session owns, those behind `ino` (0: all), ascending, until it returns
- * false. True: those were all. */
+/* Calls each() for the nodes that a session owns, ascending from after `ino` (0: all), until it returns false. Returns
+ * true if it reached the end. */
 bool tree_ephemerals(struct tree *tree, uint64_t session, uint64_t ino,
                      bool (*each)(void *arg, uint64_t ino), void *arg);
 
-/* Calls each() for the children with a cookie above `cookie`, ascending, until it returns false.
- * A cookie is a hash of the name, 63 bits, >= 16, stable as long as the entry lives; entries with
- * equal cookies must not be parted: each() is called with `same` set for one that equals the
- * previous, and must take it. *out_end: all were given. */
+/* Calls each() for the children with a cookie above `cookie`, ascending, until it returns false. A cookie is a 63-bit
+ * hash of the name, >= 16, and stable as long as the name exists. Children with equal cookies must stay in one page:
+ * `same` is set if the cookie equals the previous one, and each() must then accept the child. Sets *out_end if it
+ * reached the end. */
 typedef bool tree_child_fn(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie,
                            bool same, const struct node_attr *attr);
 enum err tree_children(struct tree *tree, const struct tree_address *at,
@@ -169,27 +168,27 @@ enum err tree_children(struct tree *tree, const struct tree_address *at,
                        void *arg, struct node_attr *out_attr, bool *out_end);
 uint64_t tree_cookie(struct node_name name);
 
-/* The same for the names alone, whoever may read them. True: all were given. */
+/* Like tree_children, for names only and without access checks. Returns true if it reached the end. */
 typedef bool tree_child_name_fn(void *arg, struct node_name name, uint64_t cookie);
 bool tree_child_names(struct tree *tree, uint64_t dir, uint64_t cookie, tree_child_name_fn *each,
                       void *arg);
 
-/* What stands for a name of more than NAME_BYTES_OLD in places with room for less; returns its length. Addresses of
- * all but ZooKeeper's clients may name the node by it. */
+/* Writes the short form of a name longer than NAME_BYTES_OLD, for places with less room, and returns its length. All
+ * clients except ZooKeeper's may address the node by it. */
 size_t tree_short_name(struct node_name name, char out[static SHORT_NAME_BYTES_MAX + 1]);
-/* How long names may be at the level of the ensemble. */
+/* The maximum name length at the current feature level. */
 size_t tree_name_bytes_max(const struct tree *tree);
 
 struct tree_moment tree_now(const struct tree *tree);
-/* Whether this node had its name then already; `moved` as in its attributes. */
+/* True if the node already had its name at `then`; `moved` is from its attributes. */
 bool tree_was_named(const struct tree_moment *then, uint64_t ino, uint64_t moved);
 
-/* Calls each() for the names of a file that has several, as they were when this began. `moved`: zxid of the entry that gave
- * it this name; 0: it was made with it. */
+/* Calls each() for the names that a hard-linked file has at the start of the call. `moved` is the zxid of the entry
+ * that gave it the name; 0: it was created with it. */
 typedef void tree_name_fn(void *arg, uint64_t parent, struct node_name name, uint64_t moved);
 void tree_names(struct tree *tree, uint64_t ino, tree_name_fn *each, void *arg);
 
-/* The absolute path of a node, NUL-terminated behind len. ERR_STALE. */
+/* The absolute path of a node, with a NUL after out->len bytes. ERR_STALE. */
 enum err tree_path(struct tree *tree, uint64_t ino, struct buffer *out);
 
 enum lock_space { /* the numbers of wire.proto's LockSpace */
@@ -210,61 +209,60 @@ struct tree_lock {
     uint64_t owner;
     uint64_t start;
     uint64_t end;     /* last byte */
-    uint64_t zxid;    /* since when it is held; of one that waits: its ticket */
-    uint64_t asked;   /* held: the entry that asked for just these bytes; 0: others made it so */
+    uint64_t zxid;    /* of the grant; for a waiting request, its ticket */
+    uint64_t asked;   /* held: the entry that requested exactly this range; 0: merged or split */
     int64_t since_ns; /* the time of `zxid`; 0: below FEATURE_CLIENTS */
     uint32_t pid;
 };
 
-/* Whether a lock of another owner is in the way of `wanted`, or in LOCK_SLOTS so many are; *out is
- * one of those. */
+/* True if another owner's lock conflicts with `wanted`, or in LOCK_SLOTS if all slots are taken. *out is one of the
+ * conflicting locks. */
 bool tree_lock_conflict(struct tree *tree, uint64_t ino, enum lock_space space,
                         const struct tree_lock *wanted, struct tree_lock *out);
 bool tree_lock_waits(struct tree *tree, uint64_t ino, enum lock_space space, uint64_t ticket);
-/* Calls each() for the locks on a node until it returns false: in each space those that are held, then those that wait,
- * in their order. It must not ask the tree. */
+/* Calls each() for the locks on a node until it returns false: in each space the held locks, then the waiting requests
+ * in queue order. each() must not call into the tree. */
 typedef bool tree_node_lock_fn(void *arg, enum lock_space space, bool waits,
                                const struct tree_lock *lock);
 void tree_locks_of_node(struct tree *tree, uint64_t ino, tree_node_lock_fn *each, void *arg);
-/* Held and waited for in the whole tree. */
+/* The number of held locks and waiting requests in the whole tree. */
 uint64_t tree_lock_count(const struct tree *tree);
-/* Calls each() for the locks that a session holds or waits for, until it returns false. It must not ask the tree. */
+/* Calls each() for a session's held and waiting locks until it returns false. It must not call into the tree. */
 typedef bool tree_lock_fn(void *arg, uint64_t ino, enum lock_space space, bool waits);
 void tree_locks_of_session(struct tree *tree, uint64_t session, tree_lock_fn *each, void *arg);
-/* Whether the session holds a lock on the node, or waits for one. */
+/* True if the session holds a lock on the node, or waits for one. */
 bool tree_lock_is_party(struct tree *tree, uint64_t ino, uint64_t session);
 /* The zxid of the newest lock held on the node; 0: none is. */
 uint64_t tree_lock_fence(struct tree *tree, uint64_t ino);
 
-/* How long the ensemble has been led, in ms, as its leaders told last with a ReapOp. Times to live are
- * counted by it, from FEATURE_GUARDS on. */
+/* The age of the ensemble: the total time in ms that it has had a leader, as of the last ReapOp. From FEATURE_GUARDS
+ * on, times to live are measured against it. */
 uint64_t tree_age_ms(struct tree *tree);
 
-/* Calls each() for nodes that are due now, as a ReapOp that is applied then would find them. `now` is the
- * age of the ensemble, before FEATURE_GUARDS the date in ns.
- * At most count_max containers and nodes with a time to live are looked at, ascending by ino, from
- * those above `after`. Returns what to go on behind; 0: there are no more. */
+/* Calls each() for the nodes that a ReapOp would find due at `now`: the age of the ensemble, or before FEATURE_GUARDS
+ * the date in ns. Examines at most count_max containers and nodes with a time to live, ascending by ino from above
+ * `after`. Returns the `after` for the next call; 0: none are left. */
 uint64_t tree_due(struct tree *tree, uint64_t after, size_t count_max, int64_t now,
                   void (*each)(void *arg, uint64_t ino), void *arg);
 
-/* The limits of what lies below a directory, and what there is. */
+/* The limits and the usage of a directory's subtree. */
 struct tree_quota {
     uint64_t ino;       /* of the directory */
     uint64_t nodes_max; /* 0: no limit */
     uint64_t bytes_max;
     uint64_t nodes; /* without the directory */
-    uint64_t bytes; /* of data, its own with it */
+    uint64_t bytes; /* of data, including the directory's own */
 };
 
-/* That of the node itself or of the nearest directory above it; false: it lies under none. */
+/* Gets the quota of the node or of its nearest ancestor with one. False: there is none. */
 bool tree_quota_get(struct tree *tree, uint64_t ino, struct tree_quota *out);
 
-/* Whether any directory has one. */
+/* True if any directory has a quota. */
 bool tree_has_quotas(const struct tree *tree);
 
 uint64_t tree_node_count(const struct tree *tree);
 uint64_t tree_data_bytes(const struct tree *tree);
-/* Nodes that a session owns. (Below FEATURE_ZOOKEEPER they are not counted: 0.) */
+/* The number of nodes owned by any session; 0 below FEATURE_ZOOKEEPER. */
 uint64_t tree_owned_count(const struct tree *tree);
 
 struct tree_session {
@@ -272,25 +270,25 @@ struct tree_session {
     uint64_t epoch;
     uint32_t timeout_ms;
     bool in_order; /* of a ZooKeeper client */
-    uint64_t key;  /* with which it ends; 0: none */
+    uint64_t key;  /* removing this key ends the session; 0: none */
     struct client_name client;
 };
 
-/* The nodes that go with the session: those that it owns, and what lies in its ephemeral
- * directories. (Below FEATURE_ZOOKEEPER they are not counted: 0.) */
+/* The number of nodes that end with the session: its own and those in its ephemeral directories. 0 below
+ * FEATURE_ZOOKEEPER. */
 uint64_t tree_session_ephemerals(struct tree *tree, uint64_t session);
 
-/* The locks that it holds and waits for. */
+/* The number of locks that the session holds or waits for. */
 uint64_t tree_session_locks(struct tree *tree, uint64_t session);
 
-/* One that has ended for its client, but has more nodes or locks than go in one entry: each further
- * SessionCloseOp with its epoch removes the next ones. False: there is none. */
+/* Finds a session that has ended for its client but has more nodes or locks than one entry can remove. Each further
+ * SessionCloseOp with its epoch removes the next batch. False: there is none. */
 bool tree_session_ending(struct tree *tree, struct tree_session *out);
 
 /* False: no such session. */
 bool tree_session_get(struct tree *tree, uint64_t id, struct tree_session *out);
 
-/* The sessions with an id above `after`, in order of id, until each() returns false. It must not ask
+/* Calls each() for the sessions with an id above `after`, ascending, until it returns false. each() must not call into
  * the tree. */
 void tree_sessions(struct tree *tree, uint64_t after,
                    bool (*each)(void *arg, const struct tree_session *session), void *arg);

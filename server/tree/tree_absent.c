@@ -1,43 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Names that busy directories do not have. Every create looks for a name that must not be there, and to find nothing
- * takes the store longest. Called by tree_node.c and tree_row.c; no part of the replicated state.
+ * Negative lookup cache for busy directories. Every create looks up a name that should not exist, and a miss is the
+ * store's slowest lookup. The cache is not part of the replicated state.
  *
- * The names of a busy directory are learned bit by bit, in the order of their cookies, into a Bloom filter that all
- * directories share.
+ * The names of a busy directory are loaded gradually, in cookie order, into a Bloom filter that all directories share.
  *
- * Invariant: the filter has every name of the directory dirs[i] whose cookie is below dirs[i].known. It may also have
- * names that are gone, or of others: then the store is asked.
+ * Invariant: the filter contains every name of the directory dirs[i] whose cookie is below dirs[i].known. It may also
+ * match removed names and those of other directories; the store is then asked.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "server/tree/tree_internal.h"
 
-#define BLOCK_WORDS  8u /* a line of the processor's cache: a name has all of its bits in one */
+#define BLOCK_WORDS  8u /* one CPU cache line, which holds all bits of a name */
 #define BLOCKS       (1u << 15)
 #define BITS_OF_NAME 4u
-#define NAMES_MAX           \
-    (BLOCKS * BLOCK_WORDS * \
-     8u) /* eight bits for each: of 40 names that are absent, one seems there */
+#define NAMES_MAX    (BLOCKS * BLOCK_WORDS * 8u) /* eight bits per name: one false positive in 40 */
 #define DIRS         64u
-#define MISSES_BUSY  32u /* so many make a directory busy */
-#define LEARNED_ONCE 64u /* names, at each one that was missed */
+#define MISSES_BUSY  32u /* misses that make a directory busy */
+#define LEARNED_ONCE 64u /* names loaded per miss */
 
 struct absent_dir {
     uint64_t ino;
     uint64_t known;
-    uint32_t misses; /* up to MISSES_BUSY; those of others in the same place count against it */
+    uint32_t misses; /* up to MISSES_BUSY; misses of other directories in this slot subtract */
 };
 
 struct absent {
-    struct absent_dir dirs[DIRS]; /* each ino has one place */
+    struct absent_dir dirs[DIRS]; /* direct-mapped by ino */
     uint64_t names;               /* in the filter */
-    uint64_t rest;                /* so many misses are to pass before anything is learned */
+    uint64_t rest;                /* misses to skip before loading names again */
     uint64_t filter[BLOCKS][BLOCK_WORDS];
 };
 
-/* The names that a directory has next, as they are learned. */
+/* State of one scan that loads names into the filter. */
 struct lesson {
     struct absent *absent;
     uint64_t known;
@@ -51,13 +48,13 @@ struct absent *absent_new(void)
 
 /* ---- The filter ---- */
 
-/* Of the key of a child. Cookies are hashes. */
+/* Hashes the key of a child. Its cookie is already a hash of the name. */
 static uint64_t hash_of(const uint8_t *key)
 {
     return (get_be64(key + 9) ^ get_be64(key + 1) * 0x9e3779b97f4a7c15U) * 0xff51afd7ed558ccdU;
 }
 
-/* The upper bits of the hash tell the block, and nine others each bit there. */
+/* The top bits of the hash select the block; each group of nine low bits selects a bit in it. */
 static bool filter_has(const struct absent *absent, uint64_t hash)
 {
     const uint64_t *block = absent->filter[hash >> 49];
@@ -106,7 +103,7 @@ static void learn(struct tree *tree, struct absent_dir *dir)
     dir->known = lesson.count < LEARNED_ONCE ? UINT64_MAX : lesson.known;
 }
 
-/* Gives up all that is known, and does not begin anew before that has paid off. */
+/* Clears the full filter, and pauses loading long enough for a refill to pay off. */
 static void forget_all(struct absent *absent)
 {
     memset(absent, 0, sizeof(*absent));
@@ -144,7 +141,7 @@ void absent_missed(struct tree *tree, const struct row_key *key)
         forget_all(absent);
     } else if (get_be64(key->bytes + 9) >= dir->known && tree->draft == NULL &&
                tree->multi == NULL) {
-        /* Not while there is a transaction, which might be taken back: a scan leaves out what it has removed. */
+        /* Not during a transaction: a scan would miss the names it removed, and it may be rolled back. */
         learn(tree, dir);
     }
 }

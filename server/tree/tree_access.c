@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who may do what, by the mode bits and ACLs for users, as path_resolution(7), acl(5) and unlink(2) say. Called by the
- * operations and the reads; answers only.
+ * Permission checks by mode bits and POSIX ACLs, following path_resolution(7), acl(5) and unlink(2).
  *
- * A trusted identity may do everything: the kernel of its host has judged. To all others uid 0 is
- * a number like any other. What binds ZooKeeper clients stands in tree_acl.h.
+ * A trusted identity may do everything, because the kernel of its host has already checked. For all other identities
+ * uid 0 has no privileges. The rules for ZooKeeper clients are in tree_acl.h.
  */
 #include "common/check.h"
 #include "common/version.h"
@@ -24,7 +23,7 @@ bool access_in_group(const struct tree_identity *who, uint32_t gid)
     return false;
 }
 
-/* Modes do not bind it. */
+/* True if the POSIX checks do not apply to this identity. */
 static bool access_is_free(const struct tree_identity *who)
 {
     return who->trusted || who->zookeeper_len != 0;
@@ -48,7 +47,7 @@ enum err access_check_search(struct tree *tree, const struct node_attr *attr,
     if (who->zookeeper_len != 0) {
         return acl_check_search(tree, attr, who);
     }
-    /* As mounts show it: whoever may read a PLAIN directory may enter it. */
+    /* As in mounts, read permission on a PLAIN directory implies search permission. */
     if (tree->feature_level >= FEATURE_GUARDS && attr->kind == NODE_PLAIN &&
         access_check(tree, attr, who, ACCESS_READ) == ERR_OK) {
         return ERR_OK;
@@ -97,7 +96,7 @@ static enum err check_way_to(struct tree *tree, uint64_t dir, const struct tree_
     enum err err = ERR_OK;
 
     for (uint64_t steps = 0; err == ERR_OK; steps++) {
-        CHECK_OP(steps, <=, tree->node_count); /* no loops: rename sees to it */
+        CHECK_OP(steps, <=, tree->node_count); /* rename prevents cycles */
         CHECK(node_load(tree, dir, node));
         err = access_check_search(tree, &node->attr, who);
         if (dir == ROOT_INO) {

@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ACLs of nodes, as ZooKeeper has them, and what binds ZooKeeper clients where there is none; the rules
- * stand in tree_acl.h. Asked by the operations and the reads; set by tree_create.c and
- * tree_attr.c.
+ * ZooKeeper ACLs of nodes, and the access of ZooKeeper clients to nodes without one. The rules are in tree_acl.h.
  *
- * Users of mounts are bound by modes alone. So that a node which ZooKeeper clients keep to themselves is
- * not open to all of them, the mode of such a node lets others read only while its ACL does.
+ * Users of mounts are restricted only by modes. So the mode of a ZooKeeper client's node lets others read only while
+ * its ACL lets everybody read. Otherwise a private node would be open to all users of mounts.
  *
- * Invariant: a node has an 'A' row exactly while has_acl is set. An open ACL has one only where it
- * differs from none.
+ * Invariant: a node has an 'A' row exactly while has_acl is set. An open ACL is stored only where it has a different
+ * effect from no ACL.
  */
 #include <string.h>
 
@@ -19,7 +17,7 @@
 
 #define MODE_READ 0044u /* of group and others */
 
-/* ---- judging ---- */
+/* ---- matching ---- */
 
 static bool matches(const struct acl_line *who, const struct acl_line *acl)
 {
@@ -78,7 +76,7 @@ bool tree_acl_grants(const uint8_t *list, size_t len, const struct tree_identity
 
 /* ---- modes ---- */
 
-/* Mounts show a PLAIN directory so that whoever may read it may enter it. A file needs no such right. */
+/* As in mounts, read permission on a PLAIN directory implies search permission. A file needs neither. */
 static bool lets_others_enter(const struct node_attr *attr)
 {
     unsigned enters = attr->kind == NODE_PLAIN ? ACCESS_SEARCH | ACCESS_READ : ACCESS_SEARCH;
@@ -86,9 +84,9 @@ static bool lets_others_enter(const struct node_attr *attr)
     return (attr->mode & enters) != 0 || !node_may_have_children(attr);
 }
 
-/* What the mode grants to others. Names come and go only where they may enter, too, and leave a sticky
- * directory never: a ZooKeeper client owns nothing (unlink(2)). The data of a directory is a file in
- * it. */
+/* Maps the mode bits for "others" to ACL permissions. Creating and deleting also need search permission. A sticky
+ * directory never allows deleting, because a ZooKeeper client owns nothing (unlink(2)). A directory's data counts as a
+ * file inside it. */
 static uint32_t perms_of_mode(const struct node_attr *attr)
 {
     bool writes = (attr->mode & ACCESS_WRITE) != 0;
@@ -103,7 +101,7 @@ static uint32_t perms_of_mode(const struct node_attr *attr)
     return perms;
 }
 
-/* In the root ZooKeeper clients have nodes of their own. Which they may remove, tree_dir.c asks. */
+/* ZooKeeper clients get extra permissions on the root, for their own nodes. acl_check_removal limits deletion. */
 static uint32_t perms_of_node(const struct tree *tree, const struct node_attr *attr)
 {
     uint32_t more = ACL_CREATE | ACL_DELETE | ACL_WRITE;
@@ -118,7 +116,7 @@ static bool is_guarded(const struct tree *tree, const struct node_attr *attr,
     return tree->feature_level >= FEATURE_GUARDS && attr->native && !who->free_of_modes;
 }
 
-/* Whether its ACL alone binds ZooKeeper clients. */
+/* True if only the node's ACL restricts ZooKeeper clients. */
 static bool is_judged_by_acl(const struct node_attr *attr)
 {
     return attr->has_acl && !attr->mode_binds_too;
@@ -148,7 +146,7 @@ bool tree_guard_opens(const struct tree *tree, const struct tree_guard *guard,
                                          : lets_others_enter(guard->attr) || is_super(who);
 }
 
-/* With its ACL, which is valid until the next one is loaded. */
+/* Loads the node's ACL, which is valid until the next one is loaded. */
 static struct tree_guard load(struct tree *tree, const struct node_attr *attr)
 {
     struct tree_guard guard = {.attr = attr};
@@ -247,7 +245,7 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
     if (!attr->native && !lets_all_read(list, len)) {
         attr->mode &= ~MODE_READ;
     } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->acl)) {
-        attr->mode |= MODE_READ; /* an ACL for users is opened by users alone */
+        attr->mode |= MODE_READ; /* not if there is a POSIX ACL: only users may open that */
     }
 }
 

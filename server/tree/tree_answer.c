@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Exactly once: the kept answers of a session, in a ring of SESSION_WINDOW rows, and what is asked
- * of them. Called by tree_apply.c around each operation.
+ * Exactly-once commands: each session keeps its answers in a ring of SESSION_WINDOW rows. Also cancels commands.
  *
  * Invariants:
- *   1. A slot holds the newest sequence that was applied (or canceled) for it; it never goes back.
- *      So a command that comes again meets its own answer, or one newer than it: it is never
- *      applied a second time, even when its client broke the window.
- *   2. A session whose commands come in order has one slot. It never gives an answer again: its
- *      replica has sent what the first entry gave, or has gone with the connection. It swallows what
- *      comes again, and holds back what comes too early.
- *   3. What is kept says what was done, not what the node looked like: attributes, and whether a lock
- *      is still waited for, are read anew.
+ *   1. A slot holds the newest sequence number that was applied or canceled for it, and never goes back. A repeated
+ *      command therefore finds its own answer or a newer one. It is never applied twice, even if its client violated
+ *      the window.
+ *   2. An in-order session has one slot and never resends an answer: its replica has sent the result of the first
+ *      entry, or has lost the connection. The slot only suppresses duplicates and refuses commands that come too early.
+ *   3. A kept answer records the action, not the state of the node. Attributes, and whether a lock request still waits,
+ *      are read again.
  */
 #include <string.h>
 
@@ -22,7 +20,7 @@
 #include "server/tree/tree_operation.h"
 
 #define ANSWER_FORMAT 1u
-#define SLOT_IN_ORDER 0u /* the only one of a session whose commands come in order */
+#define SLOT_IN_ORDER 0u /* the only slot of an in-order session */
 
 enum answer_offset {
     ANSWER_VERSION_OF_FORMAT = 0,
@@ -50,7 +48,7 @@ enum answer_flag {
     FLAG_REMOVED = 32,
 };
 
-/* The flag of a lock that was asked for in each space. */
+/* The flag that records a lock request in each space. */
 static const uint8_t lock_flags[] = {
     [LOCK_FLOCK] = FLAG_FLOCK,
     [LOCK_RANGE] = FLAG_RANGE,
@@ -67,7 +65,7 @@ static uint8_t lock_space_from_flags(uint8_t flags)
     return 0;
 }
 
-/* What the row has behind ANSWER_PARTS. */
+/* Decodes the results of a transaction's parts, from offset ANSWER_PARTS on. */
 static void decode_parts(struct tree *tree, const struct buffer *row, struct kept_answer *out)
 {
     size_t bytes = row->len - ANSWER_PARTS;
@@ -83,13 +81,13 @@ static void decode_parts(struct tree *tree, const struct buffer *row, struct kep
             .has_attr = (part[PART_FLAGS] & FLAG_HAS_NODE) != 0,
             .created = (part[PART_FLAGS] & FLAG_CREATED) != 0,
         };
-        /* Whatever else a part does, it has a node afterwards. */
+        /* Only a removal leaves a successful part without a node. */
         out->parts[i].removed =
             out->parts[i].err == ERR_OK && out->parts[i].ino != 0 && !out->parts[i].has_attr;
     }
 }
 
-/* What lies in a slot; false: nothing. */
+/* Decodes the answer in a slot. False: the slot is empty. */
 static bool decode(struct tree *tree, const struct row_key *key, struct kept_answer *out)
 {
     const uint8_t *row = NULL;
@@ -211,13 +209,13 @@ void tree_answers_drop(struct tree *tree, uint64_t session)
     }
 }
 
-/* By the name that was made or given, if there was one and it is still there. */
+/* Loads the node, preferably by the name that the entry `zxid` gave it. */
 static bool load_now(struct tree *tree, uint64_t ino, uint64_t zxid, struct node *out)
 {
     return link_load_made(tree, ino, zxid, out) || node_load(tree, ino, out);
 }
 
-/* The results of the parts, with what is known of their nodes now. */
+/* Fills in the results of the parts, with the current attributes of their nodes. */
 static void fill_in_parts(struct apply *apply, const struct kept_answer *kept)
 {
     struct place *at = &apply->tree->at;
@@ -237,7 +235,7 @@ static void fill_in_parts(struct apply *apply, const struct kept_answer *kept)
     apply->out->parts = kept->parts;
 }
 
-/* What is known of the node of an answer that is given again, or of a cancel. */
+/* Fills in the result of a replayed command or a cancel, with the current state of its node. */
 static void fill_in(struct apply *apply, const struct kept_answer *kept)
 {
     struct tree_result *out = apply->out;
@@ -275,7 +273,7 @@ void tree_answer_replay(struct apply *apply, const struct kept_answer *kept)
     fill_in(apply, kept);
 }
 
-/* Whether others would lose something with this name, which the entry `zxid` has made. */
+/* True if removing the name that the entry `zxid` created would destroy the work of others. */
 static bool is_in_use(const struct tree *tree, const struct node_attr *attr, uint64_t zxid)
 {
     bool is_as_made = attr->czxid == zxid && attr->mzxid == zxid;
@@ -284,7 +282,7 @@ static bool is_in_use(const struct tree *tree, const struct node_attr *attr, uin
            (tree->feature_level >= FEATURE_CANCELS && !is_as_made && !node_is_linked(attr));
 }
 
-/* Takes a create or a link back, if what it made is still there and nobody uses it. */
+/* Undoes a create or a link, if its name still exists and is not in use. */
 static bool undo_create(struct apply *apply, const struct kept_answer *kept)
 {
     struct place *at = &apply->tree->at;
@@ -330,7 +328,7 @@ enum err tree_answer_cancel(struct apply *apply, const void *message)
         fill_in(apply, &kept);
         return kept.err;
     }
-    /* A command that arrives later finds this in its place. */
+    /* If the canceled command arrives later, it finds this answer. */
     kept = (struct kept_answer){.sequence = op->sequence, .err = ERR_CANCELED, .zxid = apply->zxid};
     tree_answer_keep(apply->tree, apply->session, &kept);
     return ERR_CANCELED;

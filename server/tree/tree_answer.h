@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The kept answers of the sessions. Included by tree_apply.c, tree_session.c and tree_answer.c only.
+ * Kept answers: the stored results of a session's commands, which make retries harmless. Private to server/tree.
  */
 #ifndef QUORUMFS_TREE_ANSWER_H
 #define QUORUMFS_TREE_ANSWER_H
@@ -14,25 +14,25 @@ struct kept_answer {
     uint64_t ino;
     bool has_node;
     bool created;
-    bool in_order; /* the only one that its session keeps */
+    bool in_order; /* the session keeps only this answer */
     bool removed;
-    uint8_t lock_space;      /* of a lock that was asked for, and given or waited for; else 0 */
+    uint8_t lock_space;      /* of a lock request that was granted or queued; else 0 */
     size_t part_count;       /* of a transaction; else 0 */
-    struct tree_part *parts; /* found: err, ino and created of each; tree_parts_reserve's */
+    struct tree_part *parts; /* when found: err, ino and created of each; from tree_parts_reserve */
 };
 
-/* ERR_OK and *out_found, or ERR_ANSWER_LOST: the slot holds a newer one. */
+/* Looks up a kept answer and sets *out_found. ERR_ANSWER_LOST: the slot holds a newer answer. */
 enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence,
                           struct kept_answer *out, bool *out_found);
-/* The same of a session whose commands come in order: also ERR_OUT_OF_ORDER, if one before it was not
- * applied yet. */
+/* Like tree_answer_find, for an in-order session. Also ERR_OUT_OF_ORDER: an earlier command has not been applied
+ * yet. */
 enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t sequence,
                                    struct kept_answer *out, bool *out_found);
-/* Its numbers begin anew. */
+/* Restarts the sequence numbers of an in-order session. */
 void tree_answer_restart(struct tree *tree, uint64_t session);
 void tree_answer_keep(struct tree *tree, uint64_t session, const struct kept_answer *kept);
 void tree_answers_drop(struct tree *tree, uint64_t session);
-/* Fills in the result from a kept answer; the attributes are those of now. */
+/* Fills in the result from a kept answer, with the node's current attributes. */
 void tree_answer_replay(struct apply *apply, const struct kept_answer *kept);
 
 #endif

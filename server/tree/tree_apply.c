@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One committed entry to rows, a result and changes. Handed entries by the conductor, in order;
- * hands the operation to the file that knows it.
+ * Applies one committed entry, producing rows, a result and a list of changes.
  *
- * The order of checks (docs/consensus.md, "Exactly once"): the session is known, the epoch is its
- * own, the command was not applied before, then the operation itself.
+ * The order of checks (docs/consensus.md, "Exactly once"): the session exists, the epoch is current, the command was
+ * not applied before, then the operation itself.
  *
  * Invariants:
- *   1. Entries are applied one after the other, without a gap.
- *   2. A refused operation has written nothing; only its answer is kept. (But for an flock that is to
- *      be turned into one of the other type and cannot: it is gone, as on Linux.)
- *   3. The state row is written once an entry, as the last one: rows and applied index belong
- *      together.
+ *   1. Entries are applied in order, without gaps.
+ *   2. A refused operation has written nothing; only its answer is kept. Exception: a failed conversion of an flock to
+ *      the other type releases the lock, as on Linux.
+ *   3. The state row is written once per entry, last, so that rows and applied index stay consistent.
  */
 #include <string.h>
 
@@ -22,7 +20,7 @@
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_patch.h"
 
-/* ERR_SESSION_EXPIRED, ERR_SESSION_MOVED, ERR_ANSWER_LOST; the kept answer if there is one. */
+/* Checks the session and looks up the kept answer. ERR_SESSION_EXPIRED, ERR_SESSION_MOVED, ERR_ANSWER_LOST. */
 static enum err admit(struct tree *tree, const Wire__Command *command, struct kept_answer *kept,
                       bool *out_found)
 {
@@ -35,7 +33,7 @@ static enum err admit(struct tree *tree, const Wire__Command *command, struct ke
         return ERR_SESSION_MOVED;
     }
     if (command->sequence < command->answered_below) {
-        return ERR_ANSWER_LOST; /* its client says that it has the answer */
+        return ERR_ANSWER_LOST; /* the client has acknowledged the answer */
     }
     kept->in_order = session.in_order;
     if (session.in_order) {
@@ -50,8 +48,8 @@ bool tree_waits(const struct tree *tree)
     return patch_waits(tree) || tree->multi != NULL;
 }
 
-/* A command of a session: applied at most once. One that is malformed has a number, too: the next one
- * of an ordered session waits for it. */
+/* Applies a session's command at most once. A malformed command uses up its sequence number too, because the next
+ * command of an in-order session waits for it. */
 static enum err apply_once(struct apply *apply, const Wire__Command *command, enum err decoded)
 {
     struct tree_result *out = apply->out;
@@ -70,7 +68,7 @@ static enum err apply_once(struct apply *apply, const Wire__Command *command, en
     if (tree_waits(apply->tree)) {
         return ERR_OK;
     }
-    /* Before that level less was kept. */
+    /* Below that level, kept answers have fewer fields. */
     bool all = apply->tree->feature_level >= FEATURE_ZOOKEEPER;
     kept = (struct kept_answer){
         .sequence = command->sequence,
@@ -126,7 +124,7 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
     out->epoch = command->epoch;
     out->sequence = command->sequence;
     apply.session = command->session;
-    /* Those that belong to no session, and only those, have no number. */
+    /* A command has no sequence number exactly if it belongs to no session. */
     if (command->sequence != 0 &&
         (out->err == ERR_OK || tree->feature_level >= FEATURE_ZOOKEEPER)) {
         apply.who = identity_from_wire(command->identity);
@@ -142,7 +140,7 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
     }
 }
 
-/* Nothing has happened yet by the entry that is to be applied. */
+/* Resets the per-entry state. */
 static void forget_last_entry(struct tree *tree)
 {
     tree_event_clear(tree);
@@ -152,7 +150,7 @@ static void forget_last_entry(struct tree *tree)
     tree->is_refused_by_mode = false;
 }
 
-/* What an entry changes in any case. */
+/* The state that every entry changes. */
 struct moment {
     uint64_t index;
     uint64_t term;
@@ -173,7 +171,7 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
     tree->term = entry->term;
-    /* From that level on the leader sees to it that time goes back only to correct a wrong clock. */
+    /* From that level on, the leader lets time go back only to correct a wrong clock. */
     if (entry->time_ns > tree->time_ns || tree->feature_level >= FEATURE_GUARDS) {
         tree->time_ns = entry->time_ns;
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chmod, chown, utimens, and the lifetime of what is made in a directory. Handed operations by
- * tree_apply.c; the rules are those of chmod(2), chown(2) and utimensat(2).
+ * The setattr operation: chmod, chown, utimens, ACLs, and the lifetime of new nodes in a directory. The rules are those
+ * of chmod(2), chown(2) and utimensat(2).
  */
 #include "common/check.h"
 #include "common/version.h"
@@ -28,7 +28,7 @@ static enum err check_owner(const struct apply *apply, const struct node_attr *a
     return ERR_OK;
 }
 
-/* "Now" may be set by whoever may write, other times by the owner only. */
+/* Setting a time to "now" needs write permission. Only the owner may set other times. */
 static enum err check_times(const struct apply *apply, const struct node_attr *attr,
                             const Wire__SetattrOp *op)
 {
@@ -90,7 +90,7 @@ static void change_times(const struct apply *apply, struct node_attr *attr,
     }
 }
 
-/* ZooKeeper clients need the permission for it, all others must own the node. */
+/* A ZooKeeper client needs ACL_ADMIN; other callers must own the node. */
 static enum err set_acl(struct apply *apply, struct node *node, const Wire__SetattrOp *op)
 {
     struct node_attr *attr = &node->attr;
@@ -124,7 +124,7 @@ static enum err set_acl(struct apply *apply, struct node *node, const Wire__Seta
     return ERR_OK;
 }
 
-/* Its sequence numbers go on from there; the children that there are stay as they are. */
+/* Raises the directory's next sequence number to creates_min. Existing children are not affected. */
 static enum err raise_creates(struct apply *apply, struct node *node, uint64_t creates_min)
 {
     struct node_attr *attr = &node->attr;
@@ -153,7 +153,7 @@ static bool changes_anything(const Wire__SetattrOp *op)
            op->set_lifetime;
 }
 
-/* An ACL is set alone, and so is a count of creates. */
+/* An ACL or creates_min cannot be combined with any other change. */
 static bool is_alone(const Wire__SetattrOp *op)
 {
     return !op->set_mode && !op->set_uid && !op->set_gid && !op->set_atime && !op->set_mtime &&
@@ -176,8 +176,8 @@ bool setattr_is_valid(const void *message)
            !(op->of_data && (op->set_mode || op->set_uid || op->set_gid || op->set_lifetime));
 }
 
-/* Leaves only what the node still has as the client knows it, and would get anew: a chown to the same owner takes
- * set-user-ID away, which others may have set. */
+/* Keeps only the changes that alter a field which still has the value that the client knows. Even a chown to the same
+ * owner would clear set-user-ID, which another client may have set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
     const Wire__Rights *known = op->yields;

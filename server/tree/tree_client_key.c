@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rows of clients' keys. Handed KeyOps by tree_operation.c; asked by tree_reach.c, tree_session.c, and by
- * those who accept connections.
+ * Stores, adds and removes the keys of clients.
  *
  * Invariants:
- *   1. A 'V' row leads from the name of each key to its 'U' row, and to nothing else.
- *   2. A key never changes: another one of the same name has another id.
+ *   1. Each key has a 'V' row that maps its name to its 'U' row. There are no other 'V' rows.
+ *   2. A key never changes: a new key with the same name has a different id.
  */
 #include <string.h>
 
@@ -21,7 +20,7 @@ enum client_key_offset {
     KEY_ADDED = 2,
     KEY_SECRET = 10,
     KEY_NAME_LEN = KEY_SECRET + KEY_SECRET_BYTES,
-    KEY_NAME, /* and the path */
+    KEY_NAME, /* followed by the path */
 };
 
 enum client_key_flag {
@@ -178,7 +177,7 @@ bool key_is_valid(const void *message)
     if (op->remove) {
         return true;
     }
-    /* Who may manage keys could give himself one without these limits. */
+    /* An admin key cannot have limits: its holder could create a key without them. */
     return op->secret.len == KEY_SECRET_BYTES &&
            path_check((const char *)op->path.data, op->path.len, NAME_BYTES_OLD) == ERR_OK &&
            !(op->admin && (op->read_only || op->no_root || op->path.len != 1));
@@ -217,7 +216,7 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op, struct tree_clie
     return ERR_OK;
 }
 
-/* Its sessions end one by one, by the leader (server/clients/leases.c). */
+/* The leader then ends the key's sessions one by one (server/clients/leases.c). */
 static enum err drop(struct apply *apply, const struct tree_client_key *key)
 {
     struct tree *tree = apply->tree;

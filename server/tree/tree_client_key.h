@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keys by which clients from other hosts are known, and what each of them reaches. A part of tree.h, which
- * outsiders include.
+ * The keys that identify clients on other hosts, and the scope ("reach") of each key. Include it through tree.h.
  *
- * A key has no path in the tree. It may be bound to a directory: then nothing else can be read, changed or
- * locked with it, by whatever name. Which directory that is is found out anew whenever it is used, so it is
- * that which lies at the path now.
+ * A key is not a node of the tree. It may be bound to a directory; then it cannot read, change or lock anything outside
+ * that directory, by any name. The path is resolved on every use, so the key applies to the directory that has the path
+ * now.
  */
 #ifndef QUORUMFS_TREE_CLIENT_KEY_H
 #define QUORUMFS_TREE_CLIENT_KEY_H
@@ -30,30 +29,31 @@ struct tree_client_key {
     bool no_root; /* root's requests count as nobody's */
     bool admin;   /* may manage members, keys, sessions and zxids */
     size_t path_len;
-    char path[PATH_BYTES_MAX + 1]; /* of the directory that it is bound to; "/": to none */
+    char path[PATH_BYTES_MAX + 1]; /* of its directory; "/": unbound */
 };
 
 /* False: there is no such key (any more). */
 bool tree_client_key_get(struct tree *tree, uint64_t id, struct tree_client_key *out);
 bool tree_client_key_find(struct tree *tree, const char *name, struct tree_client_key *out);
-/* Those with an id above `after`, ascending, until each() returns false. It must not ask the tree. */
+/* Calls each() for the keys with an id above `after`, ascending, until it returns false. each() must not call into the
+ * tree. */
 void tree_client_keys(struct tree *tree, uint64_t after,
                       bool (*each)(void *arg, const struct tree_client_key *key), void *arg);
 
-/* Whether the node at this address may be read with the key (0: without one, then always). ERR_KEY_REMOVED;
- * ERR_ACCESS: the path leads out of its directory; ERR_STALE: the node lies elsewhere, or nowhere. What is
- * outside is refused alike whether it is there or not. */
+/* Checks that the key may read the node at this address; key 0 (none) always may. ERR_KEY_REMOVED; ERR_ACCESS: the path
+ * is outside the key's directory; ERR_STALE: the ino is outside it or does not exist. The error does not reveal whether
+ * an outside node exists. */
 enum err tree_reach_check(struct tree *tree, uint64_t key, const struct tree_address *at);
-/* The same for all addresses that a message has as fields. */
+/* Like tree_reach_check, for all address fields of a message. */
 enum err tree_reach_check_all(struct tree *tree, uint64_t key, const ProtobufCMessage *message);
-/* The same of a node. */
+/* True if the key may read the node `ino`. */
 bool tree_reach_has(struct tree *tree, uint64_t key, uint64_t ino);
-/* Whether this is the directory that the key is bound to: what lies above is not for it. */
+/* True if `ino` is the directory that the key is bound to, whose ancestors the key must not see. */
 bool tree_reach_is_top(struct tree *tree, uint64_t key, uint64_t ino);
 
-/* What of a change at this path concerns the key: at or below its directory the path itself; at one above the
- * path of the directory, which is valid until the next entry or the next question about another key. False:
- * nothing. */
+/* Limits the path of a change to the key's scope. A path at or below the key's directory stays as it is. The path of an
+ * ancestor becomes the directory's path, which is valid until the next entry or the next call with another key. Returns
+ * false if the change does not concern the key. */
 bool tree_reach_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_t *len);
 
 #endif

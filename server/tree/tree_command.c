@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Bytes of a log entry to a command. Handed them by tree_apply.c.
+ * Decodes the bytes of a log entry into a command.
  *
- * Everything that holds for a command by itself is judged here, so that the operations meet only
- * numbers, lengths and addresses within their bounds. A log that holds a malformed command must not
- * keep any replica from starting: it is refused, never CHECKed.
+ * All checks that need only the command happen here, so the operations see only numbers, lengths and addresses within
+ * their bounds. A malformed command in the log must not stop a replica from starting: it is refused, never CHECKed.
  */
 #include "common/check.h"
 #include "server/tree/tree_operation.h"
@@ -19,7 +18,7 @@ static bool command_is_valid(const Wire__Command *command, uint32_t level)
     if (!tree_op_has_session(command->op)) {
         return command->session == 0 && command->sequence == 0;
     }
-    /* Without an identity the zeros would be those of root. */
+    /* A missing identity would read as zeros, which is root. */
     return command->sequence != 0 && command->identity != NULL &&
            command->identity->n_groups <= GROUPS_MAX &&
            command->identity->writer.len <= WRITER_BYTES_MAX &&
@@ -41,7 +40,7 @@ enum err tree_command_decode(const uint8_t *bytes, size_t len, uint32_t feature_
     if (err != ERR_OK) {
         return err;
     }
-    /* To a replica that does not know the level such fields are unknown: it cannot tell whose command it is either. */
+    /* Behave like an older replica: it cannot unpack unknown fields, so it cannot tell the command's session either. */
     if (!tree_command_is_known(bytes, len, feature_level)) {
         wire_free(message);
         return ERR_MALFORMED;

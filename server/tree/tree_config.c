@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who belongs to the ensemble, for ZooKeeper's clients: the data of /zookeeper/config. Handed
- * ConfigOps by tree_apply.c, asked by tree_zookeeper.c and the conductor.
+ * The member list for ZooKeeper clients: the data of /zookeeper/config.
  *
- * The members lie in a row of their own, as the node need not be there: it comes with the first
- * session of such a client, and a mount may remove it. When it is there its data is the text; to that
- * whoever watches it is told of a change as of any other.
+ * The list has its own row, because the node need not exist: the first ZooKeeper session creates it, and a mount may
+ * remove it. If the node exists, its data is the text of the list, and its watchers are notified as of any other
+ * change.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -85,7 +84,7 @@ enum err tree_config_set(struct apply *apply, const void *message)
     struct buffer text = {0};
 
     if (is_stored(tree, op)) {
-        return ERR_OK; /* A leader offered it twice. */
+        return ERR_OK; /* A leader proposed it twice. */
     }
     store(apply, op);
     apply->who = ensemble;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Makes a node. Handed operations by tree_apply.c; hands rows to tree_node.c and changes to tree_event.c.
+ * The create operation.
  *
- * Invariant: a node with an owner has an 'E' row of its session, and only such a node (tree_ephemeral.c).
+ * Invariant: a node has an 'E' row under its session exactly if it has an owner (tree_ephemeral.c).
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,7 +18,7 @@
 /* A sequence number of any size, with its closing NUL. */
 #define SEQUENCE_TEXT_BYTES 24u
 
-/* The whole name, with the number of a sequential one, for the results of this entry. */
+/* Builds the full name, with the suffix of a sequential node, in the memory for this entry's results. */
 static enum err make_name(const struct apply *apply, const Wire__CreateOp *op,
                           const struct node_attr *dir, const uint8_t *name, size_t name_len,
                           struct node_name *out)
@@ -49,10 +49,10 @@ static enum err make_name(const struct apply *apply, const Wire__CreateOp *op,
     return path_name_check(out->bytes, out->len, tree_name_bytes_max(apply->tree));
 }
 
-/* What does not depend on the tree. */
+/* The checks that do not depend on the tree's content. */
 static enum err check_create(const struct apply *apply, const Wire__CreateOp *op)
 {
-    /* mknod(2): everybody may make a whiteout, which is the device of nothing. */
+    /* mknod(2): any user may create a whiteout, the character device 0/0. */
     bool is_whiteout = apply->tree->feature_level >= FEATURE_POSIX &&
                        op->kind == WIRE__KIND__KIND_CHAR_DEVICE && op->rdev == 0;
     bool device = !is_whiteout && (op->kind == WIRE__KIND__KIND_CHAR_DEVICE ||
@@ -77,7 +77,7 @@ static enum err check_create(const struct apply *apply, const Wire__CreateOp *op
     return device && !apply->who.trusted ? ERR_PERM : ERR_OK;
 }
 
-/* What comes out of a staging place may be anybody's, so it is for those alone who manage the ensemble. */
+/* Only administrators may create a staging directory, because nodes moved out of it may have any owner. */
 static enum err check_staging(const struct apply *apply, const Wire__CreateOp *op, uint64_t session)
 {
     if (session != 0) {
@@ -91,15 +91,14 @@ static enum err check_staging(const struct apply *apply, const Wire__CreateOp *o
                : ERR_OK;
 }
 
-/* Whether a new node in `dir` may go with whom it would go with. ERR_EPHEMERAL_CHILDREN,
- * ERR_EPHEMERALS_FULL. */
+/* Checks that the session that the new node would end with can take it. ERR_EPHEMERAL_CHILDREN, ERR_EPHEMERALS_FULL. */
 static enum err check_session(const struct apply *apply, const Wire__CreateOp *op,
                               const struct node_attr *dir)
 {
     uint64_t session = ephemeral_session(apply->tree, dir);
 
     if (session != 0 && dir->owner != 0 && dir->kind != NODE_DIR) {
-        return ERR_EPHEMERAL_CHILDREN; /* ZooKeeper's have none */
+        return ERR_EPHEMERAL_CHILDREN; /* ZooKeeper's ephemeral nodes have no children */
     }
     if (op->staging) {
         return check_staging(apply, op, session);
@@ -110,8 +109,8 @@ static enum err check_session(const struct apply *apply, const Wire__CreateOp *o
     return ephemeral_check_room(apply->tree, session);
 }
 
-/* With whom a new node in `dir` goes, and what is made in it. A staging place takes nothing from its directory: what is
- * built there is to have its own lifetimes and ACLs alone. */
+/* Sets the session of a new node in `dir`, and the lifetime of its future children. A staging directory inherits
+ * nothing, so that its contents have only their own lifetimes and ACLs. */
 static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
                          const struct node_attr *dir, struct node_attr *attr)
 {
@@ -123,7 +122,7 @@ static void set_lifetime(const struct apply *apply, const Wire__CreateOp *op,
     }
 }
 
-/* An import tells the ACL of each node that it makes. */
+/* An import gives an ACL for each node that it creates, so its PLAIN nodes are not native. */
 static bool is_native(const struct apply *apply, const Wire__CreateOp *op)
 {
     return op->kind != WIRE__KIND__KIND_PLAIN ||
@@ -160,7 +159,7 @@ static struct node_attr new_attr(const struct apply *apply, const Wire__CreateOp
     };
 
     set_lifetime(apply, op, dir, &attr);
-    if (op->content != NULL) { /* It had its group and its times before it had a name. */
+    if (op->content != NULL) { /* The file got its group and times before it got a name. */
         attr.mtime_ns = op->content->set_mtime ? op->content->mtime_ns : attr.mtime_ns;
         attr.atime_ns = op->content->set_atime ? op->content->atime_ns : attr.atime_ns;
     } else if ((dir->mode & MODE_SETGID) != 0) {
@@ -175,7 +174,7 @@ static struct node_attr new_attr(const struct apply *apply, const Wire__CreateOp
     return attr;
 }
 
-/* What gives a new node its first data; *plain is memory for it. */
+/* Returns the write that gives a new node its initial data. May build it in *plain. */
 static const Wire__WriteOp *first_write(const Wire__CreateOp *op, Wire__WriteOp *plain)
 {
     wire__write_op__init(plain);
@@ -207,7 +206,7 @@ static void insert(struct apply *apply, const struct node_attr *dir, struct node
     quota_charge(tree, node->attr.parent, 1, 0); /* the data was charged with the patch */
 }
 
-/* The directory of a new node, and its whole name, which is free. */
+/* Finds the directory and the full name of a new node, and checks that the name is free. */
 static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct place *at,
                           struct node_name *out)
 {
@@ -242,16 +241,16 @@ static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct 
     if (at->has_node) {
         return ERR_EXISTS;
     }
-    /* What goes with the session of a mount could not be an ephemeral of the client's own, and would
-     * tell it so: `ephemeralOwner` 0. */
+    /* A ZooKeeper client cannot create nodes in a mount's ephemeral directory. Such a node could not be the client's
+     * own ephemeral, and would show `ephemeralOwner` 0. */
     if (apply->who.zookeeper_len != 0 && ephemeral_session(apply->tree, &at->parent->attr) != 0) {
         return ERR_EPHEMERAL_CHILDREN;
     }
     return access_check(apply->tree, &at->parent->attr, &apply->who, ACCESS_WRITE);
 }
 
-/* The end of its session has been told, and it goes with one of the next entries (tree_session.c). Whoever comes
- * back with a new session may make it anew at once. */
+/* True if the node's session has ended and a later entry will remove the node (tree_session.c). A client that returns
+ * with a new session may create the node again at once. */
 static bool is_left_over(struct tree *tree, const struct node_attr *attr)
 {
     struct tree_session session;
@@ -260,7 +259,7 @@ static bool is_left_over(struct tree *tree, const struct node_attr *attr)
            !tree_session_get(tree, attr->owner, &session);
 }
 
-/* Whether a new node of this name in `dir` may be one more, with so much data. */
+/* Checks the session limit, the attributes and the quotas for a new node with `bytes` of data. */
 static enum err check_room(struct apply *apply, const Wire__CreateOp *op,
                            const struct node_attr *dir, struct node_name name, int64_t bytes)
 {
@@ -329,13 +328,13 @@ enum err tree_create(struct apply *apply, const void *message)
     int64_t bytes = err == ERR_OK ? (int64_t)lengths.bytes : 0;
 
     err = err == ERR_OK ? find_free(apply, op, at, &whole) : err;
-    /* Long data is written by turns, and nothing may change before it is there. */
+    /* Not with long data: it is written over several turns, and nothing may change before it is complete. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
         is_left_over(tree, &at->node->attr)) {
         err = access_check(apply->tree, &at->parent->attr, &apply->who, ACCESS_WRITE);
         err = err == ERR_OK ? check_room(apply, op, &at->parent->attr, whole, bytes) : err;
         if (err != ERR_OK) {
-            return err; /* and it has changed nothing */
+            return err; /* nothing has changed yet */
         }
         tree_dir_drop_all(apply, at->node->attr.ino);
         err = find_free(apply, op, at, &whole);
@@ -343,7 +342,7 @@ enum err tree_create(struct apply *apply, const void *message)
     if (err == ERR_OK && has_plain_data(op)) {
         err = zk_quota_count_all(tree, at->parent->attr.ino, whole, text, &counts);
     }
-    if (counts) { /* whatever its maker wrote, as in ZooKeeper */
+    if (counts) { /* the counts replace the given data, as in ZooKeeper */
         counting = *op;
         counting.data = wire_bytes(text, strlen(text));
         counting.null_data = false;

@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The data of a node as rows: read in parts, and made anew in windows, so that a large file is never
- * in memory as a whole. Called by the operations that write and by the reads; hands rows to the kv.
+ * Stores the data of a node as rows. Data is read in parts and rewritten in windows, so a large file is never in memory
+ * as a whole.
  *
- * Data above DATA_INLINE_BYTES_MAX lies in chunks of DATA_CHUNK_BYTES, the last one shorter.
+ * Data longer than DATA_INLINE_BYTES_MAX is stored in chunks of DATA_CHUNK_BYTES; the last may be shorter.
  *
  * Invariants:
- *   1. The row of chunk 0 is whole. It is all there was before there were further chunks, and stays
- *      what it was then.
- *   2. The row of a further chunk may be shorter than the chunk, or missing: the rest is zeros. It
- *      is never longer.
- *   3. There is no row of a chunk behind the end.
+ *   1. The row of chunk 0 is always complete, for compatibility with the format that had only this chunk.
+ *   2. The row of a later chunk may be shorter than the chunk, or missing: the rest is zeros. It is never longer.
+ *   3. No chunk after the end of the data has a row.
  */
 #include <string.h>
 
@@ -19,7 +17,7 @@
 
 #define WINDOW_BYTES ((uint64_t)PATCH_CHUNKS * DATA_CHUNK_BYTES)
 
-/* A window of more than this is given back when the patch is done. */
+/* A window buffer larger than this is freed when the patch ends. */
 #define WINDOW_KEPT_BYTES (2u * DATA_CHUNK_BYTES)
 
 static uint64_t least(uint64_t a, uint64_t b)
@@ -27,7 +25,7 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* The length of a chunk that begins at `at`, of data of this length. */
+/* The length of the chunk at offset `at` in data of length `data_bytes`. */
 static size_t chunk_bytes(uint64_t data_bytes, uint64_t at)
 {
     return at < data_bytes ? (size_t)least(data_bytes - at, DATA_CHUNK_BYTES) : 0;
@@ -38,7 +36,7 @@ static struct row_key key_of_chunk_at(const struct node *node, uint64_t at)
     return key_of_chunk(node->attr.ino, (uint32_t)(at / DATA_CHUNK_BYTES));
 }
 
-/* What is stored of a chunk; valid until another one is loaded. */
+/* Returns the stored bytes of a chunk; valid until another chunk is loaded. */
 static const uint8_t *chunk_load(struct tree *tree, const struct node *node, uint64_t at,
                                  size_t *out_len)
 {
@@ -56,7 +54,7 @@ static const uint8_t *chunk_load(struct tree *tree, const struct node *node, uin
     return tree->large.data;
 }
 
-/* A whole chunk into `to`: large data is not copied twice. Returns how much is stored. */
+/* Reads a whole chunk directly into `to`, which saves a copy. Returns the number of stored bytes. */
 static size_t chunk_copy(struct tree *tree, const struct node *node, uint64_t at, uint8_t *to)
 {
     struct row_key key = key_of_chunk_at(node, at);
@@ -69,7 +67,7 @@ static size_t chunk_copy(struct tree *tree, const struct node *node, uint64_t at
     return row.len;
 }
 
-/* A part of a chunk, or all of it. Returns how much is stored, from its begin on; the rest is zeros. */
+/* Reads a range within one chunk. Returns how many of its bytes are stored; the rest is zeros. */
 static size_t chunk_read(struct tree *tree, const struct node *node, uint64_t offset, size_t len,
                          uint8_t *to)
 {
@@ -147,7 +145,7 @@ void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *
     *patch = (struct data_patch){.tree = tree, .node = node, .kept = kept, .bytes = bytes};
 }
 
-/* Brings a chunk of the window into memory, as it is before anything is written to it. */
+/* Loads the old content of chunk `i` of the window, unless it is already loaded. */
 static void touch(struct data_patch *patch, size_t i)
 {
     uint64_t at = patch->at + (uint64_t)i * DATA_CHUNK_BYTES;
@@ -171,17 +169,16 @@ static void touch(struct data_patch *patch, size_t i)
     memset(to + known, 0, whole - known);
 }
 
-/* Whether the row of a chunk does not fit the new length, even if nothing is written to it. */
+/* True if the new length requires rewriting the chunk's row, even if nothing is written to it. */
 static bool must_change(const struct data_patch *patch, uint64_t at)
 {
     uint64_t old_bytes = patch->node->attr.data_bytes;
 
     if (at == 0) {
-        /* Small data is always written, as it was before there were chunks: with the same rows go
-         * the same digests. */
+        /* Small data is always rewritten, as in the format without chunks: equal digests need equal row writes. */
         return patch->bytes <= DATA_CHUNK_BYTES || patch->kept < DATA_CHUNK_BYTES;
     }
-    /* What was cut off must not come back. */
+    /* Truncated bytes must not reappear. */
     return at < patch->kept && patch->kept < old_bytes &&
            patch->kept < at + chunk_bytes(old_bytes, at);
 }

@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What names that come and go do to their directory, and the removal of nodes. Handed operations by
- * tree_apply.c; hands rows to tree_node.c and changes to tree_event.c.
+ * Updates directories when names are added or removed, and removes nodes.
  *
  * Invariants:
- *   1. children is the number of 'N' rows below a node, subdirs that of those of kind DIR.
- *   2. creates never falls, and grows with every name that comes: it is the next sequence number.
+ *   1. `children` is the number of 'N' rows below a node, and `subdirs` the number of those of kind DIR.
+ *   2. `creates` never decreases and grows with every added name: it is the next sequence number.
  */
 #include "common/check.h"
 #include "common/path.h"
 #include "common/version.h"
 #include "server/tree/tree_operation.h"
 
-/* Dates stand still for up to a second when another leader's clock is behind (TIME_BACK_NS): until then the
- * time of a directory is a little ahead of them. What is further ahead was set, or is from a wrong clock. */
+/* Entry times stand still for up to a second when a new leader's clock is slow (TIME_BACK_NS), so a directory's mtime
+ * may run a little ahead of them. An mtime further ahead was set explicitly or comes from a wrong clock. */
 #define DIR_AHEAD_NS INT64_C(2000000000)
 
 void dir_time_moves(const struct apply *apply, struct node_attr *attr)
@@ -72,7 +71,7 @@ void tree_dir_drop(struct apply *apply, struct node *node, struct node *parent)
         1);
 }
 
-/* A name that is to go with the node above it. */
+/* A name to remove together with its ancestor. */
 struct doomed {
     uint64_t ino;
     uint64_t parent;
@@ -127,8 +126,8 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino)
     if (!node_load(tree, ino, at->node)) {
         return;
     }
-    /* Level by level, so that from the end each comes before its parent. The end of a session drops
-     * thousands without children: a scan for each would be the most of it. */
+    /* Collect breadth-first, so that in reverse order each node comes before its parent. Skip the scan for childless
+     * nodes: the end of a session removes thousands of them, and the scans would dominate. */
     names = at->node->attr.links;
     buffer_clear(list);
     add_doomed(list, &(struct doomed){.ino = ino, .has_children = at->node->attr.children != 0});
@@ -152,7 +151,7 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino)
     }
 }
 
-/* Whether this kind of removal fits the node. */
+/* Checks that this kind of removal fits the node. */
 static enum err check_remove(const Wire__RemoveOp *op, const struct node_attr *attr)
 {
     bool is_dir = node_shows_as_dir(attr);
@@ -174,8 +173,8 @@ static enum err check_remove(const Wire__RemoveOp *op, const struct node_attr *a
     return attr->children != 0 ? ERR_NOT_EMPTY : ERR_OK;
 }
 
-/* The node that is to go, with its parent, for a ZooKeeper client, whose ACL is judged also where there
- * is no node. */
+/* Finds the node to remove and its parent, for a ZooKeeper client. The parent's ACL is checked even if the node is
+ * missing. */
 static enum err find_removed_by_acl(const struct apply *apply, const Wire__RemoveOp *op,
                                     struct place *at)
 {
@@ -196,7 +195,7 @@ static enum err find_removed_by_acl(const struct apply *apply, const Wire__Remov
     return err == ERR_ACCESS ? err : ERR_NO_NODE;
 }
 
-/* The same for all others. */
+/* Finds the node to remove and its parent, for all other clients. */
 static enum err find_removed(const struct apply *apply, const Wire__RemoveOp *op, struct place *at)
 {
     struct tree_address address = address_from_wire(op->at);

@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Nodes that go with a session: those that it owns, and what lies in its ephemeral directories
- * (docs/filesystem.md, "Lifetimes"). Called by the operations that make, move and remove nodes;
- * hands removals to tree_dir.c.
+ * Nodes that end with a session: those that it owns, and the contents of its ephemeral directories (docs/filesystem.md,
+ * "Lifetimes").
  *
- * From FEATURE_ZOOKEEPER on; in a tree below it only the owner of a node says with whom it goes.
+ * This applies from FEATURE_ZOOKEEPER on. Below that level only a node's owner determines its session.
  *
  * Invariants:
- *   1. A node without an owner has `within` set to what ephemeral_session() says of its directory.
- *   2. A node with an owner lies in no ephemeral directory, or in one of the same session. (In one of
- *      another session only if it came there below FEATURE_ZOOKEEPER.)
+ *   1. A node without an owner has `within` equal to ephemeral_session() of its directory.
+ *   2. A node with an owner lies in no ephemeral directory, or in one of the same session. (It can lie in one of
+ *      another session only if it got there below FEATURE_ZOOKEEPER.)
  *   3. tree->owned_count is the number of nodes with an owner.
- *   4. The count of a session is the number of names of the nodes whose owner or `within` it is; without
- *      any it has no row.
+ *   4. A session's count is the number of names of the nodes that have it as owner or `within`. A count of 0 has no
+ *      row.
  */
 #include "common/check.h"
 #include "common/version.h"
@@ -74,7 +73,7 @@ enum err ephemeral_check_room(struct tree *tree, uint64_t session)
                : ERR_OK;
 }
 
-/* ---- nodes that come, go and move ---- */
+/* ---- creating, removing and moving nodes ---- */
 
 static uint64_t keeper_of(const struct node_attr *attr)
 {
@@ -113,7 +112,7 @@ void ephemeral_name_removed(struct tree *tree, const struct node_attr *attr)
     count_one_less(tree, keeper_of(attr));
 }
 
-/* What is made in this directory would live as long as the node. */
+/* True if a node created in `dir` would have the same lifetime as `node`. */
 static bool has_lifetime_of(const struct tree *tree, const struct node_attr *dir,
                             const struct node_attr *node)
 {
@@ -131,7 +130,8 @@ enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
 {
     uint64_t keeper = keeper_of(node);
     struct tree_session found;
-    /* The end of a ZooKeeper client removes so many nodes in an entry, whatever names they have. */
+    /* No links to a ZooKeeper client's ephemerals: its end removes a fixed number of nodes per entry, ignoring
+     * links. */
     bool is_in_order = keeper != 0 && tree_session_get(tree, keeper, &found) && found.in_order;
 
     if (ephemeral_session(tree, to) != 0 && to->owner != 0 && to->kind != NODE_DIR) {
@@ -186,7 +186,7 @@ enum err ephemeral_remove(struct apply *apply, uint64_t ino)
         return ERR_NO_NODE;
     }
     tree_dir_drop_all(apply, ino);
-    /* What was dropped last is the node itself. */
+    /* The node itself was removed last. */
     CHECK_OP(at->node->attr.ino, ==, ino);
     apply->out->ino = ino;
     apply->out->removed = true;
@@ -195,7 +195,7 @@ enum err ephemeral_remove(struct apply *apply, uint64_t ino)
     return ERR_OK;
 }
 
-/* ---- coming to the level ---- */
+/* ---- upgrade to FEATURE_ZOOKEEPER ---- */
 
 /* Takes the ino out of the key of an 'E' row. */
 static bool gather_owned(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
@@ -222,7 +222,7 @@ static bool gather_unowned(void *arg, const uint8_t *key, size_t key_len, const 
     return true;
 }
 
-/* What was made in the directory of an owner, at whatever depth, goes with it. */
+/* Assigns the unowned descendants of an owned directory to its session. */
 static void count_below(struct tree *tree, uint64_t ino, uint64_t session)
 {
     struct buffer *inos = &tree->list;

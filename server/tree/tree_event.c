@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The list of what an entry changed, in order. Filled by the operations; the conductor hands it on
- * to the sessions with a promise.
+ * The ordered list of changes that an entry made. The replica uses it to notify clients.
  *
- * Invariant: the list is empty at the start of an entry, and what it shows stays until the next.
+ * Invariant: the list is empty at the start of an entry, and its content stays valid until the next entry.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +14,7 @@
 #define obstack_chunk_free  free
 
 #define CHANGES_MIN 16u
-/* Memory for so many stays, as a transaction needs it: to touch fresh pages takes longer than the rest. */
+/* Capacity kept between entries, enough for a transaction: faulting in fresh pages would cost more than applying it. */
 #define CHANGES_KEPT MULTI_PARTS_MAX
 
 void tree_event_reserve(struct tree *tree, size_t count)
@@ -39,7 +38,7 @@ void tree_event_clear(struct tree *tree)
     }
     tree->told_start = obstack_alloc(&tree->told, 0);
     tree->change_count = 0;
-    /* The end of a large session needs more, and nobody else does. */
+    /* Only the end of a large session needs more. */
     if (tree->change_capacity > CHANGES_KEPT) {
         free(tree->changes);
         tree->changes = NULL;
@@ -108,7 +107,7 @@ void tree_event_amend(struct tree *tree, const struct node *node, const struct n
     size_t at = tree->change_count;
     struct tree_change *change = NULL;
 
-    do { /* a quota that counts the node may have told of itself since */
+    do { /* an update of a quota's counts may have been added since */
         CHECK(at > 0);
         change = &tree->changes[--at];
     } while (change->ino != node->attr.ino);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The data of a node: the patch that a mount publishes as one entry, perhaps with parts that were
- * staged before, or with the data of another node. Handed operations by tree_apply.c.
+ * The write operation: a patch that a mount publishes as one entry. It may include parts staged earlier, or the data of
+ * another node.
  *
- * Invariant: no node ever has more than FILE_BYTES_LIMIT bytes; a patch that would make it longer
- * than it may be is refused as a whole.
+ * Invariant: no node ever has more than FILE_BYTES_LIMIT bytes. A patch that would exceed the allowed length is refused
+ * as a whole.
  */
 #include "common/check.h"
 #include "common/version.h"
@@ -12,8 +12,8 @@
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_patch.h"
 
-/* The lengths, unless one is too great: FILE_TOO_BIG. What was longer than it may be now, as another
- * replica allowed more, may stay so. */
+/* Computes the lengths of a patch. ERR_FILE_TOO_BIG. A file that is already above the limit, because another replica
+ * allowed more, may keep its length. */
 static enum err measure(const Wire__WriteOp *op, const struct sources *sources, uint64_t old_bytes,
                         struct lengths *out)
 {
@@ -29,7 +29,7 @@ static enum err measure(const Wire__WriteOp *op, const struct sources *sources, 
     for (size_t i = 0; i < op->n_ranges; i++) {
         const Wire__Range *range = op->ranges[i];
         if (range->data.len == 0) {
-            continue; /* as write(2) of nothing: it does not even make the file longer */
+            continue; /* like an empty write(2), it does not extend the file */
         }
         if (range->data.len > bytes_max || range->offset > bytes_max - range->data.len) {
             return ERR_FILE_TOO_BIG;
@@ -57,7 +57,7 @@ enum err file_judge_first(struct apply *apply, const Wire__WriteOp *op, struct s
     return err == ERR_OK ? measure(op, out_sources, /* old_bytes */ 0, out_lengths) : err;
 }
 
-/* The other node, with data that the asker may read; none if the patch names none. */
+/* Finds the node to copy from and checks read permission. *out is NULL if the patch names none. */
 static enum err find_from(struct apply *apply, const Wire__WriteOp *op, const struct node **out)
 {
     struct place *from = &apply->tree->to;
@@ -80,7 +80,7 @@ static enum err find_from(struct apply *apply, const Wire__WriteOp *op, const st
     return err;
 }
 
-/* Data that comes or goes is a name in the listing of a node that is shown as a directory. */
+/* A directory's data appears as a name in its listing, so the listing changes when the data appears or vanishes. */
 static bool changes_listing(const struct apply *apply, const struct node_attr *attr,
                             const struct lengths *lengths)
 {
@@ -101,8 +101,8 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     attr->null_data = op->null_data;
     reapable_lives(apply->tree, attr);
     xattr_drop_capability(apply->tree, attr);
-    /* Linux, setattr_should_drop_sgid(): who is not of the group takes the bit away also where the
-     * group may not execute. Before that level it stayed there. */
+    /* As in Linux's setattr_should_drop_sgid(), a writer outside the group clears set-group-ID even without group
+     * execute permission. Below that level the bit stayed in this case. */
     bool all = apply->tree->feature_level >= FEATURE_FILES;
     if ((op->kill_suid_sgid || !apply->who.trusted) && attr->kind != NODE_DIR) {
         attr->mode &= ~MODE_SETUID;
@@ -117,7 +117,7 @@ bool file_may_be_written(const struct node *node)
     return node->attr.kind == NODE_FILE || node_may_have_children(&node->attr);
 }
 
-/* A PLAIN node that a mount writes stays what its users see: a directory or a file. */
+/* A write from a mount does not change whether a PLAIN node appears as a directory or a file. */
 static void keep_face(struct node_attr *attr, bool was_dir)
 {
     if (attr->kind == NODE_PLAIN && node_shows_as_dir(attr) != was_dir) {
@@ -125,13 +125,13 @@ static void keep_face(struct node_attr *attr, bool was_dir)
     }
 }
 
-/* By how much the data becomes longer. */
+/* The growth of the data in bytes; may be negative. */
 static int64_t growth_of(const struct node *node, const struct lengths *lengths)
 {
     return (int64_t)lengths->bytes - (int64_t)node->attr.data_bytes;
 }
 
-/* Does the patch, which has been judged. Nothing more yet if it waits. */
+/* Applies a patch that has passed all checks. Returns early if the patch needs another turn. */
 static void do_patch(struct apply *apply, struct node *node, const Wire__WriteOp *op,
                      const struct sources *sources, const struct lengths *lengths)
 {
@@ -166,7 +166,7 @@ void tree_file_replace(struct apply *apply, struct node *node, const struct buff
     do_patch(apply, node, &op, &sources, &lengths);
 }
 
-/* Null has no bytes. */
+/* Null data must be empty. */
 static bool null_is_valid(const Wire__WriteOp *op)
 {
     return !op->null_data || (op->truncate && op->truncate_bytes == 0 && op->n_ranges == 0 &&
@@ -182,8 +182,8 @@ bool write_is_valid(const void *message)
            (op->stage == 0) == (op->stage_parts == 0) && op->bytes_max <= FILE_BYTES_LIMIT;
 }
 
-/* The kernel of a mount has judged the mode when the file was opened, and its owner goes on to write, whatever the
- * mode is by now: many files are made with a mode that lets nobody write. */
+/* The owner may write through a mount whatever the mode is now, because the kernel checked it at open. Many files are
+ * created with a mode that lets nobody write. */
 static bool is_opened_by_owner(const struct apply *apply, const Wire__WriteOp *op,
                                const struct node_attr *attr)
 {
@@ -226,7 +226,7 @@ enum err tree_file_write(struct apply *apply, const void *message)
     }
     growth = growth_of(at->node, &lengths);
     err = zk_quota_check_data(apply, at->node, growth);
-    /* Behind the limits, as in ZooKeeper. */
+    /* The version is checked after the quota, as in ZooKeeper. */
     if (err == ERR_OK && op->if_version && op->version != at->node->attr.version) {
         err = ERR_BAD_VERSION;
     }

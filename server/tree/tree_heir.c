@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files that mounts put in the place of an application's node. Editors and copying programs replace a file by another
- * one (sed -i, rsync), or rename it to a backup and make a new one under its name (vim, sed -i.bak). To the application
- * that is its own node with other data: the new file, the heir, gets its ACL, its maker and its kind. Called by
- * tree_create.c and tree_rename.c, and by tree_node.c when a node goes.
+ * Files that mounts put in the place of a ZooKeeper application's node. Editors and copying programs replace a file
+ * with another (sed -i, rsync), or rename it to a backup and create a new one under its name (vim, sed -i.bak). The
+ * application should see its own node with new data. So the new file, the "heir", inherits the old one's ACL, `native`
+ * flag and kind.
  *
  * Invariants:
- *   1. A file that a mount has renamed has at most one 'B' row under its number, which tells the name that it has left
- *      last. The 'B' row of that name leads back to it, or to one that has left the same name later.
- *   2. tree->has_left is set if there may be any such row, so that trees without them pay nothing.
+ *   1. A file that a mount has renamed has at most one 'B' row under its ino, with the name that it vacated last. The
+ *      'B' row of that name leads back to this file, or to a file that vacated the same name later.
+ *   2. tree->has_left is set if any such row may exist, so that trees without them pay nothing.
  */
 #include "server/tree/tree_heir.h"
 
@@ -17,7 +17,8 @@
 
 #define MODE_READ_OTHERS 0044u /* of group and others */
 
-/* An editor makes the new file at once, an administrator soon. Who uses the name later means another file. */
+/* How long a vacated name passes on its properties. An editor creates the new file at once, an administrator soon
+ * after; a later file is unrelated. */
 #define HEIR_NS (INT64_C(600) * 1000000000)
 
 /* ---- inheriting ---- */
@@ -27,7 +28,7 @@ static bool is_file(const struct node_attr *attr)
     return (attr->kind == NODE_FILE || attr->kind == NODE_PLAIN) && !node_shows_as_dir(attr);
 }
 
-/* A ZooKeeper client made it, or it has an ACL for them. */
+/* True for a file that a ZooKeeper client created or that has a ZooKeeper ACL. */
 static bool is_of_application(const struct node_attr *attr)
 {
     return is_file(attr) && (!attr->native || attr->has_acl);
@@ -49,18 +50,18 @@ void heir_take(const struct apply *apply, struct node_attr *heir, const struct n
     }
     heir->native = old->native;
     if (old->kind == NODE_PLAIN && heir->kind == NODE_FILE && !node_is_linked(heir)) {
-        heir->kind = NODE_PLAIN; /* The application may make children of it. */
+        heir->kind = NODE_PLAIN; /* The application may create children under it. */
         heir->face = FACE_AS_FILE;
     }
     if (heir->version <= old->version) {
-        heir->version = old->version + 1; /* Who writes on condition of the old version is late. */
+        heir->version = old->version + 1; /* A conditional write with the old version must fail. */
     }
     acl_store(apply->tree, heir, acl, len);
-    /* It keeps its mode. But an ACL that closes it is not opened to more users of mounts than before. */
+    /* The heir keeps its mode, but a restrictive ACL must not let more users of mounts read it than before. */
     heir->mode = mode & (heir->mode | old->mode | ~MODE_READ_OTHERS);
 }
 
-/* ---- names that were left ---- */
+/* ---- vacated names ---- */
 
 static bool note_any(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                      size_t value_len)

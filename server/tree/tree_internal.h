@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of the tree share: its state, the entry that is being applied, the operations.
- * Included by server/tree/tree_*.c only.
+ * State and functions private to server/tree.
  *
- * A function that refuses has written nothing. Running out of memory here would make this replica
- * another than the rest, so it ends the process (CHECK).
+ * A function that returns an error has written nothing. Running out of memory would make this replica diverge from the
+ * others, so it ends the process (CHECK).
  */
 #ifndef QUORUMFS_TREE_INTERNAL_H
 #define QUORUMFS_TREE_INTERNAL_H
@@ -28,13 +27,13 @@
 #define MODE_PERMISSIONS 00777u
 #define MODE_MASK        07777u
 
-/* The rows with these first bytes begin at `from`, or behind it (tree_lock_row.c). */
+/* No row with this key prefix lies before `from` (tree_lock_row.c). */
 struct lock_front {
     struct row_key from;
     size_t prefix_len; /* 0: nothing is known */
 };
 
-/* The nodes of a session that ends are gone up to this one. */
+/* The nodes of an ending session are removed up to this ino. */
 struct ending_place {
     uint64_t session; /* 0: nothing is known */
     uint64_t ino;
@@ -54,8 +53,8 @@ struct tree {
     uint64_t owned_count; /* of nodes with an owner; from FEATURE_ZOOKEEPER on */
     uint64_t lock_count;  /* held and waited for; counted at the start */
     uint64_t session_count;
-    uint64_t zookeeper_session_count; /* of them; counted at the start */
-    uint64_t ending_session;          /* one of those; 0: there are none */
+    uint64_t zookeeper_session_count; /* a subset of them; counted at startup */
+    uint64_t ending_session;          /* any session that is ending; 0: none */
     struct ending_place ending_place;
     uint32_t feature_level;
     bool has_left;               /* there may be 'B' rows */
@@ -63,26 +62,26 @@ struct tree {
     size_t quota_count;
     struct tree_zk_quota zk_quota;
     struct tree_over over;        /* of this entry */
-    struct lock_front locks_held; /* of the sets that were looked at last */
+    struct lock_front locks_held; /* for the most recently scanned sets */
     struct lock_front locks_waiting;
     struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* of the row 'M' 'z', ascending */
     size_t zxid_base_count;
 
-    /* Memory that is used again and again. */
-    uint8_t key[ROW_KEY_BYTES_MAX]; /* with its name, as the kv takes it */
+    /* Reusable scratch memory. */
+    uint8_t key[ROW_KEY_BYTES_MAX]; /* a full key, including its name */
     struct buffer value;            /* of a small row that was just read */
     struct buffer large;            /* of a 'D' row that was just read */
     struct buffer data;             /* window of a patch, or new attributes of a node */
     struct buffer part;             /* of a staged write */
-    struct buffer acl;              /* of a node that was just judged */
+    struct buffer acl;              /* of the node just checked */
     bool is_refused_by_mode;        /* tree_refused_by_mode */
     uint64_t refused_by;
     struct buffer gone_acls;  /* of the nodes that this entry has removed */
     struct buffer list;       /* be64 inos of nodes to remove */
-    struct buffer names;      /* on the way to a node (tree_zk_quota.c) */
-    struct buffer links;      /* struct link_name each, of the node that was asked for last, */
-    struct buffer link_bytes; /* and the bytes of these names */
-    struct buffer linked;     /* row of a file with several names that a scan has met */
+    struct buffer names;      /* path components (tree_zk_quota.c) */
+    struct buffer links;      /* struct link_name each, from the last link_names */
+    struct buffer link_bytes; /* the bytes of these names */
+    struct buffer linked;     /* row of a hard-linked file met by a scan */
     struct buffer charges;    /* of ZooKeeper's quotas by one change (tree_zk_quota.c) */
     struct place at;
     struct place to; /* of a rename */
@@ -93,14 +92,14 @@ struct tree {
     size_t change_count;
     size_t change_capacity;
     struct obstack told;     /* names in the results of this entry, */
-    void *told_start;        /* from here on; NULL: before the first one */
+    void *told_start;        /* start of those names; NULL before the first entry */
     struct buffer grants;    /* struct tree_grant each, of this entry */
     struct tree_part *parts; /* of the newest transaction */
     size_t part_capacity;
     struct omap *draft;   /* rows of the transaction that is being applied, or NULL */
     uint64_t draft_bytes; /* of its long rows */
-    uint64_t put_bytes;   /* of all rows that were ever put: how much work that was */
-    /* An entry that waits for its next turn; else all are NULL. */
+    uint64_t put_bytes;   /* total of all rows ever put: a measure of work */
+    /* State of an entry that continues in the next turn; else all NULL. */
     Wire__Command *command;
     struct patch *patch; /* its write (tree_patch.c), */
     struct multi *multi; /* or its transaction (tree_multi.c) */
@@ -113,7 +112,7 @@ struct apply {
     int64_t now_ns;
     uint64_t session;
     struct tree_identity who;
-    bool enforces_limits; /* hard limits of ZooKeeper's quotas refuse */
+    bool enforces_limits; /* hard limits of ZooKeeper's quotas are enforced */
     struct tree_result *out;
 };
 
@@ -130,28 +129,28 @@ bool access_is_owner(const struct node_attr *attr, const struct tree_identity *w
 /* ERR_OK or ERR_ACCESS; `wanted` is a sum of enum access, `perms` one of enum acl_perm. */
 enum err access_check_node(struct tree *tree, const struct node_attr *attr,
                            const struct tree_identity *who, unsigned wanted, uint32_t perms);
-/* Whether one may go on to what is below a node. ERR_ACCESS. */
+/* Checks search permission on a node. ERR_ACCESS. */
 enum err access_check_search(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who);
-/* By modes and ACLs for users alone. */
+/* Checks only the mode and the POSIX ACL. */
 enum err access_check(struct tree *tree, const struct node_attr *attr,
                       const struct tree_identity *who, unsigned wanted);
-/* Whether a name may be taken out of `parent`. ERR_ACCESS, ERR_PERM (sticky directory). */
+/* Checks that a name may be removed from `parent`. ERR_ACCESS, ERR_PERM (sticky directory). */
 enum err access_check_removal(struct tree *tree, const struct node_attr *parent,
                               const struct node_attr *node, const struct tree_identity *who);
-/* Search permission on all directories above the node `ino`, that a path would have passed; of a file with
- * several names, above one of them. */
+/* Checks search permission on all ancestors of `ino`, as a path lookup would. For a hard-linked file, one accessible
+ * name is enough. */
 enum err access_check_way(struct tree *tree, uint64_t ino, const struct tree_identity *who);
 
 /* ---- tree_absent.c ---- */
 
-/* What is known of names that are not there; NULL: no memory. To be freed by free(). */
+/* Creates the negative lookup cache; release it with free(). NULL: no memory. */
 struct absent *absent_new(void);
-/* Whether the directory surely has no such child, by the key of its row. */
+/* True if the child with this row key certainly does not exist. */
 bool absent_is(struct tree *tree, const struct row_key *key);
-/* The store had to be asked, and has none. */
+/* Records that the store was asked for this child and did not have it. */
 void absent_missed(struct tree *tree, const struct row_key *key);
-/* Such a row is written. */
+/* Records that the row of this child is being written. */
 void absent_no_more(struct tree *tree, const struct row_key *key);
 
 /* ---- tree_acl.c ---- */
@@ -159,18 +158,18 @@ void absent_no_more(struct tree *tree, const struct row_key *key);
 /* As tree_guard_opens. ERR_ACCESS. */
 enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
                           const struct tree_identity *who);
-/* Whether a ZooKeeper client that may remove names in `parent` may remove this one. ERR_ACCESS. */
+/* Checks that a ZooKeeper client with DELETE permission on `parent` may remove this node. ERR_ACCESS. */
 enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
                            const struct node_attr *node, const struct tree_identity *who);
-/* The node goes: the change that tells of it has its ACL from now on. */
+/* Saves the ACL of a node that is being removed in the change that reports the removal. */
 void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_change *change);
-/* Gives the node this ACL, or none if it is empty; one that is not native gets the mode that goes with it.
- * node_store has to come. */
+/* Sets the node's ACL, or removes it if `list` is empty. A node that is not native also gets the matching mode. Call
+ * node_store next. */
 void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len);
 
 /* ---- tree_zookeeper.c ---- */
 
-/* /zookeeper and what every client expects in it, unless it is there. */
+/* Creates /zookeeper and the children that clients expect, where they are missing. */
 void zookeeper_nodes_make(const struct apply *apply);
 
 /* ---- tree_dir.c ---- */
@@ -180,94 +179,93 @@ enum dir_step {
     DIR_REMOVED,
     DIR_REPLACED
 };
-/* The time of the names in this directory moves: make(1) and the kernel's caches of listings compare it.
- * Before FEATURE_GUARDS it strictly grows. */
+/* Advances the directory's mtime, which make(1) and the kernel's readdir cache compare. Before FEATURE_GUARDS it
+ * strictly increases. */
 void dir_time_moves(const struct apply *apply, struct node_attr *attr);
-/* What a name that was added, removed, or given to another node does to its directory. */
+/* Updates a directory's attributes after a name was added, removed, or given to another node. */
 void dir_changed(const struct apply *apply, struct node *dir, enum dir_step what, bool node_was_dir,
                  bool node_is_dir);
-/* Removes a node without children; tells it as a change. */
+/* Removes a node without children and reports the change. */
 void tree_dir_drop(struct apply *apply, struct node *node, struct node *parent);
 /* Removes the node `ino` and all below, children first. Nothing if it is gone. */
 void tree_dir_drop_all(struct apply *apply, uint64_t ino);
 
 /* ---- tree_ephemeral.c ---- */
 
-/* The session with which what is made in this directory goes; 0: it stays. */
+/* The session whose end removes new nodes in this directory; 0: they persist. */
 uint64_t ephemeral_session(const struct tree *tree, const struct node_attr *dir);
-/* Whether one node more may go with the session (0 is fine). ERR_EPHEMERALS_FULL; never for a ZooKeeper
- * client's, whose nodes have none below them and can go one by one. */
+/* Checks that the session (0 is fine) may have one more ephemeral node. ERR_EPHEMERALS_FULL, but never for a ZooKeeper
+ * session: its nodes have no children and can be removed one by one. */
 enum err ephemeral_check_room(struct tree *tree, uint64_t session);
-/* A node with its owner or `within` set comes or goes: rows and counts follow. */
+/* Updates rows and counts when a node with `owner` or `within` is created or removed. */
 void ephemeral_added(struct tree *tree, const struct node_attr *attr);
 void ephemeral_removed(struct tree *tree, const struct node_attr *attr);
-/* Whether a node may move into `to`. ERR_CROSS_EPHEMERAL if the node, or anything below it, would then
- * end with another session: only a node without owner and children may change its session. Also
- * ERR_EPHEMERAL_CHILDREN, ERR_EPHEMERALS_FULL. */
+/* Checks that a node may move into `to`. ERR_CROSS_EPHEMERAL if the node or a descendant would then end with another
+ * session: only a node without owner and children may change its session. Also ERR_EPHEMERAL_CHILDREN,
+ * ERR_EPHEMERALS_FULL. */
 enum err ephemeral_check_move(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
-/* It moves there: sets node->attr.within; node_store has to come. */
+/* Updates node->attr.within and the counts for a move into `to`. Call node_store next. */
 void ephemeral_moved(struct tree *tree, struct node *node, const struct node_attr *to);
-/* A node with all below it, if the session of the command owns it. ERR_NO_NODE. */
+/* Removes a node and its subtree, if the command's session owns it. ERR_NO_NODE. */
 enum err ephemeral_remove(struct apply *apply, uint64_t ino);
-/* The tree comes to FEATURE_ZOOKEEPER: what was made before is counted, and told with whom it goes. */
+/* On the upgrade to FEATURE_ZOOKEEPER, counts the existing ephemeral nodes and sets their `within`. */
 void ephemerals_count(struct tree *tree);
 
 /* ---- tree_reap.c ---- */
 
-/* A container or a node with a time to live comes or goes; nothing for others. */
+/* Registers or unregisters a container or a node with a time to live. Ignores other nodes. */
 void reapable_added(struct tree *tree, const struct node_attr *attr);
 void reapable_removed(struct tree *tree, const struct node_attr *attr);
-/* Its data was written, or its time set: if it has a time to live, that begins anew. */
+/* Restarts the node's time to live, if any, after its data was written or its mtime set. */
 void reapable_lives(struct tree *tree, const struct node_attr *attr);
 
 /* ---- tree_quota.c ---- */
 
 /* Finds out which directories have a quota. */
 void quotas_load(struct tree *tree);
-/* Whether so much more may lie at or below `ino`. ERR_QUOTA; never when both are <= 0. */
+/* Checks that the quotas at and above `ino` allow this growth. ERR_QUOTA; never when both are <= 0. */
 enum err quota_check(struct tree *tree, uint64_t ino, int64_t nodes, int64_t bytes);
-/* So much more, or less, lies in the directory `dir`: all quotas at or above it count it. */
+/* Adds this usage, which may be negative, to all quotas at or above the directory `dir`. */
 void quota_charge(struct tree *tree, uint64_t dir, int64_t nodes, int64_t bytes);
-/* The data of a node has become longer by so much. */
+/* Charges the growth of a node's data by `bytes`. */
 void quota_charge_data(struct tree *tree, const struct node_attr *attr, int64_t bytes);
-/* What lies below a node: out->nodes without it, out->bytes with it. A file counts with each of its names;
- * if it has several, its number is appended to `linked` (NULL: nobody asks) as often. ERR_LIMIT: too much
- * for one entry. */
+/* Counts the subtree of a node: out->nodes excludes the node, out->bytes includes it. A hard-linked file counts once
+ * per name, and its ino is appended to `linked` (may be NULL) each time. ERR_LIMIT: too many nodes for one entry. */
 enum err quota_count_below(struct tree *tree, const struct node_attr *attr, struct tree_quota *out,
                            struct buffer *linked);
-/* Its directory goes, or its limits are gone. Nothing if it has none. */
+/* Removes a directory's quota, if it has one. */
 void quota_remove(struct tree *tree, uint64_t ino);
-/* Whether a name may move between these directories, or a node have one in each. ERR_CROSS_QUOTA. */
+/* Checks that a name may move between these directories, or a node have a name in each. ERR_CROSS_QUOTA. */
 enum err quota_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir);
 
 /* ---- tree_file.c, tree_xattr.c ---- */
 
-/* Whether the node can have data of a file. */
+/* True if the node can hold file data. */
 bool file_may_be_written(const struct node *node);
-/* Its data becomes these bytes, at most FILE_BYTES_MAX, whatever quotas say. */
+/* Replaces the node's data with at most FILE_BYTES_MAX bytes, regardless of quotas. */
 void tree_file_replace(struct apply *apply, struct node *node, const struct buffer *bytes);
 enum xattr_view {
-    XATTRS_ACLS, /* those for users, which a kernel needs to judge whoever asks */
+    XATTRS_ACLS, /* POSIX ACLs only, which a kernel needs for its access checks */
     XATTRS_OPEN, /* all but trusted.* */
     XATTRS_ALL,
 };
-/* Calls each() for the stored attributes that such a reader may see, ascending by name. */
+/* Calls each() for the extended attributes visible in `view`, ascending by name. */
 void xattrs_each(struct tree *tree, const struct node_attr *attr, enum xattr_view view,
                  tree_xattr_fn *each, void *arg);
-/* Replaces *out by the value of one; false: it is not there. */
+/* Replaces *out with the value of an attribute. False: it does not exist. */
 bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name,
                struct buffer *out);
-/* The node has another content or owner: what its program was allowed beyond others is over. node_store has to
- * come, as with the next one. */
+/* Drops security.capability, because the node's content or owner has changed. Call node_store after this function or
+ * the next. */
 void xattr_drop_capability(struct tree *tree, struct node_attr *attr);
-/* What a new node has of the default ACL of its directory, if there is one. `umasked`: permissions that a umask
- * has taken away, which does not count then. */
+/* Applies the directory's default ACL, if any, to a new node. The umask is then ignored: `umasked` holds the
+ * permissions that it removed. */
 void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t umasked,
                        struct node_attr *attr);
-/* Gives a new node these attributes, which must be valid; no ACLs. node_store has to come. */
+/* True if the attributes are valid for a new node; ACLs are not. */
 bool xattrs_are_valid(Wire__XattrOp *const *ops, size_t count);
-/* Whether its maker may give them to a new node. ERR_PERM. */
+/* Checks that the creator may set the attributes (ERR_PERM). xattrs_give sets them; call node_store next. */
 enum err xattrs_check_new(const struct apply *apply, Wire__XattrOp *const *ops, size_t count);
 void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops, size_t count);
 
@@ -275,22 +273,22 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
 
 /* Forgets a transaction that waits for its next turn. */
 void multi_drop(struct tree *tree);
-/* Makes a change that consists of several: all are kept, or none. */
+/* Runs `change` atomically: all its writes are kept, or none. */
 enum err multi_as_one(struct apply *apply,
                       enum err (*change)(struct apply *apply, const void *message),
                       const void *message);
-/* Memory for the results of this many parts; the tree's, until it is asked for again. */
+/* Returns memory for the results of `count` parts. The tree owns it; it is valid until the next call. */
 struct tree_part *tree_parts_reserve(struct tree *tree, size_t count);
 
 /* ---- tree_session.c ---- */
 
-/* Counts those of ZooKeeper's clients, and looks for one that is ending. */
+/* Counts the ZooKeeper sessions and finds a session that is ending. */
 void sessions_load(struct tree *tree);
 
 /* ---- tree_command.c, tree.c ---- */
 
-/* Unpacks and judges all that can be judged without the tree but for its level; ERR_MALFORMED. *out
- * (wire_free) may be set even so, when it says at least whose command it is; NULL if not. */
+/* Unpacks a command and runs all checks that need only the feature level. ERR_MALFORMED. Even then *out is set (release
+ * it with wire_free) if the command's session is known; else it is NULL. */
 enum err tree_command_decode(const uint8_t *bytes, size_t len, uint32_t feature_level,
                              Wire__Command **out);
 void tree_state_store(struct tree *tree);

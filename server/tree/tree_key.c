@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keys of the rows; tree_node.h lists them. Called by all of the tree.
+ * Builds the keys of the rows that tree_node.h lists.
  */
 #include <string.h>
 
-/* Compiled in: names and keys are short, and a call costs as much as their hash. */
+/* Inline the hash: names and keys are short, so a call would cost as much as hashing them. */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Feature levels (docs/consensus.md, "Feature levels"): which one a packed command needs, and how the
- * tree comes to a higher one. Asked by tree_command.c, and by the conductor before a command goes to
- * the log.
+ * Feature levels (docs/consensus.md, "Feature levels"): finds the level that a packed command needs, and raises the
+ * level of the tree.
  *
- * The unpacked command does not tell which fields were in the bytes. A field may be written with its
- * default value: a replica that does not know the field refuses it as unknown, one that knows it sees
- * no difference to a missing field, and their trees would differ. So the bytes are looked at: a message
- * is a run of fields, each a number (varint of `field << 3 | wire type`) and a value.
+ * The check reads the packed bytes, because an unpacked command does not show which fields were present. A field may be
+ * encoded with its default value. An older replica would refuse it as unknown, a newer one would treat it as absent,
+ * and their trees would diverge. A packed message is a sequence of fields, each a tag (varint of `field << 3 | wire
+ * type`) and a value.
  */
 #include <string.h>
 
@@ -21,12 +20,12 @@ enum wire_type {
     TYPE_32_BITS = 5,
 };
 
-/* Fields that an operation, or what is around it, did not have from the start. */
+/* Fields that were added later to an operation or to the messages around it. */
 struct news {
     const ProtobufCMessageDescriptor *message;
     uint32_t level;
-    uint32_t field; /* this one and all above */
-    uint64_t value; /* not 0: only this field, and of it the values from this one on */
+    uint32_t field; /* this field number and all higher ones */
+    uint64_t value; /* if not 0: only this field, with this value or higher */
 };
 
 static const struct news news[] = {
@@ -98,7 +97,7 @@ static bool skip(struct run *run, uint64_t len)
     return true;
 }
 
-/* The next field; false at the end, and where the bytes are no message. */
+/* Reads the next field. False at the end, or if the bytes are malformed. */
 static bool take_field(struct run *run, struct field *out)
 {
     uint64_t value = 0;
@@ -185,7 +184,7 @@ bool level_is_valid(const void *message)
     return op->level != 0;
 }
 
-/* The state row has no part in the digest, so the level goes in by itself. */
+/* The state row is not part of the digest, so the level is added to the digest explicitly. */
 enum err tree_level_raise(struct apply *apply, const void *message)
 {
     const Wire__FeatureLevelOp *op = message;

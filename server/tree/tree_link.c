@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Hard links: files with several names. Handed operations by tree_apply.c; called by tree_node.c for the rows
- * of such files, and by tree_dir.c and tree_rename.c when a name goes.
+ * Hard links: files with several names.
  *
- * A file with one name is one row, which lies under that name. With the second name it moves, as it is, to an
- * 'F' row under its number, and the 'N' row of each name only leads there. When the last but one name goes,
- * it moves back. So nobody pays who has no links, and all else that belongs to a file (large data, attributes,
- * ACL, locks) stays where it is: it lies under the number anyway.
+ * A file with one name is a single row, stored under that name. When it gets a second name, the row moves unchanged to
+ * an 'F' row under its ino, and the 'N' row of each name only points there. When one name is left, the row moves back.
+ * So files without links pay nothing. Large data, attributes, ACL and locks are keyed by ino and never move.
  *
  * Invariants:
- *   1. A file has an 'F' row exactly while it has more than one name. Then its 'P' row is empty, and
- *      each name has a 'P' row of its own.
- *   2. Only a node that can have no children has several names: else a directory could have two parents.
- *   3. All names of a file lie below the same quotas, and go with the same session or with none.
+ *   1. A file has an 'F' row exactly while it has more than one name. Then its 'P' row is empty, and each name has a
+ *      'P' row of its own.
+ *   2. Only a node that cannot have children has several names; else a directory could have two parents.
+ *   3. All names of a file lie below the same quotas, and end with the same session or with none.
  */
 #include <string.h>
 
@@ -20,7 +18,7 @@
 #include "common/version.h"
 #include "server/tree/tree_operation.h"
 
-#define LINK_FORMAT 3u /* beside those of a node in tree_node.c */
+#define LINK_FORMAT 3u /* must differ from the node formats in tree_node.c */
 
 enum link_offset {
     LINK_VERSION_OF_FORMAT = 0,
@@ -94,7 +92,7 @@ static void add_link(struct tree *tree, uint64_t parent, const uint8_t *name, si
     CHECK(buffer_append(&tree->link_bytes, name, len) == ERR_OK);
 }
 
-/* What a 'P' row of a name says stands in its key. */
+/* The 'P' row of a name has all its information in the key. */
 static bool gather_name(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                         size_t value_len)
 {
@@ -120,7 +118,7 @@ size_t link_names(struct tree *tree, const struct node *node)
         add_link(tree, node->attr.parent, node->name.bytes, node->name.len);
     }
     CHECK_OP(tree->links.len, ==, node->attr.links * sizeof(struct link_name));
-    for (size_t i = 0; i < node->attr.links; i++) { /* which lie where they stay by now */
+    for (size_t i = 0; i < node->attr.links; i++) { /* link_bytes no longer moves */
         struct link_name *link = (struct link_name *)(void *)tree->links.data + i;
         link->name.bytes = tree->link_bytes.data + at;
         at += link->name.len;
@@ -165,7 +163,7 @@ static bool gather_first(void *arg, const uint8_t *key, size_t key_len, const ui
     return false;
 }
 
-/* The first name of a file that has several, of those whose keys begin with so much of `from`. */
+/* The first name of a hard-linked file whose key shares prefix_len bytes with `from`. */
 static struct link_name first_name(struct tree *tree, const struct row_key *from, size_t prefix_len)
 {
     struct link_name first;
@@ -222,11 +220,11 @@ bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node 
         return false;
     }
     if (!node_is_linked(&out->attr)) {
-        /* Before, a file that had another name by now counted as what its create has made. */
+        /* Below FEATURE_LINKS, a file counts as the result of its create even after a rename. */
         bool is_first = tree->feature_level < FEATURE_LINKS || out->attr.moved == 0;
         return (out->attr.czxid == zxid && is_first) || out->attr.moved == zxid;
     }
-    /* The name with which a file was made is the one that no later entry gave it. */
+    /* The name that a file was created with has `moved` 0. */
     uint64_t moved = out->attr.czxid == zxid ? 0 : zxid;
     count = link_names(tree, out);
     for (size_t i = 0; i < count && out->attr.moved != moved; i++) {
@@ -235,9 +233,9 @@ bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node 
     return out->attr.moved == moved;
 }
 
-/* ---- a name comes ---- */
+/* ---- adding a name ---- */
 
-/* Gives the node, which was loaded by one of its names, this one more. */
+/* Adds a name to a node that was loaded by one of its existing names. */
 static void add_name(struct tree *tree, struct node *node, uint64_t parent, struct node_name name,
                      uint64_t zxid)
 {
@@ -255,9 +253,9 @@ static void add_name(struct tree *tree, struct node *node, uint64_t parent, stru
     node_store(tree, node);
 }
 
-/* ---- a name goes ---- */
+/* ---- removing a name ---- */
 
-/* The file has one name left, and lies there from now on. */
+/* Moves a file back under its only remaining name. */
 static void move_back(struct tree *tree, struct node *node)
 {
     uint64_t ino = node->attr.ino;
@@ -314,8 +312,8 @@ bool link_is_valid(const void *message)
     return address_is_valid(op->at) && address_is_valid(op->to);
 }
 
-/* As Linux does with fs.protected_hardlinks: who could not have made such a file for himself may not keep it
- * by a name of his own. */
+/* Like Linux's fs.protected_hardlinks: users may not pin a file by a link unless they could have made such a file
+ * themselves. */
 static bool may_be_linked_by(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who)
 {
@@ -329,7 +327,7 @@ static bool may_be_linked_by(struct tree *tree, const struct node_attr *attr,
             access_check(tree, attr, who, ACCESS_READ | ACCESS_WRITE) == ERR_OK);
 }
 
-/* Whether the node at `from` may have the name `to`, in a directory that is there. */
+/* Checks that the node at `from` may get the name `to`, whose directory exists. */
 static enum err check(struct apply *apply, const struct place *from, const struct place *to)
 {
     const struct node_attr *attr = &from->node->attr;
@@ -357,12 +355,12 @@ static enum err check(struct apply *apply, const struct place *from, const struc
     return err == ERR_OK ? zk_quota_check(apply, &step, 1) : err;
 }
 
-/* A PLAIN node could have children, and be a directory with two parents. It stays the node of whoever made it
- * (`native`): what ZooKeeper clients may do with it they may go on to do. */
+/* Turns a PLAIN node into a FILE; else it could get children and be a directory with two parents. `native` is
+ * unchanged, so ZooKeeper clients keep their access. */
 static void become_file(struct tree *tree, struct node_attr *attr)
 {
     if (attr->kind == NODE_PLAIN) {
-        way_forget(tree); /* It may have ended here, and is not forgotten when a file goes. */
+        way_forget(tree); /* The cached path may end here, and removing a file does not clear it. */
         attr->kind = NODE_FILE;
         attr->face = FACE_BY_CONTENT;
         attr->lifetime = attr->owner != 0 ? attr->lifetime : LIFE_PERSISTENT;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files with several names (tree_link.c). Included by server/tree/tree_*.c only.
+ * Hard links: files with several names. Private to server/tree.
  */
 #ifndef QUORUMFS_TREE_LINK_H
 #define QUORUMFS_TREE_LINK_H
@@ -11,54 +11,54 @@ struct apply;
 
 /* ---- rows ---- */
 
-/* What the 'N' row of such a name says. */
+/* The content of the 'N' row of a hard link. */
 struct link_row {
     enum node_kind kind;
     uint64_t ino;
     uint64_t moved; /* zxid of the entry that gave the file this name; 0: it was made with it */
 };
 
-/* False: the 'N' row is that of a node. */
+/* Returns false if the 'N' row holds a whole node instead of a link. */
 bool link_row_decode(const uint8_t *row, size_t len, struct link_row *out);
 /* Replaces *row by the row of the file, and fills in its attributes under this name. */
 void link_load_attr(struct tree *tree, const struct link_row *link, uint64_t parent,
                     struct buffer *row, struct node_attr *out);
-/* The attributes of a child, whose 'N' row this is. */
+/* Gets the attributes of a child from its 'N' row. */
 void link_child_attr(struct tree *tree, uint64_t parent, const uint8_t *row, size_t len,
                      struct node_attr *out);
-/* Loads a file with several names by the first one, in the order of directories and names. */
+/* Loads a hard-linked file by its first name, ordered by directory and name. */
 void link_load_first(struct tree *tree, uint64_t ino, struct node *out);
 uint64_t link_first_parent(struct tree *tree, uint64_t ino);
-/* Writes the rows of the name by which the node was loaded, or that it shall have. */
+/* Writes the rows for the name that is set in `node`. */
 void link_store_name(struct tree *tree, const struct node *node);
 
 /* ---- names ---- */
 
-/* One of the names of a node, at hand until a node is asked for its names again. */
+/* One name of a node; valid until the next call that lists names. */
 struct link_name {
     uint64_t parent;
     struct node_name name;
 };
 
-/* How many names the node has. */
+/* Lists the node's names for link_name_at and returns their number. */
 size_t link_names(struct tree *tree, const struct node *node);
 const struct link_name *link_name_at(const struct tree *tree, size_t i);
 /* Loads a node by a name that it has in this directory. False: there is no such node. */
 bool link_load_in(struct tree *tree, uint64_t ino, uint64_t parent, struct node *out);
-/* Loads a node by the name that this entry made, or gave it. False: it is not there, or is not known any
- * more; *out may be loaded by another name then. */
+/* Loads a node by the name that the entry `zxid` created or gave it. Returns false if that name is gone or can no
+ * longer be identified; *out may then be loaded by another name. */
 bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node *out);
-/* Takes away the name by which the node was loaded, and with its last name the node. Afterwards attr.links
- * says how many are left, and all else of the node is as it was, or as it is. */
+/* Removes the name by which the node was loaded, and the node if that was its last name. Afterwards attr.links is the
+ * number of names left. The other attributes are current, or the last ones of a removed node. */
 void link_drop(struct apply *apply, struct node *node);
 
 /* ---- tree_ephemeral.c ---- */
 
-/* Whether a node may have another name in `to`. ERR_CROSS_EPHEMERAL if one name would live longer than the
- * node, or than what is made in its directory. Also ERR_EPHEMERAL_CHILDREN, ERR_EPHEMERALS_FULL. */
+/* Checks that a node may get another name in `to`. ERR_CROSS_EPHEMERAL if a name would outlive the node, or other nodes
+ * created in its directory. Also ERR_EPHEMERAL_CHILDREN, ERR_EPHEMERALS_FULL. */
 enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
-/* A node has a name more, or has lost one that was not its last. */
+/* Updates the session's count when a node gains a name, or loses a name other than its last. */
 void ephemeral_name_added(struct tree *tree, const struct node_attr *attr);
 void ephemeral_name_removed(struct tree *tree, const struct node_attr *attr);
 

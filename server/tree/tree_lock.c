@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Locks of the whole ensemble: flock, byte ranges and semaphores. Handed operations by tree_apply.c
- * and the ends of sessions by tree_session.c; hands what becomes free to tree_lock_grant.c. The rows are
- * tree_lock_row.c's.
+ * Ensemble-wide locks: flock, byte ranges and semaphores.
  *
- * The queue is fair: who asks is put behind those that wait for what it asks for, unless it holds
- * something on the node already (behind one who waits for that, both would wait for ever).
+ * The queue is fair: a request waits after earlier conflicting requests. An owner that already holds a lock on the node
+ * skips the queue, because queueing after a request that waits for that lock would deadlock.
  *
  * Invariants:
- *   1. No two locks of different owners that are held on bytes in common are other than reads; in
- *      LOCK_SLOTS a lock is granted only while fewer than its `end` others are held.
- *   2. The locks of one owner that are held do not overlap, and equal ones do not touch.
- *   3. After an entry nobody waits whom nothing is in the way of.
+ *   1. Overlapping held locks of different owners are all read locks. In LOCK_SLOTS, a lock is granted only while fewer
+ *      than its `end` others are held.
+ *   2. The held locks of one owner do not overlap, and those of the same type are not adjacent.
+ *   3. After each entry, every waiting request is blocked.
  */
 #include <stdlib.h>
 
@@ -54,12 +52,12 @@ void lock_list_read(struct tree *tree, struct lock_set set, enum lock_state stat
     lock_each(tree, set, state, gather, &reading);
 }
 
-/* ---- who is in the way ---- */
+/* ---- conflicts ---- */
 
 struct search {
     const struct tree_lock *wanted;
     bool is_flock;
-    uint64_t bearable; /* so many are not in the way yet */
+    uint64_t bearable; /* number of conflicts still tolerated (free slots) */
     struct tree_lock found;
     bool is_found;
 };
@@ -76,7 +74,7 @@ static bool look(void *arg, const struct tree_lock *lock)
         }
         search->bearable--;
     }
-    /* An flock that is held for reading has only such ones beside it. */
+    /* If one flock is shared, all are, so a reader can stop here. */
     return !search->is_flock || lock->type == LOCK_WRITE || search->wanted->type == LOCK_WRITE;
 }
 
@@ -87,7 +85,7 @@ static bool stop_at_first(void *arg, const struct tree_lock *lock)
     return false;
 }
 
-/* Whether it holds a lock of the set. */
+/* True if the owner holds a lock of the set. */
 static bool lock_holds_any(struct tree *tree, struct lock_set set, const struct tree_lock *owner)
 {
     bool is_found = false;
@@ -96,7 +94,7 @@ static bool lock_holds_any(struct tree *tree, struct lock_set set, const struct 
     return is_found;
 }
 
-/* Looks at the locks that are held. */
+/* Searches the held locks for a conflict. */
 static bool search_holders(struct tree *tree, struct lock_set set, struct search *search)
 {
     search->is_flock = set.space == LOCK_FLOCK;
@@ -107,7 +105,7 @@ static bool search_holders(struct tree *tree, struct lock_set set, struct search
     return search->is_found;
 }
 
-/* Whether `wanted` has to wait, for one who holds a lock or for one who waits already. */
+/* True if `wanted` has to wait for a held lock or for an earlier request. */
 static bool is_blocked(struct tree *tree, struct lock_set set, const struct tree_lock *wanted)
 {
     struct search search = {.wanted = wanted};
@@ -121,16 +119,16 @@ static bool is_blocked(struct tree *tree, struct lock_set set, const struct tree
     return search.is_found;
 }
 
-/* ---- taking and giving ---- */
+/* ---- acquiring and releasing ---- */
 
-/* Whether two locks of one owner become one. */
+/* True if two ranges overlap or are adjacent. */
 static bool touches(const struct tree_lock *a, const struct tree_lock *b)
 {
     return lock_overlaps(a, b) || (a->end != UINT64_MAX && a->end + 1 == b->start) ||
            (b->end != UINT64_MAX && b->end + 1 == a->start);
 }
 
-/* What is left of `old` on both sides of the bytes that are another lock now. */
+/* Stores the parts of `old` before and after the range `taken`. */
 static void store_rest(struct tree *tree, struct lock_set set, const struct tree_lock *old,
                        const struct tree_lock *taken)
 {
@@ -220,7 +218,7 @@ static enum err cancel(struct apply *apply, struct lock_set set, uint64_t ticket
     return ERR_CANCELED;
 }
 
-/* Whom the kernel of its host has not checked needs to be able to read the node. */
+/* An untrusted client needs read permission on the node. */
 static enum err check_access(struct apply *apply, uint64_t ino)
 {
     struct tree_address address = {.ino = ino};
@@ -278,7 +276,8 @@ enum err tree_lock(struct apply *apply, const void *message)
         return cancel(apply, set, op->cancel);
     }
     if (wanted.type == LOCK_NONE) {
-        wanted.end = set.space == LOCK_SLOTS ? UINT64_MAX : wanted.end; /* whatever it took */
+        /* Whatever slot count it was acquired with. */
+        wanted.end = set.space == LOCK_SLOTS ? UINT64_MAX : wanted.end;
         lock_place(apply->tree, set, wanted);
         lock_grant(apply, set);
         return ERR_OK;
@@ -288,7 +287,7 @@ enum err tree_lock(struct apply *apply, const void *message)
     return err == ERR_OK ? acquire(apply, set, &wanted, op->wait) : err;
 }
 
-/* ---- taking back ---- */
+/* ---- undo ---- */
 
 struct asked {
     uint64_t zxid;
@@ -357,8 +356,8 @@ static bool gather_found(void *arg, struct lock_set set, enum lock_state state, 
     return of_session->found.len < of_session->bytes_max;
 }
 
-/* All, if one entry can bear them; else the first ones. Of those what it waits for goes first, or what it
- * holds would be given to itself. */
+/* Collects the session's locks, or the first batch if there are too many for one entry. Batches take waiting requests
+ * before held locks; else the session would be granted its own lock. */
 static void gather_session(struct tree *tree, struct of_session *of_session)
 {
     bool waits_only = of_session->waits_only;
@@ -397,8 +396,8 @@ bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only)
     for (size_t i = 0; i < count; i++) {
         lock_remove(apply->tree, found[i].set, found[i].state, &found[i].which);
     }
-    /* One look at those that wait for each node, however many owners the session had there. Before that
-     * level it was one for each run of locks of one node. */
+    /* Sort, so that each node's queue is examined once, however many owners the session had there. Below that level it
+     * is examined once per run of locks on the same node. */
     if (count > 1 && apply->tree->feature_level >= FEATURE_ZOOKEEPER) {
         qsort(found, count, sizeof(*found), compare_sets);
     }
@@ -463,8 +462,8 @@ static bool stop(void *arg, const struct tree_lock *lock)
     return false;
 }
 
-/* A session is the zxid of its first entry: a grant below it was that of an earlier session. Which of the
- * locks it was does not matter, as a lock that is changed gets another zxid. */
+/* A session's id is the zxid of its first entry, so a smaller fence belongs to an earlier session. Any lock of the
+ * session will do, because changing a lock gives it a new zxid. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence)
 {
     bool has_one = false;
@@ -476,7 +475,7 @@ bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_
     return has_one && fence > session;
 }
 
-/* What is looked for: a lock of this session. */
+/* State of a search for a lock of this session. */
 struct party {
     uint64_t session;
     bool is_found;

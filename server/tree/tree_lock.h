@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of locks share beside their rows, and what they do for the rest of the tree.
+ * Functions that the lock modules share, and their interface to the rest of the tree.
  */
 #ifndef QUORUMFS_TREE_LOCK_H
 #define QUORUMFS_TREE_LOCK_H
@@ -32,48 +32,47 @@ const struct tree_lock *lock_list_at(const struct buffer *list, size_t i);
 void lock_list_read(struct tree *tree, struct lock_set set, enum lock_state state, size_t max,
                     struct buffer *list);
 
-/* The owner's lock on these bytes is `wanted` from now on; LOCK_NONE: it has none. */
+/* Sets the owner's lock on this range to `wanted`; LOCK_NONE unlocks the range. */
 void lock_place(struct tree *tree, struct lock_set set, struct tree_lock wanted);
 
 /* ---- tree_lock_spans.c ---- */
 
-/* Some of the locks of a list, by their bytes: one that is in the way of another is found without a
- * look at all of them. */
+/* An interval tree over a subset of a list of locks. It finds a conflicting lock without scanning the list. */
 struct lock_spans {
     const struct buffer *list; /* must not change */
     struct span_place *places; /* by start */
-    uint32_t *place_of;        /* by place in the list */
-    struct span_node *writes;  /* the two trees: of writes, and of all */
+    uint32_t *place_of;        /* index in the list to index in `places` */
+    struct span_node *writes;  /* one tree of the write locks, one of all */
     struct span_node *all;
     size_t leaves;
 };
 
-/* None of them is in it yet. */
+/* Initialises an empty subset of `list`. */
 void lock_spans_init(struct lock_spans *spans, const struct buffer *list);
 void lock_spans_done(struct lock_spans *spans);
 void lock_spans_add(struct lock_spans *spans, size_t i);
 void lock_spans_remove(struct lock_spans *spans, size_t i);
-/* One that is in the way of `wanted` and that has a zxid below this one; false: there is none. */
+/* Finds a lock that conflicts with `wanted` and has a zxid less than `below`. False: there is none. */
 bool lock_spans_find(const struct lock_spans *spans, const struct tree_lock *wanted, uint64_t below,
                      size_t *out);
 
 /* ---- tree_lock_grant.c, tree_lock_deadlock.c ---- */
 
-/* Those that wait and that nothing is in the way of have their locks from now on. */
+/* Grants all waiting requests that are no longer blocked. */
 void lock_grant(struct apply *apply, struct lock_set set);
 
-/* Whether somebody whom `wanted`, a range, would wait for waits for its owner, over whatever others. */
+/* True if waiting for the range `wanted` would close a cycle of waiting owners. */
 bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_lock *wanted);
 
 /* ---- for the rest of the tree ---- */
 
-/* Whether the session still has a lock on the node, and had it when `fence` granted one. */
+/* True if the session still holds a lock on the node and already existed when `fence` was granted. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence);
-/* The session of the command gives back what its entry `zxid` has asked for, whether it waits or has it.
- * False: that is not there any more, or the same owner has changed it since, or had some of it before. */
+/* Withdraws the waiting request or held lock that the command's session asked for in entry `zxid`. Returns false if it
+ * is gone, or if its owner has changed it since or held part of the range before. */
 bool tree_lock_undo(struct apply *apply, uint64_t ino, enum lock_space space, uint64_t zxid);
-/* The end of the session: its locks go to those that wait for them. Returns whether it has more than go in
- * one entry. */
+/* Releases the locks of an ending session and grants them to waiters. Returns true if locks remain for a later
+ * entry. */
 bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only);
 
 #endif

@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whether one more who waits for a range would wait for ever. Asked by tree_lock.c.
+ * Deadlock detection for byte-range locks.
  *
- * From the wanted range over those who are in its way, to what they wait for, and so on. The locks of a
- * node are read once, and one that was found in somebody's way is not looked at again: its owner is
- * known. So thousands of locks cost little more than their reading.
+ * The search goes from the wanted range to the owners that block it, then to the ranges that they wait for, and so on.
+ * The locks of each node are read once. A blocking lock is visited only once, because its owner is then known. So
+ * thousands of locks cost little more than reading them.
  */
 #include <stdlib.h>
 
 #include "common/check.h"
 #include "server/tree/tree_lock.h"
 
-#define OWNERS_MAX   1024u /* whose waits are looked at; beyond: there is no deadlock */
+#define OWNERS_MAX   1024u /* owners examined; beyond this, no deadlock is assumed */
 #define OWNERS_SLOTS 4096u /* a power of two */
 
-/* The locks of a node, but for those that were found. */
+/* The locks of a node. Visited locks are removed from the spans. */
 struct node_locks {
     struct node_locks *next;
     struct lock_set set;
@@ -26,12 +26,12 @@ struct node_locks {
 
 struct deadlock {
     struct tree *tree;
-    const struct tree_lock *wanted; /* its owner is looked for */
+    const struct tree_lock *wanted; /* reaching its owner means a deadlock */
     bool is_found;
     struct node_locks *nodes;
     size_t owner_count;
-    struct tree_lock owners[OWNERS_MAX]; /* of which only the owner counts */
-    uint16_t slots[OWNERS_SLOTS];        /* 1 + place of an owner, by its hash; 0: free */
+    struct tree_lock owners[OWNERS_MAX]; /* only session and owner are used */
+    uint16_t slots[OWNERS_SLOTS];        /* hash table: 1 + index in `owners`; 0: free */
 };
 
 static void read_all(struct tree *tree, struct lock_set set, enum lock_state state,
@@ -120,7 +120,7 @@ static const struct tree_lock *find(const struct buffer *list, const struct tree
     return count == 0 ? NULL : bsearch(wanted, list->data, count, sizeof(*wanted), compare);
 }
 
-/* Those that are in the way of a range that waits, or is about to. */
+/* Notes the owners that block a waiting or new range request. */
 static void look_at_wait(struct deadlock *deadlock, struct node_locks *node,
                          const struct tree_lock *wanted)
 {

@@ -1,21 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which of the waiting locks are granted. Called by tree_lock.c whenever something may have become free.
+ * Grants waiting lock requests after a lock may have become free.
  *
- * Locks are given in the order in which they were asked for, and after each it may be the turn of one
- * who asked earlier. All in one entry, which holds up the loop of every replica: so what is held and who
- * waits is read once for many, not once for each. Only the first few of the queue are read, and more
- * when these are done: mostly a lock goes from one to the next.
+ * Requests are granted in arrival order, and each grant may unblock an earlier request. All grants happen in one entry,
+ * which blocks the event loop of every replica. So the held locks and the queue are read once for many grants. Only the
+ * head of the queue is read at first, and more when that is used up, because a lock usually passes to just one waiter.
  */
 #include <stdlib.h>
 
 #include "common/check.h"
 #include "server/tree/tree_lock.h"
 
-#define FIRST_WAITS 2u /* that are read */
-#define MORE_WAITS  4u /* times as many in the next round */
+#define FIRST_WAITS 2u /* requests read in the first round */
+#define MORE_WAITS  4u /* growth factor per round */
 
-/* `holds`: its owner has something of the set already. */
+/* Grants a waiting request. `holds`: its owner already holds a lock of the set. */
 static void give(struct apply *apply, struct lock_set set, struct tree_lock lock, bool holds)
 {
     struct tree_grant told = {.session = lock.session, .ino = set.ino, .ticket = lock.zxid};
@@ -34,7 +33,7 @@ static void give(struct apply *apply, struct lock_set set, struct tree_lock lock
 
 /* ---- flock and semaphores: all locks of the set are on the same bytes ---- */
 
-/* What is held; of an flock it is enough to know of two, which are reads. */
+/* Summary of the held locks. For flock, counting stops at two, which must both be shared. */
 struct holders {
     uint64_t count;
     uint64_t count_max;
@@ -60,8 +59,8 @@ static bool is_blocked(const struct holders *holders, struct lock_set set, bool 
     return others > 0 && (holders->type == LOCK_WRITE || wanted->type == LOCK_WRITE);
 }
 
-/* Looks at the first `max` that wait, until one is blocked: then all behind it are. Returns whether there
- * may be more. */
+/* Grants the first `max` waiting requests, stopping at a blocked one, which blocks all later ones. Returns true if more
+ * may be grantable. */
 static bool grant_whole(struct apply *apply, struct lock_set set, size_t max, struct buffer *waits)
 {
     struct holders holders = {.count_max = set.space == LOCK_SLOTS ? UINT64_MAX : 2};
@@ -87,17 +86,17 @@ static bool grant_whole(struct apply *apply, struct lock_set set, size_t max, st
 
 /* ---- ranges ---- */
 
-/* What is known of an owner while a list is gone through. */
+/* The state of an owner during one pass over a list. */
 struct owner {
     bool holds;
     bool writes;
-    bool is_blocked; /* with a range that it asked for earlier */
+    bool is_blocked; /* an earlier request of this owner is blocked */
 };
 
 /* The owners of the locks of a list. */
 struct owners {
     struct owner *owners;
-    uint32_t *of; /* by place in the list */
+    uint32_t *of; /* index in the list to index in `owners` */
 };
 
 struct owned {
@@ -161,8 +160,8 @@ static bool look_at_own(void *arg, const struct tree_lock *held)
     return !own->turns;
 }
 
-/* Whether with this range it may be the turn of one who asked earlier: of its owner, who will be behind
- * nobody any more, or of somebody who may then read what the owner writes now. */
+/* True if this grant may unblock an earlier request. That is either the owner's own, since a holder skips the queue, or
+ * a reader's, since the grant downgrades a write lock. */
 static bool opens_way(struct tree *tree, struct lock_set set, const struct tree_lock *wanted,
                       const struct owner *owner)
 {
@@ -185,7 +184,7 @@ static bool stop_at_wait(void *arg, struct lock_set set, enum lock_state state, 
     return false;
 }
 
-/* One owner alone has all bytes, and waits for none: so nobody who waits can have any. */
+/* True if one owner has a write lock on the whole file and waits for no range, so that no request can be granted. */
 static bool is_taken_whole(struct tree *tree, const struct buffer *held)
 {
     const struct tree_lock *first = NULL;
@@ -202,14 +201,14 @@ static bool is_taken_whole(struct tree *tree, const struct buffer *held)
     return !waits;
 }
 
-/* Looks at those behind the first `held_count` of the list, which are held, in the order in which they
- * asked. Returns whether to begin anew: it may be the turn of one that was blocked. */
+/* The list has `held_count` held locks, then waiting requests in arrival order. Grants those that are not blocked.
+ * Returns true if the caller must start over, because a skipped request may now be grantable. */
 static bool grant_of_list(struct apply *apply, struct lock_set set, const struct buffer *locks,
                           size_t held_count)
 {
     struct owners owners;
     struct lock_spans held;
-    struct lock_spans before; /* of those that are blocked, and so in the way of those behind */
+    struct lock_spans before; /* blocked requests, which block later ones */
     bool is_again = false;
 
     owners_init(&owners, locks);
@@ -247,7 +246,7 @@ static bool stop_at_lock(void *arg, const struct tree_lock *lock)
     return false;
 }
 
-/* As grant_whole, but behind one that is blocked there may be others that are not. */
+/* Like grant_whole, but a blocked request does not block all later ones. */
 static bool grant_ranges(struct apply *apply, struct lock_set set, size_t max, struct buffer *locks)
 {
     size_t held_count = 0;
@@ -256,7 +255,7 @@ static bool grant_ranges(struct apply *apply, struct lock_set set, size_t max, s
 
     lock_each(apply->tree, set, LOCK_WAITS, stop_at_lock, &has_waits);
     if (!has_waits) {
-        return false; /* as mostly: what is held is not looked at */
+        return false; /* the usual case: no need to read the held locks */
     }
     lock_list_read(apply->tree, set, LOCK_HELD, SIZE_MAX, locks);
     held_count = lock_list_count(locks);

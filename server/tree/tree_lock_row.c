@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rows of locks. Called by tree_lock*.c; hands on to the kv.
+ * Stores locks as rows.
  *
  * Invariants:
- *   1. Every 'L' row has one 'K' row, by which the end of a session finds it, and the other way round.
- *   2. The count of a session is the number of its 'K' rows; without any it has no row.
- *   3. No row of the set of a lock_front lies before its `from`.
+ *   1. 'L' and 'K' rows correspond one to one. The end of a session finds its locks by the 'K' rows.
+ *   2. A session's count is the number of its 'K' rows. A count of 0 has no row.
+ *   3. No row of a lock_front's set lies before its `from`.
  */
 #include "server/tree/tree_lock_row.h"
 
@@ -126,8 +126,8 @@ static struct row_key key_of_index(struct lock_set set, enum lock_state state,
 
 /* ---- where the rows of a set begin ---- */
 
-/* A lock that goes from one to the next leaves a removed row behind each time, and a scan from the
- * prefix on would pass over all of them: until the store has written them, and for longer. */
+/* A lock_front remembers the first live row of a set. Each handover of a lock leaves a tombstone. A scan from the
+ * prefix would have to skip all of them, even for some time after the store has flushed them. */
 
 static struct lock_front *front_of(struct tree *tree, enum lock_state state)
 {
@@ -156,7 +156,7 @@ static void front_note(struct lock_front *front, const struct row_key *stored)
 }
 
 struct visit {
-    struct lock_front *front; /* learns the first row; NULL: has learnt it, or need not */
+    struct lock_front *front; /* records the first row; NULL: done or not needed */
     lock_fn *each;
     void *arg;
 };
@@ -190,7 +190,7 @@ void lock_each(struct tree *tree, struct lock_set set, enum lock_state state, lo
     }
     from = front->from;
     row_scan(tree, &from, prefix.len, visit_lock, &visit);
-    if (visit.front != NULL) { /* There is none: the one that is stored next is the first. */
+    if (visit.front != NULL) { /* The set is empty: the next stored row is the first. */
         front->from = prefix;
         key_append_be64(&front->from, UINT64_MAX);
     }

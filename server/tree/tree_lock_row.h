@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rows of locks. Included by tree_lock.h.
+ * The rows that store locks. Include it through tree_lock.h.
  */
 #ifndef QUORUMFS_TREE_LOCK_ROW_H
 #define QUORUMFS_TREE_LOCK_ROW_H
@@ -17,36 +17,36 @@ enum lock_state {
     LOCK_WAITS = 'w',
 };
 
-/* Calls each() until it returns false: those held in order of (session, owner, start), those that wait
- * in order of their tickets. */
+/* Calls each() until it returns false. Held locks come in order of (session, owner, start), waiting requests in order
+ * of their tickets. */
 typedef bool lock_fn(void *arg, const struct tree_lock *lock);
 void lock_each(struct tree *tree, struct lock_set set, enum lock_state state, lock_fn *each,
                void *arg);
-/* Those held by one owner, by start. */
+/* Visits the locks that one owner holds, by start. */
 void lock_each_of_owner(struct tree *tree, struct lock_set set, const struct tree_lock *owner,
                         lock_fn *each, void *arg);
-/* Those held by all owners of a session. */
+/* Visits the locks that any owner of a session holds. */
 void lock_each_of_holder(struct tree *tree, struct lock_set set, uint64_t session, lock_fn *each,
                          void *arg);
-/* All of a session, held and waited for, on whatever nodes. */
+/* Visits all held locks and waiting requests of a session, on all nodes. */
 typedef bool lock_of_session_fn(void *arg, struct lock_set set, enum lock_state state,
                                 uint64_t owner, uint64_t start_or_ticket);
 void lock_each_of_session(struct tree *tree, uint64_t session, lock_of_session_fn *each, void *arg);
-/* The ranges that one owner waits for, on whatever nodes. */
+/* Visits the ranges that one owner waits for, on all nodes. */
 void lock_each_range_wait(struct tree *tree, const struct tree_lock *owner,
                           lock_of_session_fn *each, void *arg);
-/* Whether it holds or waits for anything at all. */
+/* True if the owner holds or waits for any lock. */
 bool lock_owner_is_known(struct tree *tree, const struct tree_lock *owner);
 bool lock_load(struct tree *tree, struct lock_set set, enum lock_state state,
                const struct tree_lock *which, struct tree_lock *out);
 void lock_store(struct tree *tree, struct lock_set set, enum lock_state state,
                 const struct tree_lock *lock);
-/* It is there. */
+/* The lock must exist. */
 void lock_remove(struct tree *tree, struct lock_set set, enum lock_state state,
                  const struct tree_lock *lock);
-/* Counts all for tree_lock_count, at the start. */
+/* Counts all locks at startup, for tree_lock_count. */
 void locks_load(struct tree *tree);
-/* Held and waited for by the session. */
+/* The number of locks that the session holds or waits for. */
 uint64_t lock_count(struct tree *tree, uint64_t session);
 
 #endif

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which lock is in the way of another one, for thousands of them at once. Asked by tree_lock_grant.c
- * and tree_lock_deadlock.c.
+ * An interval tree that finds conflicts among thousands of locks.
  *
- * The locks of the list lie in order of their first bytes below a binary tree, that says for each part
- * of them how far they reach and which was the first. So a part that ends before the wanted bytes, or
- * came later, is passed over as a whole. A read is looked for among the writes only.
+ * The locks are the leaves of a binary tree, sorted by start. Each node has the highest end and the lowest zxid of its
+ * subtree. A search skips a subtree that ends before the wanted range or is too new. A read request searches only the
+ * write locks.
  *
- * Invariant: the children of node i are 2i and 2i + 1, the leaves are the nodes from `leaves` on, and
- * a leaf whose lock is not in the tree has no zxid.
+ * Invariant: the children of node i are 2i and 2i + 1, and the leaves start at index `leaves`. The leaf of a lock that
+ * is not in the tree has NO_ZXID.
  */
 #include <stdlib.h>
 
@@ -24,8 +23,8 @@ struct span_place {
 };
 
 struct span_node {
-    uint64_t end;  /* the last byte of those below it */
-    uint64_t zxid; /* the lowest of them; NO_ZXID: there are none */
+    uint64_t end;  /* highest end in the subtree */
+    uint64_t zxid; /* lowest zxid in the subtree; NO_ZXID: it is empty */
 };
 
 static int compare(const void *a, const void *b)
@@ -116,7 +115,7 @@ void lock_spans_remove(struct lock_spans *spans, size_t i)
     set_lock(spans, i, (struct span_node){.zxid = NO_ZXID});
 }
 
-/* The node behind `i` and all below it, in order; ROOT: there is none. */
+/* The next node in order after the subtree of `i`; ROOT: there is none. */
 static size_t node_behind(size_t i)
 {
     while (i % 2 != 0 && i != ROOT) {
@@ -140,7 +139,7 @@ bool lock_spans_find(const struct lock_spans *spans, const struct tree_lock *wan
         if (!is_none) {
             const struct span_place *place = &spans->places[i - spans->leaves];
             if (place->start > wanted->end) {
-                return false; /* as all behind it */
+                return false; /* all later locks start after the range too */
             }
             if (lock_is_in_the_way(lock_list_at(spans->list, place->i), wanted)) {
                 *out = place->i;

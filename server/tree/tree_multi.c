@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Several changes as one: all or none. Handed the operation by tree_apply.c; hands each part to the
- * file that knows it, and takes all back if one fails.
+ * Transactions (multi): applies all parts, or rolls all back if one fails.
  *
- * Invariant: a multi that failed, or waits for its next turn, has changed neither a row, nor a counter, nor the
- * digest, and has told no change.
+ * Invariant: a multi that failed, or waits for its next turn, has changed no row, no counter and not the digest, and
+ * has reported no change.
  */
 #include <stdlib.h>
 
@@ -13,19 +12,20 @@
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_stage.h"
 
-/* Changes of one entry. A part tells of three at most, but for files with several names: a change for each. */
+/* The maximum number of changes in one entry. A part reports at most three, except for a hard-linked file, which gets
+ * one per name. */
 static size_t changes_max(const struct tree *tree)
 {
     return tree->feature_level >= FEATURE_POSIX ? 2u * MULTI_PARTS_LIMIT : 4u * MULTI_PARTS_MAX;
 }
 
-/* Parts that one turn of the loop does: 10 ms. So much long data takes as long as one, and so does it to unpack so
- * many. */
+/* One turn applies TURN_PARTS parts, about 10 ms of work. Writing PART_BYTES of data, or unpacking UNPACKED_PARTS
+ * parts, costs as much as one part. */
 #define TURN_PARTS     500u
 #define PART_BYTES     (4u * KIB)
 #define UNPACKED_PARTS 10u
 
-/* What the tree counts in memory. */
+/* The tree's counters in memory. */
 struct counters {
     uint64_t digest;
     uint64_t next_ino;
@@ -47,7 +47,7 @@ static struct counters counters_of(const struct tree *tree)
     };
 }
 
-/* The counters are those of other rows from now on. */
+/* Sets the counters and drops the caches, because the visible rows have been switched. */
 static void count_as(struct tree *tree, const struct counters *counters)
 {
     tree->digest = counters->digest;
@@ -59,7 +59,7 @@ static void count_as(struct tree *tree, const struct counters *counters)
     tree->locks_held = (struct lock_front){.prefix_len = 0};
     tree->locks_waiting = (struct lock_front){.prefix_len = 0};
     if (tree->quota_count != counters->quota_count) {
-        quotas_load(tree); /* directories with one were removed; no part sets one */
+        quotas_load(tree); /* directories with quotas were removed; no part sets a quota */
     }
 }
 
@@ -79,7 +79,7 @@ enum err multi_as_one(struct apply *apply,
     enum err err = ERR_OK;
 
     if (tree->draft != NULL) {
-        return change(apply, message); /* a part of a transaction, which fails with it */
+        return change(apply, message); /* already in a transaction, which rolls back on failure */
     }
     draft_begin(tree);
     err = change(apply, message);
@@ -93,24 +93,24 @@ enum err multi_as_one(struct apply *apply,
 
 /* ---- turns ---- */
 
-/* How far a transaction is. */
+/* The progress of a transaction. */
 struct progress {
-    size_t tried;       /* parts */
-    struct stage stage; /* that has the first of them */
-    uint32_t unpacked;  /* parts of the stage */
+    size_t tried;       /* number of parts */
+    struct stage stage; /* holds the first parts */
+    uint32_t unpacked;  /* number of stage parts unpacked */
     Wire__MultiOp
-        *staged; /* owned; the newest of these; NULL: the next parts are those of the operation */
-    size_t next; /* in there */
+        *staged; /* owned; the last one unpacked; NULL: continue with the operation's parts */
+    size_t next; /* index of the next part in there */
 };
 
-/* A transaction that waits for its next turn. What it has changed is told in the end. */
+/* A transaction that waits for its next turn. Its changes are reported when it ends. */
 struct multi {
-    struct counters counters; /* with all that was tried */
+    struct counters counters; /* including the parts tried so far */
     struct omap *draft;       /* owned */
     struct progress progress;
 };
 
-/* Gives the tree back to those who read it. */
+/* Suspends the transaction, so that readers see the tree as it was before. */
 static void suspend(struct tree *tree, const struct counters *before,
                     const struct progress *progress)
 {
@@ -121,7 +121,7 @@ static void suspend(struct tree *tree, const struct counters *before,
     count_as(tree, before);
 }
 
-/* Begins, or goes on where the turn before ended. ERR_STAGE_LOST. */
+/* Begins the transaction, or resumes it from the previous turn. ERR_STAGE_LOST. */
 static enum err resume(const struct apply *apply, const Wire__MultiOp *op, struct progress *out)
 {
     struct tree *tree = apply->tree;
@@ -171,7 +171,7 @@ static bool staged_is_valid(const Wire__MultiOp *op, uint32_t level)
     return op->stage == 0 && multi_is_valid(op) && multi_is_of_level(op, level);
 }
 
-/* The parts that lie in the next part of the stage. ERR_MALFORMED. */
+/* Unpacks the transaction parts in the next part of the stage. ERR_MALFORMED. */
 static enum err unpack_staged(struct tree *tree, struct progress *progress)
 {
     const ProtobufCMessageDescriptor *type = &wire__multi_op__descriptor;
@@ -189,7 +189,7 @@ static enum err unpack_staged(struct tree *tree, struct progress *progress)
                : ERR_MALFORMED;
 }
 
-/* ERR_MALFORMED: there is none, or it is no part. */
+/* Gets the next part. ERR_MALFORMED: there is none, or it is invalid. */
 static enum err next_part(struct tree *tree, const Wire__MultiOp *op, struct progress *progress,
                           const Wire__Part **out, size_t *work)
 {
@@ -242,7 +242,7 @@ enum err tree_multi_check(struct apply *apply, const void *message)
     return err;
 }
 
-/* Whether the parts up to now are more than an entry may change. Below FEATURE_LINKS all was taken. */
+/* True if the parts so far change more than one entry may. Below FEATURE_LINKS there is no limit. */
 static bool is_too_much(const struct tree *tree)
 {
     return (tree->feature_level >= FEATURE_LINKS && tree->change_count > changes_max(tree)) ||
@@ -261,8 +261,7 @@ static void take_result(const struct apply *apply, const Wire__Part *part,
         .created = is_ok && result->created,
         .removed = is_ok && result->removed,
         .attr = result->attr,
-        .name =
-            is_ok ? result->name : (struct node_name){.len = 0}, /* else it goes with the rest */
+        .name = is_ok ? result->name : (struct node_name){.len = 0}, /* a rollback frees the name */
         .kind = part->body_case,
     };
     if (out->created && apply->who.zookeeper_len != 0) {
@@ -326,7 +325,7 @@ bool multi_is_valid(const void *message)
     return true;
 }
 
-/* Tries the next part; `result` is zeroed. */
+/* Applies the next part and adds its cost to *work. */
 static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
                         struct progress *progress, struct tree_part *out, size_t *work)
 {
@@ -351,7 +350,7 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
     return result.err;
 }
 
-/* Whether no part is left: a transaction that says that it has fewer is not done in part. */
+/* True if no part is left. A transaction that understates its part count must not be applied partially. */
 static bool is_whole(const Wire__MultiOp *op, const struct progress *progress)
 {
     const Wire__MultiOp *last = progress->staged != NULL ? progress->staged : op;
@@ -360,7 +359,7 @@ static bool is_whole(const Wire__MultiOp *op, const struct progress *progress)
            (last == op || op->n_parts == 0);
 }
 
-/* The results of a transaction that failed, or was too short, at the last part that was tried. */
+/* Sets the results of all other parts after the transaction failed, or its count ran out, at the last tried part. */
 static void take_back(struct tree_part *parts, size_t count, size_t tried)
 {
     for (size_t i = 0; i < count; i++) {
@@ -382,7 +381,7 @@ enum err tree_multi(struct apply *apply, const void *message)
     size_t work = 0;
 
     if (err != ERR_OK) {
-        stage_drop(tree, &progress.stage); /* what there is of it */
+        stage_drop(tree, &progress.stage); /* it may be incomplete */
         return err;
     }
     while (progress.tried < count && err == ERR_OK) {

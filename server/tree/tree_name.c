@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Short names: what a mount shows of a name that is too long for it. Asked by tree_place.c for the nodes that are
- * meant, and by server/native/short_names.c for those that are told.
+ * Short names, which a mount shows instead of names that are too long for it.
  *
- * A short name is the beginning of the name, a tilde and the cookie of the name. The rows of a directory are sorted
- * by cookies, so that the node is found at once, and two names of a directory have the same one only if their
- * hashes collide.
+ * A short name is the start of the name, a tilde and the name's cookie. The rows of a directory are sorted by cookie,
+ * so the node is found directly. Two names in a directory have the same short name only if their hashes collide.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,7 +16,7 @@
 #define COOKIE_DIGITS 16u
 #define TAIL_BYTES    (1u + COOKIE_DIGITS)
 #define HEAD_BYTES    (SHORT_NAME_BYTES_MAX - TAIL_BYTES)
-#define UTF8_REST_MAX 3u /* bytes of a character behind the first one */
+#define UTF8_REST_MAX 3u /* continuation bytes of a character */
 
 size_t tree_name_bytes_max(const struct tree *tree)
 {
@@ -31,14 +29,14 @@ size_t tree_short_name(struct node_name name, char out[static SHORT_NAME_BYTES_M
 
     CHECK_OP(name.len, >, HEAD_BYTES);
     while (head > HEAD_BYTES - UTF8_REST_MAX && (name.bytes[head] & 0xc0u) == 0x80u) {
-        head--; /* not in the midst of a character */
+        head--; /* do not split a character */
     }
     memcpy(out, name.bytes, head);
     (void)snprintf(out + head, TAIL_BYTES + 1, "~%016" PRIx64, tree_cookie(name));
     return head + TAIL_BYTES;
 }
 
-/* False: this is no short name. */
+/* Parses the cookie of a short name. False: `name` is not a short name. */
 static bool take_cookie(const uint8_t *name, size_t len, uint64_t *out)
 {
     *out = 0;

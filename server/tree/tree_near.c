@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whether a node can be read without waiting for the disk. Asked before reads, which may wait for what they need.
+ * Tests whether a node can be read without waiting for the disk, so that a read can be postponed until its rows are in
+ * memory.
  *
- * Each step needs the row of the one before. It is left in tree->walker, with ino NONE if there is none.
+ * Each step needs the node of the previous step. That node is left in tree->walker, with ino NONE if it does not exist.
  */
 #include "server/tree/tree_near.h"
 
@@ -81,7 +82,7 @@ static bool ino_is_near(struct tree *tree, const struct tree_address *at)
                                          : step_to(tree, at->ino));
 }
 
-/* All that is far is fetched at once. */
+/* Checks every row, without stopping early, so that all missing rows are fetched together. */
 static bool rest_is_near(struct tree *tree, const struct node_attr *attr,
                          const struct tree_rest *rest)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whether a node can be read without waiting for the disk.
+ * Tests whether a node is "near": readable without waiting for the disk.
  */
 #ifndef QUORUMFS_TREE_NEAR_H
 #define QUORUMFS_TREE_NEAR_H
@@ -10,17 +10,17 @@
 
 #include "server/tree/tree.h"
 
-/* What a read needs beside the node and all above it. */
+/* The rows that a read needs besides the node and its ancestors. */
 struct tree_rest {
-    uint64_t offset; /* of its data, */
-    uint64_t bytes;  /* so much, or up to the end */
-    bool has_more;   /* its attributes and ACL */
-    bool has_page;   /* its children, as many as a page has, */
-    uint64_t cookie; /* behind this one */
+    uint64_t offset; /* start of the data range */
+    uint64_t bytes;  /* its length; may extend past the end */
+    bool has_more;   /* extended attributes and ACL */
+    bool has_page;   /* one page of children */
+    uint64_t cookie; /* the page starts after this cookie */
 };
 
-/* False: a part is on the disk only, and is fetched now; ask again in the turn for which the store wakes the loop.
- * Missing nodes and wrong addresses are near. */
+/* Returns false, and starts a fetch, if some rows are only on disk. Ask again when the store wakes the event loop.
+ * Missing nodes and invalid addresses count as near. */
 bool tree_is_near(struct tree *tree, const struct tree_address *at, const struct tree_rest *rest);
 
 #endif

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Nodes as rows. The operations load nodes, change their attributes and store them again.
+ * Encodes nodes as rows. The operations load nodes, change their attributes and store them again.
  *
- * A node's row has a fixed layout (ROW_*), then the holder, then the data while it is small. With
- * flags there is a byte for them before the holder, behind it what a flag says is there, and the row
- * is of another format: a row without them is as it was before there were flags. With a writer it is of
- * a third one: the byte is there in any case, and before the holder byte(length) writer. When that was is the mtime; if
- * somebody has set another mtime since, be64(time) comes first, and the row is of a fourth one.
+ * A node's row has a fixed part (ROW_*), optional fields, the holder, and then the data if it is small. The format
+ * determines the optional fields:
+ *     ROW_FORMAT          none
+ *     ROW_FORMAT_FLAGS    a flags byte and the fields that it announces
+ *     ROW_FORMAT_WRITER   as FLAGS (the byte may be 0), then byte(length) writer; the time of writing is the mtime
+ *     ROW_FORMAT_TIMED    as WRITER, with be64(time of writing) before the length, since the mtime was set later
  *
  * Invariants:
- *   1. Data lies in the node's row up to DATA_INLINE_BYTES_MAX bytes, in 'D' rows above, never in
- *      both: data_bytes alone tells where.
- *   2. Every node but the root has a 'P' row that leads to its 'N' row, or says that there are several
- *      (tree_link.c).
+ *   1. Data of up to DATA_INLINE_BYTES_MAX bytes lies in the node's row, longer data in 'D' rows, never in both. So
+ *      data_bytes alone tells where it is.
+ *   2. Every node but the root has a 'P' row that leads to its 'N' row, or says that there are several (tree_link.c).
  *   3. tree->data_bytes is the sum of data_bytes over all nodes.
  */
 #include <stdlib.h>
@@ -24,17 +24,17 @@
 
 #define ROW_FORMAT        1u
 #define ROW_FORMAT_FLAGS  2u
-#define ROW_FORMAT_WRITER 4u /* 3 is that of a name (tree_link.c) */
-#define ROW_FORMAT_TIMED  5u /* with a writer and when that was */
+#define ROW_FORMAT_WRITER 4u /* 3 is the format of a link (tree_link.c) */
+#define ROW_FORMAT_TIMED  5u /* with a writer and the time of writing */
 
-#define WRITER_HEAD_BYTES 9u /* its time, if that is there, and length */
+#define WRITER_HEAD_BYTES 9u /* the optional time and the length */
 
 enum row_flag {
     FLAG_XATTRS = 1,
-    FLAG_WITHIN = 2,       /* be64 of a session is there */
+    FLAG_WITHIN = 2,       /* be64(session) follows */
     FLAGS_LIFETIME = 0x1c, /* an enum node_lifetime */
     FLAG_COUNTS = 32,
-    FLAG_MOVED = 64, /* be64 of a zxid is there, behind that of FLAG_WITHIN */
+    FLAG_MOVED = 64, /* be64(zxid) follows, after the field of FLAG_WITHIN */
     FLAG_ACL = 128,
 };
 
@@ -62,27 +62,26 @@ enum row_offset {
     ROW_AZXID = 104,
     ROW_CREATES = 112,
     ROW_CHILDREN = 120,
-    ROW_SUBDIRS = 128, /* of what has no children: how many names it has beside one */
+    ROW_SUBDIRS = 128, /* if the node cannot have children: links - 1 */
     ROW_OWNER = 136,
     ROW_HOLDER_LEN = 144,
     ROW_HOLDER = 145, /* of ROW_FORMAT */
-    ROW_FLAGS = 145,  /* of ROW_FORMAT_FLAGS; the holder is behind all that they say */
-    ROW_EXTRA = 146,  /* what the flags say is there */
+    ROW_FLAGS = 145,  /* in the other formats, whose holder comes later */
+    ROW_EXTRA = 146,  /* the fields that the flags announce */
 };
 
-/* A mode has 12 bits. The others of ROW_MODE tell more. */
+/* A mode has 12 bits. The other bits of ROW_MODE are flags. */
 enum mode_more {
-    MORE_MAKER =
-        0x8000, /* PLAIN: it is native. Others: it is not, as it was a PLAIN one (tree_link.c) */
+    MORE_MAKER = 0x8000,   /* PLAIN: native; other kinds: not native, once PLAIN (tree_link.c) */
     MORE_FACE = 0x6000,    /* an enum node_face */
     MORE_STAGING = 0x2000, /* of a DIR, which has no face */
-    MORE_BINDS = 0x4000,   /* of a DIR: its mode binds ZooKeeper clients beside its ACL */
+    MORE_BINDS = 0x4000,   /* of a DIR: mode_binds_too */
     MORE_NULL = 0x1000,    /* the data is null */
 };
 
 #define MORE_FACE_SHIFT 13u
 
-/* As in ZooKeeper, what else than a session makes a node go stands in the place of its owner. */
+/* As in ZooKeeper, the owner field also encodes "container" and the time to live. */
 #define OWNER_CONTAINER (1ull << 63)
 #define OWNER_TTL       (0xffull << 56)
 
@@ -128,7 +127,7 @@ static bool has_flags(const uint8_t *row)
     return row[ROW_VERSION_OF_FORMAT] != ROW_FORMAT;
 }
 
-/* How far a byte of flags, and what they say is there, push back what comes next. */
+/* The size of the flags byte and the fields that it announces. */
 static size_t extra_bytes(uint8_t flags)
 {
     size_t numbers = ((flags & FLAG_WITHIN) != 0 ? 1 : 0) + ((flags & FLAG_MOVED) != 0 ? 1 : 0);
@@ -136,7 +135,7 @@ static size_t extra_bytes(uint8_t flags)
     return 1 + numbers * sizeof(uint64_t);
 }
 
-/* That of a file with several names lies with each of them. */
+/* A hard-linked file stores `moved` in the row of each name instead. */
 static uint64_t moved_of(const struct node_attr *attr)
 {
     return node_is_linked(attr) ? 0 : attr->moved;
@@ -160,7 +159,7 @@ static bool has_writer(const uint8_t *row)
            row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED;
 }
 
-/* Where its length is. */
+/* Where the writer's length is. */
 static size_t writer_len_at(const uint8_t *row)
 {
     return writer_at(row) + (row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED ? sizeof(uint64_t) : 0);
@@ -186,7 +185,7 @@ static uint8_t flags_of(const struct node_attr *attr)
                      (unsigned)attr->lifetime << FLAGS_LIFETIME_SHIFT);
 }
 
-/* Gives what begins at `at`, and is `len` bytes long, another length. New bytes are of any value. */
+/* Resizes the `len` bytes at `at` to `new_len`. Added bytes have unspecified values. */
 static void stretch(struct buffer *row, size_t at, size_t len, size_t new_len)
 {
     static const uint8_t zeros[1 + WRITER_HEAD_BYTES + WRITER_BYTES_MAX];
@@ -199,8 +198,7 @@ static void stretch(struct buffer *row, size_t at, size_t len, size_t new_len)
     row->len = at + new_len + behind;
 }
 
-/* Makes room for the flags and what they say is there, or takes it away, and writes them and the
- * format. */
+/* Writes the format, the flags and their fields, resizing the row as needed. */
 static void flags_encode(const struct node_attr *attr, struct buffer *row)
 {
     uint8_t flags = flags_of(attr);
@@ -435,7 +433,7 @@ static struct row_key key_of_node(const struct node *node)
                : key_of_child(node->attr.parent, node->name.bytes, node->name.len);
 }
 
-/* The row still has the mtime from before. */
+/* Saves the time of writing if the mtime is about to change. The row still has the old mtime. */
 static void keep_time_of_writer(const struct node_attr *attr, struct buffer *row)
 {
     int64_t time_ns = get_time(row->data + ROW_MTIME);

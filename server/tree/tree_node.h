@@ -1,47 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rows of the tree, their keys, and nodes in memory. Included by server/tree/tree_*.c only.
+ * The rows of the tree, their keys, and nodes in memory. Private to server/tree.
  *
  * Rows (numbers big-endian):
- *     'N' be64(parent) be64(cookie) name   one node, or a name of a file that has several; the cookie is
- *                                          a hash of the name, so that a listing goes on behind a
- *                                          cookie without any state
+ *     'N' be64(parent) be64(cookie) name   a node, or one name of a hard-linked file; the cookie is a
+ *                                          hash of the name, so a listing can resume after a cookie
+ *                                          without any state
  *     'R'                                  the root, which has no name
- *     'P' be64(ino)                        be64(parent) name of the node: where its row is; empty: it
+ *     'P' be64(ino)                        be64(parent) name: locates the node's row; empty: the node
  *                                          has several names
- *     'P' be64(ino) be64(parent) name      empty: one of those (tree_link.c)
- *     'F' be64(ino)                        a file that has several names
- *     'D' be64(ino)                        its data, when too large for the node's row: the first
- *                                          DATA_CHUNK_BYTES of it
- *     'D' be64(ino) be32(chunk)            a further chunk of it, from 1; what is missing is zeros
- *     'X' be64(ino)                        its stored attributes
- *     'A' be64(ino)                        its ACL
+ *     'P' be64(ino) be64(parent) name      empty: one name of a hard-linked file (tree_link.c)
+ *     'F' be64(ino)                        a hard-linked file
+ *     'D' be64(ino)                        the first DATA_CHUNK_BYTES of data that is too large for
+ *                                          the node's row
+ *     'D' be64(ino) be32(chunk)            a further chunk, from 1; missing bytes are zeros
+ *     'X' be64(ino)                        extended attributes of a node
+ *     'A' be64(ino)                        ZooKeeper ACL of a node
  *     'E' be64(session) be64(ino)          empty: an ephemeral node of a session
- *     'E' be64(session)                    be64: count of the nodes that go with it
+ *     'E' be64(session)                    be64: number of nodes that end with the session
  *     'G' be64(ino)                        a container: empty; a node with a time to live: empty, or
- *                                          be64(its birthday)
+ *                                          be64(its birthday, see tree_reap.c)
  *     'S' be64(session)                    a session
- *     'O' nonce                            be64(session) that was opened with it
+ *     'O' nonce                            be64(session) that was opened with the nonce
  *     'W' be64(session) be16(slot)         a kept answer
- *     'T' be64(session)                    be64: what all stages of the session take
- *     'T' be64(session) be64(stage)        what is known of a staged write
+ *     'T' be64(session)                    be64: total size of the session's stages
+ *     'T' be64(session) be64(stage)        summary of a staged write
  *     'T' be64(session) be64(stage) be32(part)
- *     'L' be64(ino) space 'h' be64(session) be64(owner) be64(start)   a lock that is held
- *     'L' be64(ino) space 'w' be64(ticket)                            one that is waited for
- *     'K' be64(session)                    be64: count of its locks
- *     'K' be64(session) be64(owner) state space be64(ino) be64(start or ticket)   empty: where one is
+ *     'L' be64(ino) space 'h' be64(session) be64(owner) be64(start)   a held lock
+ *     'L' be64(ino) space 'w' be64(ticket)                            a waiting request
+ *     'K' be64(session)                    be64: number of the session's locks
+ *     'K' be64(session) be64(owner) state space be64(ino) be64(start or ticket)   empty: index of 'L'
  *     'Q' be64(ino)                        quota of a directory
- *     'B' be64(ino)                        be64(directory) name: the name that an application's node has left
- *     'B' be64(directory) name             be64(its ino) be64(time): the same (tree_heir.c)
- *     'Z' be64(ino)                        be64(length) of the data of a removed node, whose 'D' rows stay
- *                                          for now (tree_removed.c); no part of the replicated state
+ *     'U', 'V'                             keys of clients (tree_client_key.c)
+ *     'B' be64(ino)                        be64(directory) name: the name that an application's node vacated
+ *     'B' be64(directory) name             be64(ino) be64(time): the reverse mapping (tree_heir.c)
+ *     'Z' be64(ino)                        be64(data length) of a removed node whose 'D' rows are still
+ *                                          kept (tree_removed.c); not part of the replicated state
  *     'M' 's', 'M' 'm'                     state of the tree, newest members entry
- *     'M' 'z'                              which zxids ZooKeeper's clients are shown: a run of
- *                                          be64(first entry) be64(what is added from there on)
+ *     'M' 'z'                              offsets of the zxids that ZooKeeper clients see: a list of
+ *                                          be64(first entry) be64(offset from that entry on)
  *     'M' 'c'                              be64(entry) of the newest ConfigOp, and its members
  *     'M' 'a'                              be64(age of the ensemble in ms) (tree_reap.c)
- *     'M' 'd'                              be64(directory) be64(cookie): the children before it are gone
- *                                          (tree_staging.c)
+ *     'M' 'd'                              be64(directory) be64(cookie): children before the cookie are
+ *                                          removed (tree_staging.c)
  */
 #ifndef QUORUMFS_TREE_NODE_H
 #define QUORUMFS_TREE_NODE_H
@@ -53,21 +54,20 @@
 #define COOKIE_MIN        16u /* smaller ones are left to the readers, for "." and the like */
 #define NONCE_BYTES       16u
 
-/* What ZooKeeper's clients are shown for a zxid is so much more, from this one on. */
+/* From entry `from` on, ZooKeeper clients see zxids increased by `added`. */
 struct zxid_base {
     uint64_t from;
     uint64_t added;
 };
 
-/* Most keys have no name, and are copied often. */
+/* The name is stored apart, because keys are copied often and most have no name. */
 struct row_key {
     size_t len;
     uint8_t bytes[ROW_HEAD_BYTES];
-    struct node_name name; /* what comes behind them; its bytes are the caller's */
+    struct node_name name; /* follows `bytes` in the key; the caller owns its bytes */
 };
 
-/* A node in memory with its row: attributes are changed in `attr`, the holder and small data stay
- * in the row as they were read. */
+/* A node in memory with its row. Callers change attributes in `attr`; the holder and inline data stay in `row`. */
 struct node {
     struct node_attr attr;
     struct node_name name; /* by node_set_name; of the root: empty */
@@ -112,7 +112,7 @@ struct row_key key_of_config(void);
 struct row_key key_of_age(void);
 struct row_key key_of_dropped(void);
 
-/* The parts of a child's key behind the parent. */
+/* Extract the cookie and the name from a child's key. */
 uint64_t key_cookie(const uint8_t *key, size_t key_len);
 const uint8_t *key_name(const uint8_t *key, size_t key_len, size_t *out_len);
 
@@ -127,25 +127,25 @@ bool row_is_near(struct tree *tree, const struct row_key *key);
 bool row_scan_is_near(struct tree *tree, const struct row_key *from, size_t prefix_len);
 void row_put(struct tree *tree, const struct row_key *key, const void *value, size_t len);
 void row_remove(struct tree *tree, const struct row_key *key);
-/* The same for rows that only this replica has: the digest does not know them. */
+/* Like row_put and row_remove, for rows local to this replica: they do not affect the digest. */
 void row_put_apart(struct tree *tree, const struct row_key *key, const void *value, size_t len);
 void row_remove_apart(struct tree *tree, const struct row_key *key);
-/* For the digest the row is removed; it stays for this replica. */
+/* Updates the digest as if the row were removed, but keeps the row on this replica. */
 void row_leave(struct tree *tree, const struct row_key *key);
-/* Calls each() in order of the keys, from this one on, for rows that begin with its first prefix_len bytes,
- * until it returns false. It must not write rows. */
+/* Calls each() in key order, starting at `from`, for the rows that share its first prefix_len bytes, until each()
+ * returns false. each() must not write rows. */
 typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                     size_t value_len);
 void row_scan(struct tree *tree, const struct row_key *from, size_t prefix_len, row_fn *each,
               void *arg);
-/* A count that has a row of its own; without any there is no row. Through tree->value. */
+/* A counter stored in its own row; a count of 0 has no row. Overwrites tree->value. */
 uint64_t row_count(struct tree *tree, const struct row_key *key);
 void row_count_set(struct tree *tree, const struct row_key *key, uint64_t count);
 uint64_t digest_with(uint64_t digest, const void *bytes, size_t len);
-/* From now on rows are written into a draft; at its end they go to the kv, or are forgotten. */
+/* Buffers all row writes in a draft. draft_end commits the draft to the kv or discards it. */
 void draft_begin(struct tree *tree);
 void draft_end(struct tree *tree, bool is_kept);
-/* Hands the draft over to the caller, and takes it back: in the meantime the rows are those of before. */
+/* Detaches the draft, which the caller then owns, and attaches it again. In between, reads see the old rows. */
 struct omap *draft_suspend(struct tree *tree);
 void draft_resume(struct tree *tree, struct omap *draft);
 
@@ -160,28 +160,28 @@ bool node_load(struct tree *tree, uint64_t ino, struct node *out);
 /* The ino of the parent; false: no such node. The root's parent is itself. */
 bool node_parent(struct tree *tree, uint64_t ino, uint64_t *out_parent);
 
-/* Makes *node a new one without data: its attributes and name are set by the caller. */
+/* Initialises a new node without data. The caller sets its attributes and name. */
 void node_init(struct node *node, const uint8_t *holder, size_t holder_len);
-/* Writes the node's row: under its attr.parent and name, if it has no other name. */
+/* Writes the node's row: under its attr.parent and name, unless it is hard-linked. */
 void node_store(struct tree *tree, struct node *node);
 /* Writes the row that leads from the ino to the name. */
 void node_store_path(struct tree *tree, const struct node *node);
-/* Removes the rows of this name; before a rename changes it. */
+/* Removes the rows of the node's current name. Call it before a rename changes the name. */
 void node_unlink(struct tree *tree, const struct node *node);
 /* Removes all rows of a node that has one name. */
 void node_remove(struct tree *tree, const struct node *node);
-/* The data, or the holder, that lies in the node's row; valid until the node is loaded again. */
+/* The inline data, or the holder, in the node's row; valid until the node is loaded again. */
 const uint8_t *node_inline_data(const struct node *node);
 const uint8_t *node_holder(const struct node *node, size_t *out_len);
-/* Who wrote the data last, and when; none: nobody is known. Valid until the node is loaded again. */
+/* The last writer of the data and the time; length 0: unknown. Valid until the node is loaded again. */
 const uint8_t *node_writer(const struct node *node, size_t *out_len, int64_t *out_time_ns);
-/* Gives the row another writer; `len` 0: none. node_store has to come. */
+/* Sets the writer in the row; `len` 0: none. The caller must call node_store. */
 void node_set_writer(struct node *node, const uint8_t *writer, size_t len, int64_t time_ns);
-/* Gives the row these data instead. node_store has to come. */
+/* Replaces the inline data in the row. The caller must call node_store. */
 void node_set_inline_data(struct node *node, const uint8_t *data, size_t len);
 
 bool node_data_is_inline(uint64_t data_bytes);
-/* It has more than one name. */
+/* True if the node has more than one name. */
 bool node_is_linked(const struct node_attr *attr);
 bool node_may_have_children(const struct node_attr *attr);
 bool node_shows_as_dir(const struct node_attr *attr);
@@ -194,52 +194,52 @@ bool node_load_short(struct tree *tree, uint64_t parent, const uint8_t *name, si
 
 /* ---- tree_data.c: the data of a node ---- */
 
-/* Appends data[offset, offset + len), all of which must be there. ERR_MEMORY. */
+/* Appends data[offset, offset + len). The whole range must exist. ERR_MEMORY. */
 enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, size_t len,
                    struct buffer *out);
-/* Removes the rows of the data, as the node goes. */
+/* Removes the data rows of a node that is being removed. */
 void data_remove(struct tree *tree, const struct node *node);
 
 /* ---- tree_removed.c ---- */
 
-/* The node goes. Whether the rows of its data stay, as somebody may read them. */
+/* Offers a removed node to the keeper. Returns true if its data rows must stay for readers. */
 bool removed_keep(struct tree *tree, const struct node *node);
-/* Drops what is left of an earlier run. */
+/* Drops the data of removed nodes that an earlier run left behind. */
 void removed_drop_all(struct tree *tree);
 
 /* ---- patches, in tree_data.c ---- */
 
-#define PATCH_CHUNKS 2u /* that are in memory at a time */
+#define PATCH_CHUNKS 2u /* chunks in memory at a time */
 
-/* New data of a node, made in windows of some chunks:
+/* Rewrites the data of a node, one window of a few chunks at a time:
  *
  *     data_patch_begin(&patch, tree, node, kept, bytes);
  *     while (data_patch_next(&patch)) {
- *         data_patch_write(&patch, ...); ... all that is to be written, in the same order each time
+ *         data_patch_write(&patch, ...); ... all writes, in the same order for each window
  *     }
  */
 struct data_patch {
     struct tree *tree;
     struct node *node;
-    uint64_t kept;  /* so many bytes of the old data stay as they are */
-    uint64_t bytes; /* afterwards */
+    uint64_t kept;  /* length of the old data that is preserved */
+    uint64_t bytes; /* new length */
     uint64_t at;    /* of the window */
     size_t len;     /* 0: between two windows */
-    size_t touched; /* chunks that were changed in memory, up to now */
+    size_t touched; /* number of chunks changed so far */
     bool is_loaded[PATCH_CHUNKS];
 };
 
-/* `kept` <= both lengths. Bytes that are neither kept nor written become zeros. */
+/* `kept` must not exceed the old or the new length. Bytes that are neither kept nor written become zeros. */
 void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *node, uint64_t kept,
                       uint64_t bytes);
-/* The next window; what was written to the one before is stored. False: all is done, and
- * attr.data_bytes is the new length; node_store has to come. */
+/* Stores the current window and moves to the next. Returns false at the end: attr.data_bytes is then the new length,
+ * and the caller must call node_store. */
 bool data_patch_next(struct data_patch *patch);
-/* Stores the window, so that the memory of the tree can be used for something else before the next one. */
+/* Stores the current window, so that the tree's scratch memory is free until the next window. */
 void data_patch_rest(struct data_patch *patch);
-/* Whether [from, to) has a part in the window. */
+/* True if [from, to) overlaps the window. */
 bool data_patch_overlaps(const struct data_patch *patch, uint64_t from, uint64_t to);
-/* Takes what lies in the window; all of it lies below `bytes`. */
+/* Writes the part of `data` that falls into the window. The whole range must lie within patch->bytes. */
 void data_patch_write(struct data_patch *patch, uint64_t offset, const uint8_t *data, size_t len);
 
 #endif

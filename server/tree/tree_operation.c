@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of operations. Asked by tree_command.c, tree_apply.c and tree_multi.c for each command,
- * and by the conductor before a command goes to the log.
+ * The table of operations, and queries on it.
  */
 #include "server/tree/tree_operation.h"
 
 #include "common/check.h"
 #include "common/version.h"
 
-/* ---- what rows need and no file has ---- */
+/* ---- small functions for the table ---- */
 
 static bool always(const void *message)
 {
@@ -53,7 +52,7 @@ static const Wire__Address *create_name(const void *message)
 {
     const Wire__CreateOp *op = message;
 
-    return op->sequential ? NULL : op->at; /* else the whole name is not known yet */
+    return op->sequential ? NULL : op->at; /* a sequential name is not known yet */
 }
 
 static const Wire__Address *rename_name(const void *message)
@@ -129,7 +128,7 @@ static const struct operation operations[] = {
      config_is_valid, tree_config_set, never, no_name},
 };
 
-/* ---- asking it ---- */
+/* ---- queries ---- */
 
 static const struct operation *find(const ProtobufCMessageDescriptor *message)
 {
@@ -189,7 +188,7 @@ bool tree_op_has_session(const Wire__Op *op)
     return message != NULL && operation_row(message)->session == IN_SESSION;
 }
 
-/* The operation itself, or one part of a transaction after the other; NULL: there are no more. */
+/* Part `i` of a transaction, or for i = 0 the operation itself. NULL: there are no more. */
 static const ProtobufCMessage *step_at(const Wire__Op *op, size_t i)
 {
     if (op->body_case == WIRE__OP__BODY_MULTI) {

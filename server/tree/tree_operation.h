@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What commands of the log can do to the tree. The table in tree_operation.c has a row for each
- * operation. Included by server/tree/tree_*.c only.
+ * The operations that log commands can perform on the tree. The table in tree_operation.c has a row for each. Private
+ * to server/tree.
  *
- * To add an operation:
- *   1. its message in common/wire.proto, in Op, and also in Part if transactions may have it;
+ * To add an operation, add:
+ *   1. its message in common/wire.proto, in Op, and also in Part if transactions may contain it;
  *   2. its row in tree_operation.c;
  *   3. its functions in a file of their own, declared below;
  *   4. its test.
@@ -20,45 +20,44 @@ typedef bool operation_check(const void *message);
 typedef enum err operation_apply(struct apply *apply, const void *message);
 
 enum operation_session {
-    IN_SESSION, /* its commands have a session, a number in it, and an identity */
-    NO_SESSION, /* none of these: it comes from the leader, or is about a session */
+    IN_SESSION, /* commands have a session, a sequence number and an identity */
+    NO_SESSION, /* none of these: sent by the leader, or manages a session */
 };
 
-/* What it does with the nodes that its addresses name. The key of the asker has to reach them
- * (tree_reach.c). */
+/* How an operation uses the nodes that it addresses. The client's key must allow that use (tree_reach.c). */
 enum operation_reach {
-    REACHES_NOTHING, /* it names none, or its parts are judged one by one */
+    REACHES_NOTHING, /* addresses no node, or its parts are checked one by one */
     READS,
     LOCKS,
     CHANGES,
-    CHANGES_BELOW, /* not the directory of the key itself: name and quota are of those who gave the key */
+    CHANGES_BELOW, /* not the key's own directory, whose name and quota the key's issuer controls */
     MANAGES,       /* the ensemble, not nodes */
 };
 
 struct operation {
     const char *name; /* in Op and Part of wire.proto */
     const ProtobufCMessageDescriptor *message;
-    uint32_t level; /* the feature level that brought it; for later fields see tree_level.c */
+    uint32_t level; /* feature level that introduced it; for later fields see tree_level.c */
     enum operation_session session;
     enum operation_reach reach;
-    operation_check *is_valid; /* all that can be judged without the tree */
+    operation_check *is_valid; /* all checks that do not need the tree */
     operation_apply *apply;
-    operation_check *grows;                                /* whether it takes space */
-    const Wire__Address *(*new_name)(const void *message); /* that it gives to a node, or NULL */
+    operation_check *grows;                                /* true if it uses more space */
+    const Wire__Address *(*new_name)(const void *message); /* the name it gives a node, or NULL */
 };
 
 /* The message in an operation, or in a part of a transaction; NULL: there is none. */
 const ProtobufCMessage *message_of_op(const Wire__Op *op);
 const ProtobufCMessage *message_of_part(const Wire__Part *part);
-/* The row of a message, which must have one. */
+/* The table row of a message, which must be an operation. */
 const struct operation *operation_row(const ProtobufCMessage *message);
 enum err operation_do(struct apply *apply, const ProtobufCMessage *message);
-/* Whether it can be done to any tree. False for NULL. */
+/* True if the message passes the checks that do not need the tree. False for NULL. */
 bool operation_is_valid(const ProtobufCMessage *message);
-/* The level of a type of message; FEATURE_BASE: that is no operation. */
+/* The feature level of a message type; FEATURE_BASE if the type is not an operation. */
 uint32_t operation_level(const ProtobufCMessageDescriptor *message);
 
-/* Whether all programs of this feature level know every field of a packed message (tree_level.c). */
+/* True if this feature level defines every field of a packed message (tree_level.c). */
 bool message_is_known(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
                       uint32_t level);
 
@@ -92,7 +91,7 @@ operation_apply tree_stamp;
 /* ---- tree_multi.c ---- */
 
 operation_check multi_is_valid;
-/* Before FEATURE_POSIX there were MULTI_PARTS_MAX parts at most, and writes among them brought their data themselves. */
+/* Before FEATURE_POSIX a transaction has at most MULTI_PARTS_MAX parts, and its writes cannot use staged data. */
 bool multi_is_of_level(const Wire__MultiOp *op, uint32_t level);
 operation_apply tree_multi;
 operation_check condition_is_valid;
@@ -120,7 +119,7 @@ operation_apply tree_answer_cancel;
 
 operation_check key_is_valid;
 operation_apply tree_key_change;
-/* Whether the key lets an operation do this with what `message` names. ERR_KEY_REMOVED, ERR_KEY_READ_ONLY,
+/* Checks that the key allows this use of the nodes that `message` addresses. ERR_KEY_REMOVED, ERR_KEY_READ_ONLY,
  * ERR_NOT_ADMIN, ERR_ACCESS, ERR_STALE. */
 enum err reach_check_operation(struct tree *tree, uint64_t key, enum operation_reach what,
                                const ProtobufCMessage *message);

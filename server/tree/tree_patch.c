@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The patch of a write, perhaps in several turns of the loop: to write 60 MiB takes a third of a second. Handed the
- * write by tree_file.c when it has been judged; hands rows to the kv by tree_data.c.
+ * Applies the patch of a write, over several turns if needed: writing 60 MiB takes a third of a second.
  *
- * A turn applies the entry from its beginning until the patch has done its share for this turn. What is ready lies
- * in a draft, which nobody reads; the tree is as it was before the entry. The last turn gives the draft to the kv.
+ * Each turn applies the entry from its beginning, until the patch has done that turn's share. Finished rows go into a
+ * draft, so readers see the tree as it was before the entry. The last turn commits the draft to the kv.
  *
  * Invariants:
- *   1. No other entry is applied while a patch waits, so each turn finds what the one before has found.
- *   2. Rows and digest are those of a patch that is done at once.
+ *   1. No other entry is applied while a patch waits, so every turn sees the same tree.
+ *   2. Rows and digest are the same as if the patch had been applied at once.
  */
 #include "server/tree/tree_patch.h"
 
@@ -17,7 +16,7 @@
 #include "common/check.h"
 #include "server/tree/tree_internal.h"
 
-/* Bytes of staged parts that a turn looks at, and chunks that it writes: 10 ms each. */
+/* Work per turn: bytes of staged parts examined, or chunks written. Each takes about 10 ms. */
 #define TURN_PART_BYTES (4u * MIB)
 #define TURN_CHUNKS     PATCH_CHUNKS
 
@@ -26,11 +25,11 @@ struct patch {
     struct data_patch data;
     struct stage_part *parts; /* owned; of the stage */
     uint32_t parts_known;
-    struct omap *rows; /* owned; what is ready, between two turns */
-    uint64_t digest;   /* with these rows */
+    struct omap *rows; /* owned; the draft, between turns */
+    uint64_t digest;   /* including these rows */
 };
 
-/* What the other node has for the window. */
+/* Copies the source node's data for the current window. */
 static void copy(struct data_patch *data, const struct node *from)
 {
     struct buffer *bytes = &data->tree->part;
@@ -45,7 +44,7 @@ static void copy(struct data_patch *data, const struct node *from)
     }
 }
 
-/* Writes the data by windows, of which each takes all that lies in it. False: enough for this turn. */
+/* Writes the data window by window, applying all sources to each. Returns false if this turn's budget is used up. */
 static bool write_windows(struct data_patch *data, const struct stage_part *parts,
                           const Wire__WriteOp *op, const struct sources *sources,
                           const struct lengths *lengths, size_t touched_max)
@@ -71,7 +70,7 @@ static bool write_windows(struct data_patch *data, const struct stage_part *part
     return true;
 }
 
-/* Begins one that waits. */
+/* Starts a patch of several turns. */
 static struct patch *patch_new(struct tree *tree, struct node *node, const struct stage *stage,
                                const struct lengths *lengths)
 {
@@ -144,7 +143,7 @@ bool patch_do(struct tree *tree, struct node *node, const Wire__WriteOp *op,
     bool is_little = sources->stage.part_count == 0 &&
                      lengths->bytes <= TURN_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
 
-    if (is_little || tree->draft != NULL) { /* the parts of a transaction go together */
+    if (is_little || tree->draft != NULL) { /* a transaction does not pause within a part */
         do_at_once(tree, node, op, sources, lengths);
         return true;
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The new data of a node by one write (tree_patch.c). Included by server/tree/tree_*.c only.
+ * Patches: applying one write to the data of a node. Private to server/tree.
  */
 #ifndef QUORUMFS_TREE_PATCH_H
 #define QUORUMFS_TREE_PATCH_H
@@ -8,31 +8,31 @@
 #include "common/wire.h"
 #include "server/tree/tree_stage.h"
 
-/* How long the data is on its way through a patch. */
+/* The length of the data at each step of a patch. */
 struct lengths {
-    uint64_t kept;      /* of the old data */
-    uint64_t append_at; /* when all but the appended bytes is written */
+    uint64_t kept;      /* old data that is preserved */
+    uint64_t append_at; /* after all writes except the append */
     uint64_t bytes;     /* at the end */
 };
 
-/* What a patch takes beside its own bytes. */
+/* The data sources of a patch besides its own bytes. */
 struct sources {
     struct stage stage;
-    const struct node *from; /* its data comes first; NULL: that of no other node */
+    const struct node *from; /* node whose data is copied first; NULL: none */
 };
 
-/* Gives the node its new data, and takes the parts of the stage; node_store and stage_drop have to come. False:
- * there is more to do than one turn may take. Nobody sees any of it yet, and the same entry is to be applied once
- * more, from its beginning. */
+/* Writes the node's new data, including the staged parts. The caller must then call node_store and stage_drop. Returns
+ * false if the work needs another turn: nothing is visible yet, and the same entry must be applied again from its
+ * beginning. */
 bool patch_do(struct tree *tree, struct node *node, const Wire__WriteOp *op,
               const struct sources *sources, const struct lengths *lengths);
-/* The lengths of the first content of a new file, and its stage. ERR_STAGE_LOST, ERR_FILE_TOO_BIG. In tree_file.c. */
+/* Finds the stage and lengths of a new file's initial content. ERR_STAGE_LOST, ERR_FILE_TOO_BIG. In tree_file.c. */
 enum err file_judge_first(struct apply *apply, const Wire__WriteOp *op, struct sources *out_sources,
                           struct lengths *out_lengths);
 
-/* Such a write is under way. */
+/* True while a write of several turns is in progress. */
 bool patch_waits(const struct tree *tree);
-/* Forgets it. */
+/* Discards that write. */
 void patch_drop(struct tree *tree);
 
 #endif

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Where an address leads: by path, or from an ino. Asked by the operations and the reads; it judges search
- * permission on the way.
+ * Resolves an address, by path or from an ino, and checks search permission along the way.
  */
 #include <string.h>
 
@@ -90,8 +89,8 @@ void way_forget(struct tree *tree)
     buffer_clear(&tree->way.path);
 }
 
-/* Loads the root, or the directory in which the newest path ended if this one leads through it. That is only for those
- * whom no directory keeps out. Returns how much of the path was passed. */
+/* Loads the starting directory: the cached one if the path leads through it, else the root. Only trusted callers use
+ * the cache, because it skips permission checks. Returns the number of path bytes consumed. */
 static size_t begin_way(struct tree *tree, const struct tree_address *at,
                         const struct tree_identity *who, struct place *place)
 {
@@ -112,7 +111,8 @@ static size_t begin_way(struct tree *tree, const struct tree_address *at,
     return len;
 }
 
-/* The last name of the path is behind `len` bytes and a slash; `moved` is that of the directory above it. */
+/* Caches the directory of the last name. Its path is the first `len` bytes, and `moved` is its value as in struct
+ * place. */
 static void keep_way(struct tree *tree, const struct tree_address *at, size_t len, uint64_t moved,
                      const struct place *place)
 {
@@ -195,7 +195,7 @@ enum err place_resolve(struct tree *tree, const struct tree_address *at,
     err = at->path_len != 0 ? resolve_path(tree, at, who, out) : resolve_ino(tree, at, who, out);
     if (who->zookeeper_len != 0 &&
         (err == ERR_NOT_DIR || err == ERR_BAD_NAME || err == ERR_NAME_TOO_LONG)) {
-        err = ERR_NO_NODE; /* in ZooKeeper a path that cannot be is just not there */
+        err = ERR_NO_NODE; /* ZooKeeper treats an impossible path as missing */
     }
     return err;
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by tree_access.c, who may do what; by tree_xattr.c, when an ACL is set or read; by tree_create.c, what a
- * new node inherits. The rules are those of acl(5) and fs/posix_acl.c of Linux.
+ * Parses and evaluates POSIX ACLs, following acl(5) and Linux's fs/posix_acl.c.
  *
  * An ACL is le32 version, then entries of le16 tag, le16 permissions, le32 user or group.
  */
@@ -51,7 +50,7 @@ static bool next(const uint8_t *acl, size_t len, size_t *at, struct entry *out)
     return true;
 }
 
-/* Tags that may come behind this one; 0: at the beginning. Users and groups need a mask. */
+/* The tags that may follow `tag`; 0 means the start. Named users and groups need a mask. */
 static unsigned tags_behind(unsigned tag, bool has_users)
 {
     switch (tag) {
@@ -95,7 +94,7 @@ bool posix_acl_is_valid(const uint8_t *acl, size_t len)
     return le32toh(version) == ACL_VERSION && before == TAG_OTHER;
 }
 
-/* How far the permissions of an entry are to the left in a mode. Not for those of single users and groups. */
+/* The shift of an entry's permissions in a mode. Not for named users and groups. */
 static unsigned shift_of(uint16_t tag)
 {
     return tag == TAG_OWNER ? 6 : tag == TAG_OTHER ? 0 : 3;
@@ -110,7 +109,7 @@ uint32_t posix_acl_mode(const uint8_t *acl, size_t len, bool *out_more)
     *out_more = false;
     while (next(acl, len, &at, &entry)) {
         if (entry.tag == TAG_MASK) {
-            mode &= ~(PERMS << 3); /* which were those of the owning group */
+            mode &= ~(PERMS << 3); /* the mask replaces the owning group's bits */
         }
         if (entry.tag != TAG_USER && entry.tag != TAG_GROUP) {
             mode |= (uint32_t)entry.perms << shift_of(entry.tag);
@@ -137,12 +136,12 @@ void posix_acl_show(uint8_t *acl, size_t len, uint32_t mode, bool enters)
     }
 }
 
-/* Groups add up, but each request needs one that grants all of it. */
+/* Any matching group may grant a request, but a single group must grant all of it. */
 bool posix_acl_grants(const uint8_t *acl, size_t len, uint32_t gid, const struct tree_identity *who,
                       unsigned wanted)
 {
     struct entry entry;
-    unsigned granted = 0; /* to the user, or to a group of his */
+    unsigned granted = 0; /* to the user, or to one of the user's groups */
     bool is_user = false;
     bool is_member = false;
     size_t at = 0;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ACLs for users of mounts, as acl(5) has them: the values of the attributes `system.posix_acl_access` and
- * `system.posix_acl_default`, in the form of the kernel (linux/posix_acl_xattr.h). Functions of bytes alone;
- * not to be confused with the ACLs for ZooKeeper clients (tree_acl.h).
+ * POSIX ACLs (acl(5)) for users of mounts: the values of the attributes `system.posix_acl_access` and
+ * `system.posix_acl_default`, in the kernel's format (linux/posix_acl_xattr.h). These functions work on bytes only. For
+ * the ACLs of ZooKeeper clients see tree_acl.h.
  *
- * What an ACL says of the owner, the mask and others, the mode of the node says too. The mode is believed:
- * posix_acl_show() writes it into an ACL that was stored, so that chmod(2) need not touch the ACL.
+ * The node's mode duplicates the ACL entries for owner, mask and others, and is authoritative. posix_acl_show() copies
+ * the mode into a stored ACL, so chmod(2) need not touch the ACL.
  */
 #ifndef QUORUMFS_TREE_POSIX_ACL_H
 #define QUORUMFS_TREE_POSIX_ACL_H
@@ -13,20 +13,20 @@
 #include "server/tree/tree.h"
 
 #define POSIX_ACL_ACCESS  "system.posix_acl_access"
-#define POSIX_ACL_DEFAULT "system.posix_acl_default" /* of a directory: for what is made in it */
+#define POSIX_ACL_DEFAULT "system.posix_acl_default" /* inherited by a directory's new children */
 
-/* Whether the entries are those of a whole ACL, in their order. */
+/* True if the entries form a complete ACL in the required order. */
 bool posix_acl_is_valid(const uint8_t *acl, size_t len);
 
-/* The permission bits (0777) that go with a valid ACL. *out_more: it says more than they do. */
+/* The permission bits (0777) of a valid ACL. Sets *out_more if the bits cannot express the whole ACL. */
 uint32_t posix_acl_mode(const uint8_t *acl, size_t len, bool *out_more);
 
-/* A stored ACL becomes that of a node which has this mode now. `enters`: whoever may read may enter, as mounts
- * show directories of ZooKeeper clients. */
+/* Updates a stored ACL from the node's current mode. With `enters`, read permission implies search permission, which is
+ * how mounts show the directories of ZooKeeper clients. */
 void posix_acl_show(uint8_t *acl, size_t len, uint32_t mode, bool enters);
 
-/* Whether an ACL that is shown grants this (a sum of enum access) to somebody who does not own the node. A
- * mask without any permission grants nothing to those it binds. */
+/* True if an ACL, updated by posix_acl_show, grants `wanted` (a sum of enum access) to a user other than the owner. An
+ * empty mask grants nothing to the entries that it covers. */
 bool posix_acl_grants(const uint8_t *acl, size_t len, uint32_t gid, const struct tree_identity *who,
                       unsigned wanted);
 

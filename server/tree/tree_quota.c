@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Limits of what lies below a directory. Called by the operations that make, remove and move nodes
- * and change data; handed QuotaOps by tree_apply.c.
+ * Directory quotas: limits on the nodes and bytes in a subtree.
  *
- * Which directories have a quota is known in memory, so that a tree without quotas pays nothing; with
- * them each change goes all the way up and is counted by every one that it meets.
+ * The set of directories with a quota is kept in memory, so a tree without quotas pays nothing. With quotas, each
+ * change walks up to the root and is charged to every quota on the way.
  *
  * Invariants:
  *   1. tree->quotas are the inos of the 'Q' rows.
- *   2. The counts of a row are those of what lies below its directory at this moment, whatever lies
- *      under other quotas below it.
- *   3. What hangs below a node goes on to hang below the same quotas: no rename changes that.
- *   4. All names of a file lie below the same quotas, which count it once.
+ *   2. The counts in a row describe the directory's current subtree, including the subtrees of nested quotas.
+ *   3. No rename moves a node under a different set of quotas.
+ *   4. All names of a file lie below the same quotas, which count the file once.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -135,7 +133,7 @@ void quota_remove(struct tree *tree, uint64_t ino)
 
 /* ---- the way up ---- */
 
-/* From `*ino` to the nearest directory with a quota at or above it; false: there is none. */
+/* Moves *ino to the nearest directory with a quota at or above it. False: there is none. */
 static bool climb(struct tree *tree, uint64_t *ino)
 {
     if (tree->quota_count == 0) {
@@ -150,7 +148,7 @@ static bool climb(struct tree *tree, uint64_t *ino)
     return true;
 }
 
-/* The same for what lies above that directory. */
+/* Like climb, but starts at the parent of *ino. */
 static bool climb_on(struct tree *tree, uint64_t *ino)
 {
     return *ino != ROOT_INO && node_parent(tree, *ino, ino) && climb(tree, ino);
@@ -226,12 +224,12 @@ bool tree_quota_get(struct tree *tree, uint64_t ino, struct tree_quota *out)
     return true;
 }
 
-/* ---- setting one ---- */
+/* ---- setting a quota ---- */
 
 struct counting {
     struct tree *tree;
     struct buffer *inos;   /* be64 of the directories that are still to be counted */
-    struct buffer *linked; /* numbers of files with several names, or NULL */
+    struct buffer *linked; /* inos of hard-linked files, or NULL */
     uint64_t nodes;
     uint64_t bytes;
 };
@@ -281,7 +279,8 @@ static int compare_inos(const void *a, const void *b)
     return (*left > *right) - (*left < *right);
 }
 
-/* Takes off what was counted more than once. ERR_CROSS_QUOTA: one of the files has a name elsewhere. */
+/* Corrects the counts so that a hard-linked file counts once. ERR_CROSS_QUOTA: a file has a name outside the
+ * subtree. */
 static enum err count_once(struct tree *tree, const struct buffer *linked, struct tree_quota *quota)
 {
     uint64_t *inos = (uint64_t *)(void *)linked->data;
@@ -305,7 +304,7 @@ static enum err count_once(struct tree *tree, const struct buffer *linked, struc
     return ERR_OK;
 }
 
-/* What lies below a directory that gets its first limits. */
+/* Counts the subtree of a directory that gets a new quota. */
 static enum err count_all(struct tree *tree, const struct node_attr *attr, struct tree_quota *quota)
 {
     struct buffer linked = {0};
@@ -316,7 +315,7 @@ static enum err count_all(struct tree *tree, const struct node_attr *attr, struc
     return err;
 }
 
-/* The quota of this directory with the new limits. */
+/* Sets the limits of a directory. Without any limit, its quota is removed. */
 static enum err set(struct tree *tree, const struct node_attr *attr, const Wire__QuotaOp *op)
 {
     struct tree_quota quota = {.ino = attr->ino};

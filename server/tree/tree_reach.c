@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a client may reach with its key (tree_client_key.h): the gate before all operations, asked by
- * tree_operation.c, and before all reads, asked by those who answer them.
+ * Confines a client to the scope of its key (tree_client_key.h). Every operation and every read passes this check.
  *
- * It judges by what a message names. The table of operations says for each what it does with the nodes that
- * its addresses name; the addresses themselves are found by their type, so none can be forgotten.
+ * The check covers the addresses in a message. The table of operations says how each operation uses them. Address
+ * fields are found by their protobuf type, so none can be forgotten.
  *
- * Invariant: tree->reach is that of the key that was asked for last, as of this moment: it is forgotten with
- * each entry, and what a command does cannot change where the directory of its own key lies.
+ * Invariant: tree->reach is up to date for the most recently used key. Each entry clears it, and a command cannot move
+ * the directory of its own key.
  */
 #include <string.h>
 
@@ -17,7 +16,7 @@
 
 /* ---- the directory of a key ---- */
 
-/* The node at a path, whoever may read it; false: there is none. */
+/* Resolves the key's path without permission checks. False: it does not exist. */
 static bool find_top(struct tree *tree, const struct tree_client_key *key, uint64_t *out)
 {
     const char *name = NULL;
@@ -55,11 +54,11 @@ void reach_forget(struct tree *tree)
 
 /* ---- nodes ---- */
 
-/* Whether the node is the directory, or a way up from it leads there. */
+/* True if the node is the key's directory or lies below it. */
 static bool leads_to_top(struct tree *tree, const struct reach *reach, uint64_t ino)
 {
     for (uint64_t steps = 0; ino != reach->top; steps++) {
-        CHECK_OP(steps, <=, tree->node_count); /* no loops: rename sees to it */
+        CHECK_OP(steps, <=, tree->node_count); /* rename prevents cycles */
         if (ino == ROOT_INO || !node_parent(tree, ino, &ino)) {
             return false;
         }
@@ -67,7 +66,7 @@ static bool leads_to_top(struct tree *tree, const struct reach *reach, uint64_t 
     return true;
 }
 
-/* Whether the node lies in the directory, by one of its names, or is it. */
+/* Like leads_to_top, but tries every name of the node. */
 static bool is_inside(struct tree *tree, const struct reach *reach, uint64_t ino)
 {
     size_t count = 0;
@@ -89,7 +88,7 @@ static bool is_inside(struct tree *tree, const struct reach *reach, uint64_t ino
     return false;
 }
 
-/* Whether `path` is `top` or lies below it. */
+/* True if `path` is `top` or lies below it. */
 static bool is_at_or_below(const void *path, size_t len, const void *top, size_t top_len)
 {
     return top_len <= 1 || (len >= top_len && memcmp(path, top, top_len) == 0 &&
@@ -101,7 +100,7 @@ static bool path_is_inside(const struct reach *reach, const uint8_t *path, size_
     return is_at_or_below(path, len, reach->key.path, reach->key.path_len);
 }
 
-/* `is_below`: the directory itself does not count. */
+/* With `is_below`, the key's directory itself is refused. */
 static enum err check_address(struct tree *tree, const struct reach *reach,
                               const struct tree_address *at, bool is_below)
 {
@@ -120,7 +119,7 @@ static enum err check_address(struct tree *tree, const struct reach *reach,
     return is_below && at->name_len == 0 && at->ino == reach->top ? ERR_ACCESS : ERR_OK;
 }
 
-/* All addresses that the message has as fields. */
+/* Checks all address fields of the message. */
 static enum err check_addresses(struct tree *tree, const struct reach *reach,
                                 const ProtobufCMessage *message, bool is_below)
 {
@@ -136,7 +135,7 @@ static enum err check_addresses(struct tree *tree, const struct reach *reach,
         const Wire__Address *wire =
             *(Wire__Address *const *)(const void *)((const char *)message + field->offset);
         if (wire == NULL && type == &wire__write_op__descriptor) {
-            continue; /* It takes no data of another node. */
+            continue; /* The write copies from no other node. */
         }
         const struct tree_address at =
             wire != NULL ? address_from_wire(wire) : (struct tree_address){.ino = ROOT_INO};
@@ -202,7 +201,7 @@ bool tree_reach_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_
 
 /* ---- operations ---- */
 
-/* What a session has it may give back, wherever the node is now: with its end that would go, too. */
+/* A session may always release its own locks and nodes, wherever they are now: its end would release them too. */
 static bool gives_back(const ProtobufCMessage *message)
 {
     if (message->descriptor == &wire__lock_op__descriptor) {
@@ -213,7 +212,7 @@ static bool gives_back(const ProtobufCMessage *message)
            ((const Wire__RemoveOp *)(const void *)message)->owned;
 }
 
-/* Whoever may only read may take read locks. */
+/* A read-only key may take read locks. */
 static enum err check_lock(struct tree *tree, const struct reach *reach, const Wire__LockOp *op)
 {
     const struct tree_address at = {.ino = op->ino};

@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Containers, which go when the last of their children has gone, and nodes with a time to live. The
- * leader looks for those that are due and names them in an entry; only that entry removes them.
- * Handed operations by tree_apply.c; hands removals to tree_dir.c.
+ * Removes containers that have lost their last child, and nodes whose time to live has expired. The leader finds the
+ * due nodes and lists them in a ReapOp; only that entry removes them.
  *
- * A time to live is counted by the age of the ensemble, not by dates, which a wrong clock or a touch can
- * set to anything. Leaders tell the age with their entries, by their monotonic clocks. What is written to a
- * node takes its birthday away, and the next of these entries gives it a new one: so nobody needs to tell
- * the age with every write, and no node goes too early.
+ * A time to live is measured against the age of the ensemble, because a wrong clock or a touch can set a date to
+ * anything. Leaders put the age, from their monotonic clocks, into each ReapOp. A node's "birthday" is the age at which
+ * its time to live starts. A write clears the birthday and the next ReapOp sets a new one. So writes need not carry the
+ * age, and no node expires early.
  *
  * Invariants:
- *   1. Containers and nodes with a time to live, and only they, have a 'G' row.
- *   2. Whether a node goes is judged by its rows and the entry, never by the leader.
- *   3. The 'G' row of a node with a time to live holds its birthday, or nothing. Before FEATURE_GUARDS
- *      dates count, and all are empty.
+ *   1. A node has a 'G' row exactly if it is a container or has a time to live.
+ *   2. The node's rows and the entry decide whether it is removed, never the leader.
+ *   3. The 'G' row of a node with a time to live holds its birthday, or is empty. Before FEATURE_GUARDS dates are used,
+ *      and all 'G' rows are empty.
  */
 #include "common/check.h"
 #include "common/version.h"
 #include "server/tree/tree_operation.h"
 
 #define NS_PER_MS 1000000
-/* The age is told at least so often while a node counts on it: a start of all replicas loses the rest. */
+/* The age is logged at least this often while a node depends on it. A restart of all replicas loses the unlogged
+ * time. */
 #define AGE_TOLD_MS 600000u
 
 static bool is_reapable(const struct node_attr *attr)
@@ -48,7 +48,7 @@ void reapable_removed(struct tree *tree, const struct node_attr *attr)
 
 /* ---- the age ---- */
 
-/* The number in the row; false: there is none. */
+/* Reads the age stored in a row. False: the row is missing or empty. */
 static bool get_age(struct tree *tree, struct row_key key, uint64_t *out_ms)
 {
     if (!row_get(tree, &key, &tree->value) || tree->value.len == 0) {
@@ -84,11 +84,11 @@ void reapable_lives(struct tree *tree, const struct node_attr *attr)
     }
 }
 
-/* ---- who is due ---- */
+/* ---- due nodes ---- */
 
 enum due {
     DUE_NOT,
-    DUE_BIRTHDAY, /* it has none yet */
+    DUE_BIRTHDAY, /* needs a birthday */
     DUE_GOES,
 };
 

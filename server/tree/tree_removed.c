@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The data of removed nodes that somebody still reads. To copy large data when its node goes takes far longer than
- * a turn of the loop may, so its rows stay where they are until the keeper drops them. Handed nodes by tree_data.c
- * as they go; asked by server/native/kept.c.
+ * Keeps the data of removed nodes that are still being read. Copying large data at removal would take far more than a
+ * turn, so its rows stay in place until the keeper drops them.
  *
- * This is no part of the replicated state: each replica has its own keeper. For the digest the rows are gone with
- * their node, and no entry looks at them, as the number of a node is never used again.
+ * These rows are not part of the replicated state: each replica has its own keeper. The digest treats them as removed
+ * with their node. No entry reads them, because inos are never reused.
  *
  * Invariants:
- *   1. A removed node with rows that stay has a 'Z' row. Only what has one is ever dropped: a node that a failed
- *      transaction has removed is there again, and has none.
- *   2. A new tree drops them all, as its keeper knows of none.
+ *   1. A removed node whose rows are kept has a 'Z' row, and only such rows are ever dropped. A node that a rollback
+ *      restored has no 'Z' row.
+ *   2. A new tree drops all kept rows, because its keeper knows of none.
  */
 #include "common/check.h"
 #include "server/tree/tree_internal.h"

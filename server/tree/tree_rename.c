@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * rename(2): a name moves, replaces, or changes places with another. Handed operations by
- * tree_apply.c. Whatever hangs below a directory stays as it is: its rows are keyed by ino.
+ * rename(2): moves, replaces or exchanges names. The subtree of a directory is not touched, because its rows are keyed
+ * by ino.
  *
  * Invariant: no node becomes its own ancestor.
  */
@@ -12,7 +12,7 @@
 #include "server/tree/tree_heir.h"
 #include "server/tree/tree_operation.h"
 
-/* Whether `node` is `below` or one of the directories above it. */
+/* True if `node` is `below` or one of its ancestors. */
 static bool is_above(struct tree *tree, const struct node *node, uint64_t below)
 {
     uint64_t ino = node->attr.ino;
@@ -28,7 +28,7 @@ static bool is_above(struct tree *tree, const struct node *node, uint64_t below)
     return at == ino;
 }
 
-/* Moving a node to another directory changes its "..", which needs the right to write it. */
+/* Moving a directory to another parent changes its "..", which needs write permission on it. */
 static enum err check_moved(const struct apply *apply, const struct node *node,
                             const struct node *to_parent)
 {
@@ -59,11 +59,11 @@ static enum err check_access(const struct apply *apply, const struct place *from
     return err;
 }
 
-/* Whether `node` may take the place of `old`. */
+/* Checks that `node` may replace `old`. */
 static enum err check_replace(const struct node_attr *node, const struct node_attr *old)
 {
     if (!node_shows_as_dir(old)) {
-        /* By a StampOp a PLAIN node with children can look like a file. */
+        /* A StampOp can make a PLAIN node with children look like a file. */
         enum err err = old->children != 0 ? ERR_NOT_EMPTY : ERR_OK;
         return node_shows_as_dir(node) ? ERR_NOT_DIR : err;
     }
@@ -73,8 +73,8 @@ static enum err check_replace(const struct node_attr *node, const struct node_at
     return old->children != 0 || old->data_bytes != 0 ? ERR_NOT_EMPTY : ERR_OK;
 }
 
-/* Finds both places; afterwards both have a parent. Each slot is a node of its own, so a directory
- * that both share must be one struct: else the second store would undo the first. */
+/* Resolves source and target, each with its parent. If the parent is the same, both must share one struct; else the
+ * second store would undo the first. */
 static enum err find_both(struct apply *apply, const Wire__RenameOp *op)
 {
     struct tree *tree = apply->tree;
@@ -110,7 +110,7 @@ static enum err find_both(struct apply *apply, const Wire__RenameOp *op)
     return ERR_OK;
 }
 
-/* What the rename means for ZooKeeper's quotas: where the name comes from, and where it goes to. */
+/* Describes the rename for ZooKeeper's quotas: one step at the source and one at the target. */
 static void zk_quota_steps(const struct place *from, const struct place *to, bool exchange,
                            struct zk_quota_step *out)
 {
@@ -200,7 +200,7 @@ static void store_parents(struct tree *tree, struct place *from, struct place *t
     }
 }
 
-/* The ACL of a node that is replaced lies in the change. */
+/* `change` locates the ACL of the replaced node. */
 static void move(struct apply *apply, struct place *from, struct place *to,
                  const struct tree_change *change)
 {
@@ -263,8 +263,8 @@ bool rename_is_valid(const void *message)
            !((op->no_replace || op->whiteout) && op->exchange);
 }
 
-/* renameat2(2), RENAME_WHITEOUT: by a character device 0/0 an overlay knows that the name has gone. `name` is that of
- * the results of this entry. */
+/* renameat2(2), RENAME_WHITEOUT: a character device 0/0 tells overlayfs that the name is gone. `name` must lie in the
+ * memory for this entry's results. */
 static enum err leave_whiteout(struct apply *apply, const Wire__RenameOp *op, uint64_t dir,
                                struct node_name name)
 {
@@ -298,7 +298,7 @@ static enum err rename_node(struct apply *apply, const void *message)
     const Wire__RenameOp *op = message;
     struct place *from = &apply->tree->at;
     struct place *to = &apply->tree->to;
-    struct tree_change *change = NULL; /* until the next one is added */
+    struct tree_change *change = NULL; /* valid until the next change is added */
     struct node_name old_name;
     struct zk_quota_step steps[ZK_QUOTA_STEPS_MAX];
     enum err err = find_both(apply, op);

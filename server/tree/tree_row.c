@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The one way to the rows in the kv. Called by all of the tree; the keys are tree_key.c's.
+ * All access to the rows in the kv, with the digest. tree_key.c builds the keys.
  *
- * A transaction writes into a draft. Reads look there first, so that each part sees those before it. When
- * all parts have succeeded the draft goes to the kv, each row once, else nowhere.
+ * A transaction writes into a draft. Reads look there first, so each part sees the parts before it. If all parts
+ * succeed, the draft is committed to the kv, each row once; otherwise it is discarded.
  *
- * Invariant: the digest depends on the order and the bytes of the writes only, so that replicas that
- * apply the same entries to the same rows have the same digest.
+ * Invariant: the digest depends only on the order and the bytes of the writes. So replicas that apply the same entries
+ * to the same rows have the same digest.
  */
 #include <string.h>
 
-/* Compiled in: names and keys are short, and a call costs as much as their hash. */
+/* Inline the hash: names and keys are short, so a call would cost as much as hashing them. */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
@@ -18,7 +18,7 @@
 #include "common/omap.h"
 #include "server/tree/tree_internal.h"
 
-/* Makes a removal another thing than writing an empty value. */
+/* Distinguishes a removal from writing an empty value. */
 #define DIGEST_REMOVED 0x9e3779b97f4a7c15ULL
 
 uint64_t digest_with(uint64_t digest, const void *bytes, size_t len)
@@ -28,7 +28,7 @@ uint64_t digest_with(uint64_t digest, const void *bytes, size_t len)
 
 /* ---- one row ---- */
 
-/* The whole key; valid until the next one. */
+/* The full key, including its name; valid until the next call. */
 static struct node_name whole(struct tree *tree, const struct row_key *key)
 {
     if (key->name.len == 0) {
@@ -85,8 +85,8 @@ static void remove_row(struct tree *tree, const struct node_name *row)
     CHECK(omap_put(tree->draft, row->bytes, row->len, NULL, 0) == ERR_OK);
 }
 
-/* Counts what a row takes in the draft, in the place of its old value. It must be the same on all replicas, and what
- * the keeper leaves there is not: so nothing is taken off when a row goes. */
+/* Counts a long row in draft_bytes, replacing its old value. Removals subtract nothing: the count must be equal on all
+ * replicas, and the rows that the keeper retains are not. */
 static void count_draft(struct tree *tree, const struct node_name *row, size_t len)
 {
     const struct omap_entry *old = omap_get(tree->draft, row->bytes, row->len);
@@ -165,7 +165,7 @@ void row_count_set(struct tree *tree, const struct row_key *key, uint64_t count)
 
 /* ---- many rows ---- */
 
-/* The rows of the kv with those of the draft among them. */
+/* State of a scan that merges the draft into the rows of the kv. */
 struct merge {
     const struct omap *draft;
     const struct omap_entry *next; /* of the draft; NULL: there are no more with the prefix */
@@ -184,7 +184,7 @@ static void merge_move(struct merge *merge, const struct omap_entry *next)
     merge->next = has_prefix ? next : NULL;
 }
 
-/* Gives what the draft has before this key; NULL: all that is left. */
+/* Emits the draft's rows before `key`, or all remaining ones if `key` is NULL. */
 static void merge_draft(struct merge *merge, const uint8_t *key, size_t key_len)
 {
     while (merge->next != NULL && !merge->is_enough) {
@@ -206,7 +206,7 @@ static bool merge_row(void *arg, const uint8_t *key, size_t key_len, const uint8
     merge_draft(merge, key, key_len);
     if (merge->next != NULL && !merge->is_enough &&
         omap_compare(merge->next->key, merge->next->key_len, key, key_len) == 0) {
-        return true; /* that one is newer, and comes next */
+        return true; /* the draft's row replaces this one and comes next */
     }
     merge->is_enough = merge->is_enough || !merge->each(merge->arg, key, key_len, value, value_len);
     return !merge->is_enough;

@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sessions: opened, attached and closed by log entries, and by nothing else. Handed operations by
- * tree_apply.c; hands the ephemeral nodes of an ended session to tree_dir.c,
- * its staged writes to tree_stage.c, its locks to tree_lock.c.
+ * Sessions, which only log entries open, attach and close.
  *
  * Invariants:
- *   1. A session's id is the index of the entry that opened it: never used again.
- *   2. The epoch grows with every attach and with nothing else.
- *   3. Every session has one 'O' row, by which an open that is sent again finds it.
- *   4. A session is of the key with which it was opened or attached last, and ends with it. To attach with
- *      another one is enough to keep it.
- *   5. A session that is ending is nobody's any more, and has nothing but what goes by one SessionCloseOp
- *      after the other: ephemeral nodes, or locks.
+ *   1. A session's id is the index of the entry that opened it, so it is never reused.
+ *   2. The epoch grows with every attach, and only then.
+ *   3. Every session has one 'O' row, by which a repeated open finds it.
+ *   4. A session belongs to the key of its last open or attach, and ends when that key is removed. Attaching with
+ *      another key keeps it alive.
+ *   5. No client can use an ending session. It has only ephemeral nodes and locks left, which successive
+ *      SessionCloseOps remove.
  */
 #include <string.h>
 
@@ -23,7 +21,7 @@
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_staging.h"
 
-/* The layout is the same. */
+/* All formats have the same layout. */
 #define SESSION_FORMAT                 1u
 #define SESSION_FORMAT_IN_ORDER        2u /* of a ZooKeeper client */
 #define SESSION_FORMAT_IN_ORDER_ENDING 3u
@@ -37,10 +35,9 @@ enum session_offset {
     SESSION_OPENED_BY = 29, /* nonce of the open entry */
     SESSION_NONCE = 45,     /* of the newest open or attach */
     SESSION_ROW_BYTES = 61,
-    SESSION_KEY = 61, /* of a client that has one, or a name */
+    SESSION_KEY = 61, /* present if the client has a key or a name */
     SESSION_ROW_BYTES_KEY = 69,
-    SESSION_NAMES =
-        69, /* host and program of a client that has told them, each with its length before it */
+    SESSION_NAMES = 69, /* optional: the client's host and program, each after its length */
     SESSION_ROW_BYTES_MAX = 69 + 1 + HOST_NAME_BYTES_MAX + 1 + PROGRAM_BYTES_MAX,
 };
 
@@ -57,7 +54,7 @@ struct session_row {
     struct client_name client;
 };
 
-/* Returns what is behind it. */
+/* Reads a length-prefixed name and returns the position after it. */
 static const uint8_t *take_name(const uint8_t *from, char *to)
 {
     size_t len = from[0];
@@ -108,7 +105,7 @@ static bool load_any(struct tree *tree, uint64_t id, struct session_row *out)
     return true;
 }
 
-/* One that its client can still use. */
+/* Loads a session, unless it is ending. */
 static bool load(struct tree *tree, uint64_t id, struct session_row *out)
 {
     return load_any(tree, id, out) && !out->is_ending;
@@ -149,7 +146,7 @@ static bool name_is_valid(const Wire__ClientName *name)
            (name->host.len <= HOST_NAME_BYTES_MAX && name->program.len <= PROGRAM_BYTES_MAX);
 }
 
-/* Up to a NUL, which no name has. */
+/* Copies a name as a C string. Names contain no NUL. */
 static void copy_name(char *to, const ProtobufCBinaryData *name)
 {
     if (name->len != 0) {
@@ -276,7 +273,7 @@ enum err tree_session_attach(struct apply *apply, const void *message)
         return ERR_KEY_REMOVED;
     }
     if (memcmp(session.nonce, op->nonce.data, NONCE_BYTES) == 0) {
-        apply->out->replayed = true; /* sent again: another epoch would throw out its own sender */
+        apply->out->replayed = true; /* a retry: a new epoch would lock out its own sender */
     } else {
         session.epoch++;
         session.timeout_ms =
@@ -285,7 +282,7 @@ enum err tree_session_attach(struct apply *apply, const void *message)
             tree_answer_restart(tree, session.id);
         }
         if (session.in_order && tree->feature_level >= FEATURE_POSIX) {
-            tree_stages_drop(tree, session.id); /* Each connection numbers its own. */
+            tree_stages_drop(tree, session.id); /* Stage numbers are per connection. */
         }
         memcpy(session.nonce, op->nonce.data, NONCE_BYTES);
         session.key = op->key;
@@ -297,7 +294,7 @@ enum err tree_session_attach(struct apply *apply, const void *message)
     return ERR_OK;
 }
 
-/* The nodes that a session owns, or the first so many. */
+/* A batch of the nodes that a session owns. */
 struct owned_nodes {
     struct buffer inos;
     size_t bytes_max;
@@ -324,8 +321,8 @@ static bool ends_by_parts(const struct tree *tree)
     return tree->feature_level >= FEATURE_PARTS;
 }
 
-/* As many as this entry can bear. Returns whether there are more. The next entry goes on where this one ended: to
- * look again at all that is gone takes longer with each of them. */
+/* Removes as many of the session's nodes as fit into this entry. Returns true if more remain. The next entry resumes
+ * where this one ended, because rescanning the tombstones would get slower each time. */
 static bool drop_ephemerals(struct apply *apply, const struct session_row *session)
 {
     struct tree *tree = apply->tree;
@@ -340,10 +337,10 @@ static bool drop_ephemerals(struct apply *apply, const struct session_row *sessi
 
     row_scan(tree, &key, 9, gather_ephemeral, &owned);
     bytes = PLANT(EPHEMERALS_STAY, 0, owned.is_more ? 8 * part : owned.inos.len);
-    /* A directory goes as a whole, so there may be many changes by now. */
+    /* A directory is removed with its whole subtree, so check the number of changes each time. */
     while (i < bytes && !(by_parts && tree->change_count >= part) &&
            staging_drop(apply, get_be64(owned.inos.data + i), part)) {
-        /* One that lay below another one has gone with it. */
+        /* The node may already have been removed with an ancestor. */
         tree_dir_drop_all(apply, get_be64(owned.inos.data + i));
         i += 8;
     }
@@ -355,7 +352,7 @@ static bool drop_ephemerals(struct apply *apply, const struct session_row *sessi
     return owned.is_more || i < bytes;
 }
 
-/* Nobody can use it any more. Returns whether it has locks left: `keeps` what it holds, or too many for this entry. */
+/* Makes the session unusable. Returns true if locks remain: with `keeps` the held ones, or too many for this entry. */
 static bool shut(struct apply *apply, const struct session_row *session, bool keeps)
 {
     struct row_key key = key_of_nonce(session->opened_by);
@@ -388,7 +385,8 @@ enum err tree_session_close(struct apply *apply, const void *message)
         return ERR_SESSION_MOVED;
     }
     is_more = drop_ephemerals(apply, &session);
-    /* Who gets one of its locks finds none of its nodes. What it waits for it does not get any more. */
+    /* Keep held locks until the nodes are gone, so the next holder sees none of them. Waiting requests are dropped
+     * now. */
     keeps_locks = is_more && ends_by_parts(tree);
     if (!session.is_ending) {
         is_more = shut(apply, &session, keeps_locks) || is_more;
@@ -427,7 +425,7 @@ bool tree_session_get(struct tree *tree, uint64_t id, struct tree_session *out)
     return true;
 }
 
-/* What tree_ephemerals is told by a scan. */
+/* State of the scan in tree_ephemerals. */
 struct owned {
     bool (*each)(void *arg, uint64_t ino);
     void *arg;

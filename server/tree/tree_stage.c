@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Staged writes: parts of a patch that is too large for one entry, kept until the write that names
- * them. Handed operations by tree_apply.c; hands bytes to the patch of tree_file.c.
+ * Staged writes: the parts of a patch that is too large for one entry. They are stored until a write refers to them.
  *
- * A part's row: format, be32 number of ranges, each as be64 offset, be32 length and bytes; all that
- * follows is appended.
+ * A part's row: format, be32 number of ranges, then each range as be64 offset, be32 length and bytes. The remaining
+ * bytes are data to append.
  *
  * Invariants:
- *   1. A stage has a row exactly while it has parts, and a session a row of its sum exactly while it
- *      has stages.
- *   2. No part is empty or written twice, so parts cannot be counted wrong.
+ *   1. A stage has a row exactly while it has parts. A session has a row with its total exactly while it has stages.
+ *   2. No part is empty or written twice, so the part count is always right.
  */
 #include <string.h>
 
@@ -36,7 +34,7 @@ enum part_offset {
     PART_RANGE_BYTES = 12, /* of an offset and a length */
 };
 
-/* ---- what is known of a stage ---- */
+/* ---- the summary of a stage ---- */
 
 /* All zeros if there is no such stage. */
 static void stage_load(struct tree *tree, uint64_t session, uint64_t id, struct stage *out)
@@ -115,7 +113,7 @@ static void append_bytes(struct buffer *row, const void *bytes, size_t len)
     CHECK(buffer_append(row, bytes, len) == ERR_OK);
 }
 
-/* The row of a part into tree->part; the stage's sums follow. */
+/* Encodes the row of a part into tree->part and updates the stage's totals. */
 static void part_encode(struct tree *tree, const Wire__StageOp *op, struct stage *stage)
 {
     struct buffer *row = &tree->part;
@@ -141,7 +139,7 @@ static void part_encode(struct tree *tree, const Wire__StageOp *op, struct stage
     stage->append_bytes += op->append.len;
 }
 
-/* What does not depend on the tree. */
+/* The checks that do not depend on the tree. */
 static enum err check_part(const Wire__StageOp *op)
 {
     uint64_t bytes = op->append.len;
@@ -193,7 +191,7 @@ static enum err add_part(struct apply *apply, const Wire__StageOp *op)
 
 /* ---- use ---- */
 
-/* Loads a part and learns where its bytes go. */
+/* Loads a part and computes the offsets that it writes to. */
 static void part_load(struct tree *tree, const struct stage *stage, uint32_t number,
                       uint64_t append_at, struct stage_part *out)
 {
@@ -273,7 +271,7 @@ struct node_name stage_bytes(struct tree *tree, const struct stage *stage, uint3
     return (struct node_name){.len = len, .bytes = tree->part.data + tree->part.len - len};
 }
 
-/* ---- the end ---- */
+/* ---- removal ---- */
 
 static bool gather_key(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                        size_t value_len)
@@ -302,7 +300,7 @@ static void remove_below(struct tree *tree, const struct row_key *prefix)
     }
 }
 
-/* The rows of one stage. */
+/* Removes the rows of one stage. */
 static void remove_stage(struct tree *tree, const struct stage *stage)
 {
     struct row_key key = key_of_stage(stage->session, stage->id);
@@ -311,7 +309,7 @@ static void remove_stage(struct tree *tree, const struct stage *stage)
         remove_below(tree, &key);
         return;
     }
-    /* All are there: no need to look, which would read them once more. */
+    /* The stage is complete, so its keys are known. A scan would read all its data again. */
     row_remove(tree, &key);
     for (uint32_t i = 0; i < stage->part_count; i++) {
         key = key_of_part(stage->session, stage->id, i);
@@ -342,7 +340,7 @@ static bool take_stage(void *arg, const uint8_t *key, size_t key_len, const uint
     return false;
 }
 
-/* The stage of a session behind this one; 0: there is none. */
+/* The id of the session's next stage after `id`; 0: there is none. */
 static uint64_t next_stage(struct tree *tree, uint64_t session, uint64_t id)
 {
     struct row_key key = key_of_stage(session, id + 1);

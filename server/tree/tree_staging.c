@@ -1,28 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Staging places: directories in which a session builds what others shall see at once, when it is moved out
- * (fs/ctl/restore.h). Such a place has an owner, like all that is ephemeral. But what lies in it belongs to no
- * session, so that it can leave as a whole, whatever its size. What is left in the end goes with the session. That may
- * be a million nodes, so each entry takes some: called by tree_session.c, hands removals to tree_dir.c.
+ * Staging directories: a session builds a subtree in one and then moves it out, so that it appears at once
+ * (fs/ctl/restore.h). The directory is ephemeral and has an owner. Its contents belong to no session, so a subtree of
+ * any size can be moved out. Any remaining contents are removed with the session. They may be a million nodes, so each
+ * entry removes a batch.
  *
- * Invariant: which nodes an entry takes follows from the rows alone, so all replicas take the same ones.
+ * Invariant: the rows alone determine each batch, so all replicas remove the same nodes.
  */
 #include "server/tree/tree_staging.h"
 
 #include "common/check.h"
 
-/* A node that is to go when what lies in it has gone. */
+/* A node to remove after its children. */
 struct leaving {
     uint64_t ino;
     uint64_t parent;
     uint64_t cookie;
-    bool has_children; /* that were not looked at yet */
-    bool is_begun;     /* some of them were */
+    bool has_children; /* children not collected yet */
+    bool is_begun;     /* some children were collected */
 };
 
 struct gathering {
     struct buffer *list; /* struct leaving each */
-    size_t left;         /* so many more may be taken */
+    size_t left;         /* remaining budget of nodes */
 };
 
 static void add(struct buffer *list, const struct leaving *leaving)
@@ -54,8 +54,8 @@ static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t 
     return --gathering->left > 0;
 }
 
-/* The first children of a directory. To look again at all that is gone takes longer each time, so a row says where the
- * first one was. Somebody may have made others before it. */
+/* Collects the first children of a directory. A row records where the last batch began, because rescanning the
+ * tombstones would get slower each time. Children may have been created before that position since. */
 static void gather_children(struct tree *tree, uint64_t dir, size_t count_max)
 {
     struct gathering gathering = {.list = &tree->list, .left = count_max};
@@ -81,7 +81,7 @@ static void gather_children(struct tree *tree, uint64_t dir, size_t count_max)
     }
 }
 
-/* Removes a node that has no children. Its directory has lost a child then. */
+/* Removes a childless node and updates its directory. */
 static void drop(struct apply *apply, const struct leaving *leaving)
 {
     struct place *at = &apply->tree->at;
@@ -109,7 +109,7 @@ bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max)
     }
     buffer_clear(list);
     add(list, &(struct leaving){.ino = ino, .has_children = tree->walker.attr.children != 0});
-    /* The deepest first. The last one of the list is next; its children come behind it. */
+    /* Depth-first, with the list as a stack: the children of the top node are pushed after it. */
     while (tree->change_count < changes_max) {
         struct leaving *next = last_of(list);
         struct leaving leaving = *next;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The end of staging places (tree_staging.c). Included by server/tree/tree_*.c only.
+ * Removal of staging directories. Private to server/tree.
  */
 #ifndef QUORUMFS_TREE_STAGING_H
 #define QUORUMFS_TREE_STAGING_H
 
 #include "server/tree/tree_internal.h"
 
-/* Takes out of a staging place what lies in it, until the entry has made so many changes. Whether it is empty now; true
- * for all other nodes. */
+/* Removes the contents of a staging directory until the entry has `changes_max` changes. Returns true if the directory
+ * is empty now, and for every other kind of node. */
 bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max);
 
 #endif

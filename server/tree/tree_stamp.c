@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Versions and times that a node had elsewhere. Handed StampOps by tree_apply.c, from imports: applications
- * keep versions of ZooKeeper's nodes and refuse to go on with others. From a snapshot comes all that a node has
- * beside its data, attributes and ACL.
+ * The stamp operation: gives an imported node the versions and times that it had elsewhere. Applications remember the
+ * versions of ZooKeeper nodes and refuse to continue if they differ. For a node from a snapshot, it restores everything
+ * except data, extended attributes and ACL.
  */
 #include "common/check.h"
 #include "server/tree/tree_operation.h"
@@ -16,7 +16,7 @@ bool stamp_is_valid(const void *message)
            op->writer.len <= WRITER_BYTES_MAX;
 }
 
-/* Behind the last change by which it was made. A node that was PLAIN, or has become another kind, stays what it is. */
+/* Restores the remaining attributes, after the last change that built the node. The node's kind does not change. */
 static void take_whole(struct node *node, const Wire__StampOp *op)
 {
     struct node_attr *attr = &node->attr;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the replicated tree tells of nodes, changes and results. Included by tree.h; others include
- * that.
+ * Types for the nodes, changes and results of the replicated tree. Include it through tree.h.
  */
 #ifndef QUORUMFS_TREE_TYPES_H
 #define QUORUMFS_TREE_TYPES_H
@@ -15,7 +14,7 @@
 
 #define ROOT_INO 0u
 
-/* What ZooKeeper's clients find the members of the ensemble in. */
+/* The node in which ZooKeeper clients find the members of the ensemble. */
 #define ZOOKEEPER_CONFIG_PATH "/zookeeper/config"
 
 enum node_kind { /* the numbers of wire.proto's Kind */
@@ -30,7 +29,7 @@ enum node_kind { /* the numbers of wire.proto's Kind */
     NODE_BLOCK_DEVICE = 8,
 };
 
-/* How a PLAIN node is shown; the numbers of wire.proto's Face, which says what each means. */
+/* Whether a PLAIN node appears as a directory or a file; the numbers of wire.proto's Face, which explains them. */
 enum node_face {
     FACE_BY_CONTENT = 0,
     FACE_AS_DIR = 1,
@@ -72,24 +71,19 @@ struct node_attr {
     uint64_t creates; /* children ever made: the next sequence number */
     uint64_t children;
     uint64_t subdirs;
-    uint64_t links; /* names that it has; of a node that was removed: 0 */
+    uint64_t links; /* number of names; 0 for a removed node */
     uint64_t owner;
-    uint64_t
-        within; /* session that owns an ephemeral directory above, with which it goes; 0: there is
-                        none, or it has an owner of its own */
+    uint64_t within; /* session owning an ephemeral ancestor; 0: none, or `owner` is set */
     enum node_lifetime lifetime;
-    bool staging; /* it has an owner, but what lies in it belongs to no session (tree_staging.c) */
+    bool staging; /* owned directory whose contents belong to no session (tree_staging.c) */
     bool container;
     uint64_t ttl_ms; /* at most one of owner, container and ttl_ms is set */
     bool has_xattrs;
-    bool counts;  /* a zookeeper_stats (tree_zk_quota.c): its data changes without mzxid */
-    bool has_acl; /* there is one for ZooKeeper clients */
-    bool
-        mode_binds_too; /* the root: ZooKeeper clients have set its ACL, which frees them of no mode */
-    bool null_data;     /* a ZooKeeper client has set it to null: not the same as no bytes to it */
-    bool
-        native; /* made by a mount or quorumctl: where it has no ACL, its mode binds ZooKeeper clients,
-                     too; else they may do everything */
+    bool counts;         /* a zookeeper_stats (tree_zk_quota.c): its data changes without mzxid */
+    bool has_acl;        /* has an ACL for ZooKeeper clients */
+    bool mode_binds_too; /* root only: a ZooKeeper client set its ACL, so the mode still applies */
+    bool null_data;      /* a ZooKeeper client set the data to null, which differs from empty */
+    bool native; /* made by a mount or quorumctl: with no ACL, its mode limits ZooKeeper clients */
     enum node_face face;
 };
 
@@ -101,7 +95,7 @@ enum change_kind { /* the numbers of wire.proto's EventKind */
     CHANGE_RENAMED = 5,
 };
 
-/* Its bytes belong to somebody else. Those of a result are valid until the next tree_apply. */
+/* Does not own its bytes. The names in a result are valid until the next tree_apply. */
 struct node_name {
     size_t len;
     const uint8_t *bytes;
@@ -110,7 +104,7 @@ struct node_name {
 /* A moment between two entries. */
 struct tree_moment {
     uint64_t zxid;     /* of the last entry before it */
-    uint64_t next_ino; /* all nodes made later have this one or a higher one */
+    uint64_t next_ino; /* nodes created later have at least this ino */
 };
 
 /* One change of the tree. For the fields by kind see Event in wire.proto. A rename over an
@@ -122,42 +116,42 @@ struct tree_change {
     uint64_t parent;
     struct node_name name;
     uint64_t ino;
-    struct node_attr attr; /* afterwards; of a removed node: before. A name may be removed that
-                                     was not the last one: then `links` is not 0 */
+    /* After the change; for a removed node, before. `links` is not 0 if other names remain. */
+    struct node_attr attr;
     struct node_attr parent_attr; /* afterwards */
-    uint64_t moved;               /* of the node before it (node_attr) */
+    uint64_t moved;               /* node_attr.moved before the change */
     uint64_t to_parent;
     struct node_name to_name;
-    uint64_t to_moved; /* the same, of the node that was replaced or exchanged */
+    uint64_t to_moved; /* likewise, of the replaced or exchanged node */
     struct node_attr to_parent_attr;
     bool replaced;
     bool exchanged;
     bool truncated;                 /* DATA: the length was set first */
     struct node_attr replaced_attr; /* exchanged: afterwards; replaced: as of a removed node */
-    size_t acl_at;  /* REMOVED, or replaced: where its ACL lies in the acls of the result */
+    size_t acl_at;  /* REMOVED, or replaced: offset of its ACL in tree_result.acls */
     size_t acl_len; /* 0: it had none */
 };
 
-/* Whether a zookeeper_stats has counted (tree_zk_quota.c), which no client wrote. */
+/* True if the change is an automatic update of a zookeeper_stats node (tree_zk_quota.c), not a client's write. */
 static inline bool tree_change_is_count(const struct tree_change *change)
 {
     return change->kind == CHANGE_DATA && change->attr.mzxid != change->zxid;
 }
 
-/* What came of a part of a transaction. */
+/* The result of one part of a transaction. */
 struct tree_part {
     enum err err;
     uint64_t ino; /* node made, changed or removed */
     bool has_attr;
     bool created;
     bool removed;
-    struct node_attr attr; /* behind this part (replayed: as it is now) */
+    struct node_attr attr; /* after this part (replayed: as it is now) */
     struct node_name name; /* create: the name, with its sequence number */
-    struct node_name path; /* create by a ZooKeeper client: that it named */
+    struct node_name path; /* create by a ZooKeeper client: the requested path */
     uint32_t kind;         /* number in Part of wire.proto; replayed: 0 */
 };
 
-/* A lock that was waited for is its session's now. */
+/* A waiting lock request that has been granted. */
 struct tree_grant {
     uint64_t session;
     uint64_t ino;
@@ -166,8 +160,8 @@ struct tree_grant {
 
 /* A limit of one of ZooKeeper's quotas is exceeded, or would have been. */
 struct tree_over {
-    uint64_t limits; /* ino of the zookeeper_limits; 0: none is */
-    bool is_hard;    /* it was refused */
+    uint64_t limits; /* ino of the zookeeper_limits; 0: no limit exceeded */
+    bool is_hard;    /* the command was refused */
     bool is_bytes;   /* else nodes */
     int64_t max;
     int64_t wanted;
@@ -191,26 +185,26 @@ struct tree_result {
     bool has_replaced_attr; /* rename: of the node that had the name, if it is still there */
     struct node_attr replaced_attr;
     struct node_name name; /* create: the name, with its sequence number */
-    bool created;          /* the node `ino`, and nothing else was done */
+    bool created;          /* `ino` was created, and nothing else was done */
     bool removed;          /* remove: the node `ino` */
-    uint8_t lock_space;    /* lock: where one was asked for (enum lock_space), else 0 */
+    uint8_t lock_space;    /* lock: the requested enum lock_space, else 0 */
     uint32_t timeout_ms;   /* open, attach */
     uint8_t password[PASSWORD_BYTES];
-    uint8_t nonce[16];   /* open, attach: of the command; how the asker knows its answer */
-    bool session_open;   /* the command was to open or attach one, also if it was refused */
-    bool session_opened; /* the sets of sessions changed so */
+    uint8_t nonce[16];   /* open, attach: lets the sender recognise its answer */
+    bool session_open;   /* the command was an open or attach, even if refused */
+    bool session_opened; /* these three: how the set of sessions changed */
     bool session_attached;
-    bool session_closed;  /* `session` is gone, with what it had (but: tree_session_ending) */
-    bool session_close;   /* the command was to close one, also if it was refused */
-    uint64_t key;         /* open, attach: with which the session ends; 0: none */
-    uint64_t key_removed; /* this key is gone: what came with it is refused from now on */
-    size_t part_count;    /* of a transaction, else 0 */
+    bool session_closed;           /* `session` is gone (but see tree_session_ending) */
+    bool session_close;            /* the command was a close, even if refused */
+    uint64_t key;                  /* open, attach: the session's key; 0: none */
+    uint64_t key_removed;          /* this key was removed; its clients are refused from now on */
+    size_t part_count;             /* of a transaction, else 0 */
     const struct tree_part *parts; /* valid until the next tree_apply */
     size_t change_count;
     const struct tree_change *changes; /* in order; valid until the next tree_apply */
     const uint8_t *acls;               /* of nodes that are gone; valid until the next tree_apply */
-    struct tree_over over;             /* the last one that this entry met */
-    bool queued; /* lock: it is waited for (replayed: still); zxid: its ticket */
+    struct tree_over over;             /* the last limit that this entry exceeded */
+    bool queued; /* lock: waiting (replayed: still waiting); zxid is its ticket */
     size_t grant_count;
     const struct tree_grant *grants; /* valid until the next tree_apply */
 };

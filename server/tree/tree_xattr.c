@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Stored attributes of nodes. Handed operations by tree_apply.c, reads by tree.c; asked by those that judge or
- * change a node for the attributes that have a meaning: ACLs for users (tree_posix_acl.h) and capabilities of
- * programs. The rules are those of setxattr(2), xattr(7) and acl(5).
+ * Extended attributes, including those that the tree interprets: POSIX ACLs (tree_posix_acl.h) and file capabilities.
+ * The rules are those of setxattr(2), xattr(7) and acl(5).
  *
- * All of a node lie in one row: format, then each as be16 length of the name, be32 length of the
- * value, name and value, ascending by name.
+ * All attributes of a node lie in one row: the format, then for each attribute be16 name length, be32 value length,
+ * name and value, ascending by name.
  *
  * Invariant: a node has the row exactly while has_xattrs is set.
  */
@@ -27,7 +26,7 @@ enum xattrs_offset {
 
 #define SPACE          "user."
 #define SPACE_LEN      (sizeof(SPACE) - 1)
-#define SPACE_OWN      "user.znode" /* what the mount shows by itself */
+#define SPACE_OWN      "user.znode" /* reserved for the mount's own attributes */
 #define SPACE_OWN_LEN  (sizeof(SPACE_OWN) - 1)
 #define NAME_BYTES_MIN (SPACE_LEN + 1)
 
@@ -60,7 +59,7 @@ static bool next(const struct buffer *row, size_t *at, struct xattr *out)
     return true;
 }
 
-/* Into tree->large; empty: it has none. */
+/* Loads the node's row into tree->large, which is empty if there is none. */
 static void load(struct tree *tree, const struct node_attr *attr)
 {
     struct row_key key = key_of_xattrs(attr->ino);
@@ -98,7 +97,7 @@ static bool is_shown(const struct node_attr *attr, const struct xattr *xattr, en
            (view == XATTRS_OPEN && !is_in_space(xattr, SPACE_TRUSTED));
 }
 
-/* The value of an attribute in tree->large as it is now. */
+/* Updates an access ACL in tree->large from the node's current mode. */
 static void refresh(struct tree *tree, const struct node_attr *attr, const struct xattr *xattr)
 {
     if (is_named(xattr, POSIX_ACL_ACCESS)) {
@@ -159,7 +158,7 @@ static void add(struct buffer *row, const struct xattr *xattr)
     CHECK(buffer_append(row, xattr->value, xattr->value_len) == ERR_OK);
 }
 
-/* What a row becomes. */
+/* Summary of a rewritten row. */
 struct change {
     bool was_there;
     size_t count;
@@ -173,7 +172,7 @@ static void add_counted(struct buffer *row, const struct xattr *xattr, struct ch
     change->bytes += xattr->name_len + xattr->value_len;
 }
 
-/* The row with the attribute set or removed, from tree->large into tree->data. */
+/* Copies the row from tree->large to tree->data, setting or removing one attribute. */
 static struct change merge(struct tree *tree, const struct xattr *new, bool remove)
 {
     struct change change = {.was_there = false};
@@ -201,7 +200,7 @@ static struct change merge(struct tree *tree, const struct xattr *new, bool remo
     return change;
 }
 
-/* What merge() has made of the attributes of this node. node_store has to come. */
+/* Stores the row that merge() built. The caller must call node_store. */
 static void replace(struct tree *tree, struct node_attr *attr, size_t count)
 {
     struct row_key key = key_of_xattrs(attr->ino);
@@ -265,7 +264,7 @@ void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t 
 
 /* ---- rules ---- */
 
-/* xattr(7): the modes of all others do not mean who may read and write. */
+/* xattr(7): only files and directories have user attributes; other modes do not mean read and write access. */
 static enum err check_user(const struct apply *apply, const struct node_attr *attr)
 {
     return attr->kind != NODE_FILE && !node_may_have_children(attr)
@@ -320,7 +319,7 @@ static enum err check(const struct apply *apply, const struct node_attr *attr,
     return ERR_INVALID;
 }
 
-/* The mode becomes that of a new ACL. */
+/* Sets the mode from a new ACL. */
 static void take_mode(const struct apply *apply, struct node_attr *attr, uint32_t permissions,
                       bool kill_sgid)
 {
@@ -378,13 +377,13 @@ enum err xattrs_check_new(const struct apply *apply, Wire__XattrOp *const *ops, 
     return ERR_OK;
 }
 
-/* An attribute of a new node, and which of them it is. */
+/* An attribute of a new node, and its index in the request. */
 struct given {
     struct xattr xattr;
     size_t number;
 };
 
-/* Ascending by name, and those of one name in their order. */
+/* Orders by name, then by index. */
 static int compare_given(const void *a, const void *b)
 {
     const struct given *one = a;
@@ -394,7 +393,7 @@ static int compare_given(const void *a, const void *b)
     return order != 0 ? order : (one->number > other->number) - (one->number < other->number);
 }
 
-/* The row with all of them, into tree->data. Returns how many there are: of one name the last one counts. */
+/* Builds the row of all given attributes in tree->data and returns their number. For a repeated name the last wins. */
 static size_t merge_given(struct tree *tree, Wire__XattrOp *const *ops, size_t count)
 {
     struct given *given = calloc(count, sizeof(*given));
@@ -423,7 +422,7 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
         replace(tree, &node->attr, merge_given(tree, ops, count));
         return;
     }
-    /* Below that level each is a write of the row, which the digest knows. */
+    /* Below that level each attribute is a separate row write, and the digest depends on that. */
     for (size_t i = 0; i < count; i++) {
         const struct xattr new = xattr_of(ops[i]);
         load(tree, &node->attr);
@@ -458,7 +457,7 @@ enum err tree_xattr_set(struct apply *apply, const void *message)
     if (err != ERR_OK) {
         return err;
     }
-    if (sets_mode) { /* an ACL that says no more than the mode is the mode */
+    if (sets_mode) { /* an ACL that the mode can express is not stored */
         permissions = posix_acl_mode(op->value.data, op->value.len, &is_stored);
     }
     load(tree, &at->node->attr);

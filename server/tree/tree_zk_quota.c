@@ -1,22 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper's quotas, which lie as nodes below /zookeeper/quota. Called by the operations that make,
- * remove and move nodes and change data; hands rows to tree_data.c and tree_node.c.
+ * ZooKeeper's quotas, which are stored as nodes below /zookeeper/quota.
  *
- * They bind a path, whatever has it, and consist of nothing but their nodes, looked up with each change:
- * a restart, a snapshot, a rename or a transaction that fails needs no rule of its own. The counts are
- * the data of the zookeeper_stats, and change in the entry of what they count. As in ZooKeeper 3.8 that
- * leaves its version, mzxid and mtime as they are and fires no watch of ZooKeeper's clients; mounts are
- * told, and tell the data apart by azxid (node_attr.counts).
+ * A quota applies to a path, whichever node has it. Its nodes are its only state and are looked up for each change, so
+ * restarts, snapshots, renames and rollbacks need no special handling. The counts are the data of the zookeeper_stats
+ * node, and change in the same entry as the counted nodes. As in ZooKeeper 3.8, such an update leaves version, mzxid
+ * and mtime alone and fires no ZooKeeper watch. Mounts are notified, and detect the new data by azxid
+ * (node_attr.counts).
  *
- * A file with several names counts as a node, with all its data, at each of them: to ZooKeeper's clients it
- * is one there.
+ * A hard-linked file counts as a node, with all its data, at each name, because ZooKeeper clients see a node at each.
  *
- * Only the deepest quota of a place is charged, while a zookeeper_stats that is made counts all below
- * its path, also what lies under deeper ones: so ZooKeeper counts.
+ * As in ZooKeeper, only the deepest quota of a place is charged, but a new zookeeper_stats counts the whole subtree,
+ * including the parts under deeper quotas.
  *
- * Invariant: tree->zk_quota.root is /zookeeper/quota if that has children, whenever its
- *            is_known is set.
+ * Invariant: while tree->zk_quota.is_known is set, its `root` is /zookeeper/quota if that node has children.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -30,7 +27,7 @@ static const struct node_name limits_name = {.len = 16,
                                              .bytes = (const uint8_t *)"zookeeper_limits"};
 static const struct node_name stats_name = {.len = 15, .bytes = (const uint8_t *)"zookeeper_stats"};
 
-/* What ZooKeeper's StatsTrack reads; -1: it is not there. */
+/* The fields of ZooKeeper's StatsTrack; -1: absent. */
 struct numbers {
     int64_t count;
     int64_t bytes;
@@ -59,7 +56,7 @@ static void find_root(struct tree *tree)
 static uint64_t root_of(struct tree *tree)
 {
     if (tree->feature_level < FEATURE_ZOOKEEPER) {
-        return 0; /* not all replicas count */
+        return 0; /* older replicas would not count */
     }
     if (!tree->zk_quota.is_known) {
         find_root(tree);
@@ -99,7 +96,7 @@ static bool pop(struct tree *tree, const uint8_t **out, size_t *out_len)
     return true;
 }
 
-/* Pushes the names from the node `ino` up to the one below `top`. False: it does not lie there. */
+/* Pushes the names from the node `ino` up to, but excluding, `top`. False: the node is not below `top`. */
 static bool push_way(struct tree *tree, uint64_t ino, uint64_t top)
 {
     for (uint64_t steps = 0; ino != top; steps++) {
@@ -124,8 +121,8 @@ static bool has_limits(struct tree *tree, const struct node_attr *attr)
     return attr->children != 0 && row_get(tree, &key, &tree->value);
 }
 
-/* The directory of the deepest quota that a place lies under; 0: there is none. *out_is_whole: the
- * whole path is found below /zookeeper/quota, so that there may be quotas below the place too. */
+/* Returns the directory of the deepest quota that covers a place; 0: there is none. Sets *out_is_whole if the whole
+ * path exists below /zookeeper/quota, so that there may be quotas below the place too. */
 static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, bool *out_is_whole)
 {
     struct node *node = &tree->walker;
@@ -152,7 +149,7 @@ static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, boo
     return found;
 }
 
-/* ---- what the nodes say ---- */
+/* ---- parsing limits and counts ---- */
 
 static bool take_number(const char *text, size_t len, int64_t *out)
 {
@@ -208,11 +205,11 @@ static bool take_pair(const char *text, size_t len, struct numbers *out)
 static bool is_separator(char letter)
 {
     return letter == ',' || letter == ';' ||
-           letter == '\n'; /* the last one by an echo in a mount */
+           letter == '\n'; /* a newline comes from echo in a mount */
 }
 
-/* The node of this name in a quota's directory, into tree->walker, and its numbers. False: it is not
- * there, or holds no such text. */
+/* Loads the named node of a quota's directory into tree->walker and parses its numbers. False: the node is missing or
+ * its text is invalid. */
 static bool load(struct tree *tree, uint64_t quota, const struct node_name *name,
                  struct numbers *out)
 {
@@ -249,7 +246,7 @@ static size_t print_stats(char *text, int64_t count, int64_t bytes)
 
 static int64_t sum(int64_t a, int64_t b)
 {
-    return (int64_t)((uint64_t)a + (uint64_t)b); /* as Java's: a client may have set any number */
+    return (int64_t)((uint64_t)a + (uint64_t)b); /* wraps as in Java: a client may set any number */
 }
 
 /* ---- counting ---- */
@@ -283,7 +280,7 @@ enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name na
     return err;
 }
 
-/* What steps mean for a quota. */
+/* The sum of the steps for one quota. */
 struct charge {
     uint64_t quota;
     int64_t nodes;
@@ -329,7 +326,7 @@ static void sum_up(struct tree *tree, const struct zk_quota_step *steps, size_t 
     }
 }
 
-/* The same for data that has become longer, at each name of the node. */
+/* Like sum_up, for data that grows by `bytes` at each name of the node. */
 static void sum_up_data(struct tree *tree, const struct node *node, int64_t bytes)
 {
     size_t count = root_of(tree) != 0 ? link_names(tree, node) : 0;
@@ -387,7 +384,7 @@ void zk_quota_charge_data(struct apply *apply, const struct node *node, int64_t 
 
 /* ---- limits ---- */
 
-/* One number with its limits: ZooKeeper looks at the soft one only where there is no hard one. */
+/* Checks one count against its limits. As in ZooKeeper, the soft limit applies only if there is no hard one. */
 static enum err judge(struct tree *tree, uint64_t limits_ino, bool is_bytes, int64_t soft,
                       int64_t hard, int64_t wanted)
 {

@@ -1,37 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper's quotas (tree_zk_quota.c). Included by server/tree/tree_*.c only.
+ * ZooKeeper's quotas. Private to server/tree.
  *
- * A node /zookeeper/quota/PATH/zookeeper_limits puts PATH under a quota, be PATH there or not. The
- * zookeeper_stats beside it counts PATH with all below, but for what a deeper quota counts. A place is
- * told by the ino of its directory and its name.
+ * A node /zookeeper/quota/PATH/zookeeper_limits puts PATH under a quota, whether or not PATH exists. Its sibling
+ * zookeeper_stats counts PATH and its subtree, except for nodes that a deeper quota counts. A "place" here is the ino
+ * of a directory and a name in it.
  */
 #ifndef QUORUMFS_TREE_ZK_QUOTA_H
 #define QUORUMFS_TREE_ZK_QUOTA_H
 
 #include "server/tree/tree_node.h"
 
-/* Where ZooKeeper's quotas lie. */
+/* Cached location of ZooKeeper's quotas. */
 struct tree_zk_quota {
-    bool is_known;      /* of names as they are now */
-    uint64_t zookeeper; /* inos on the way to /zookeeper/quota; 0: it is not there */
+    bool is_known;      /* the fields below are up to date */
+    uint64_t zookeeper; /* inos of /zookeeper and /zookeeper/quota; 0: missing */
     uint64_t quota;
-    uint64_t root; /* its ino if there may be quotas, else 0 */
+    uint64_t root; /* equals `quota` if there may be quotas, else 0 */
 };
 
 struct apply;
 
 #define STATS_TEXT_BYTES 64u /* "count=N,bytes=N" with its closing NUL */
 
-/* A name came, went, or is another node's now in the directory `dir`. */
+/* Call when a name in the directory `dir` was added, removed or given to another node. */
 void zk_quota_names_changed(struct tree *tree, uint64_t dir);
 
-/* A new node at this place is a zookeeper_stats: puts what it counts into `text`. *out_is: whether it
- * is one. ERR_LIMIT: more than QUOTA_COUNT_MAX nodes lie below its path. */
+/* Sets *out_is if a new node at this place is a zookeeper_stats, and then writes its counts into `text`. ERR_LIMIT:
+ * more than QUOTA_COUNT_MAX nodes lie below its path. */
 enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name name, char *text,
                             bool *out_is);
 
-/* At this place are so many more nodes, of so many more bytes of data. */
+/* A change in the number of nodes and data bytes at one place. */
 struct zk_quota_step {
     uint64_t dir;
     struct node_name name;
@@ -41,21 +41,20 @@ struct zk_quota_step {
 
 #define ZK_QUOTA_STEPS_MAX 2u /* of one change: a rename has two */
 
-/* Whether a change of these steps may be. ERR_QUOTA: a hard limit stands against it, and the command
- * enforces them. Removing is never refused. A change of length, even to a shorter one, is refused if the
- * count is still above a hard limit afterwards, as in ZooKeeper. A limit that is exceeded is noted in the
- * tree. */
+/* Checks a change that consists of these steps. ERR_QUOTA: it exceeds a hard limit and the command enforces limits. A
+ * removal is never refused. As in ZooKeeper, any change of length, even a reduction, is refused if the count is still
+ * above a hard limit afterwards. Records an exceeded limit in tree->over. */
 enum err zk_quota_check(struct apply *apply, const struct zk_quota_step *steps, size_t count);
 
-/* The same if the data of a node becomes longer by so much, at each of its names. */
+/* Like zk_quota_check, for data that grows by `bytes` at each name of the node. */
 enum err zk_quota_check_data(struct apply *apply, const struct node *node, int64_t bytes);
 
-/* These steps were made; their rows have been stored. */
+/* Updates the counts for these steps, after their rows were stored. */
 void zk_quota_charge(struct apply *apply, const struct zk_quota_step *steps, size_t count);
 void zk_quota_charge_data(struct apply *apply, const struct node *node, int64_t bytes);
 
-/* Whether a node may move between these places: one with children only where no quota changes for what
- * hangs below it, as that is not counted in one entry. ERR_CROSS_QUOTA. */
+/* Checks that a node may move to this place. A node with children may move only if no quota of its subtree changes,
+ * because one entry cannot recount a subtree. ERR_CROSS_QUOTA. */
 enum err zk_quota_check_move(struct tree *tree, const struct node *node, uint64_t to_dir,
                              struct node_name to_name);
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the tree has for the sake of ZooKeeper clients: their rules for names, and the nodes that
- * they expect to be there. Called by tree_create.c and tree_session.c.
+ * ZooKeeper's rules for names, and the nodes that its clients expect to exist.
  */
 #include <string.h>
 
@@ -10,7 +9,7 @@
 
 /* ---- names ---- */
 
-/* The code point that begins at bytes[*at], of shortest UTF-8; false: it is none. */
+/* Decodes the code point at bytes[*at]. False: it is not valid UTF-8 in the shortest form. */
 static bool take_code_point(const uint8_t *bytes, size_t len, size_t *at, uint32_t *out)
 {
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
@@ -34,8 +33,8 @@ static bool take_code_point(const uint8_t *bytes, size_t len, size_t *at, uint32
     return *out >= least[count];
 }
 
-/* ZooKeeper's PathUtils.validatePath: no control characters, nothing that UTF-16 needs two units for
- * or leaves to private use, no specials. */
+/* ZooKeeper's PathUtils.validatePath: no control characters, no characters that need UTF-16 surrogates, no private use
+ * area, no specials. */
 bool tree_zookeeper_name_is_valid(const uint8_t *name, size_t len)
 {
     uint32_t point = 0;
@@ -61,8 +60,8 @@ struct first_node {
     uint64_t mzxid; /* the entry that its data is from; 0: none */
 };
 
-/* Makes one of them: as ZooKeeper shows it, no entry made it and its parent has not counted it. Nothing
- * if something else has its name, or stands in the way. */
+/* Creates such a node as ZooKeeper shows it: with no creating entry, and not counted in its parent's creates. Does
+ * nothing if the name is taken or the create fails. */
 static void make(const struct apply *apply, const struct first_node *first)
 {
     struct place *at = &apply->tree->at;

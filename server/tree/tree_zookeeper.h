@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What only ZooKeeper's clients see of the tree, but for ACLs: their zxids, names, sessions and the
- * members. A part of tree.h, which outsiders include.
+ * The parts of the tree that only ZooKeeper clients see, except ACLs: their zxids, names and sessions, and the member
+ * list. Include it through tree.h.
  */
 #ifndef QUORUMFS_TREE_ZOOKEEPER_H
 #define QUORUMFS_TREE_ZOOKEEPER_H
@@ -10,21 +10,21 @@
 
 struct tree;
 
-/* The zxid by which ZooKeeper clients know the entry `zxid`: it never changes, and a later entry has a
- * larger one. They are larger than our own once an import has raised them. */
+/* The zxid that ZooKeeper clients see for the entry `zxid`. It never changes, and later entries have larger ones. It
+ * exceeds the log index once an import has raised the zxids. */
 uint64_t tree_zookeeper_zxid(const struct tree *tree, uint64_t zxid);
 
-/* Whether ZooKeeper clients may name a node so (beside what no name may be). */
+/* True if ZooKeeper allows this name. The rules for all names are checked elsewhere. */
 bool tree_zookeeper_name_is_valid(const uint8_t *name, size_t len);
 
-/* How many sessions are theirs. */
+/* The number of ZooKeeper sessions. */
 uint64_t tree_zookeeper_sessions(const struct tree *tree);
 
-/* The members that ZooKeeper's clients are shown (wire.proto's ConfigOp) and their version, a zxid as
- * it is shown. Replaces *out. False: none were set. */
+/* Replaces *out with the member list for ZooKeeper clients (wire.proto's ConfigOp). Its version is a zxid as clients
+ * see it. False: no list was set. */
 bool tree_config_get(struct tree *tree, uint64_t *out_version, struct buffer *out);
-/* Replaces *out by the text that /zookeeper/config has of them, and returns the entry that it is from;
- * empty and 0: none were set. */
+/* Replaces *out with the text of /zookeeper/config and returns the index of the entry that set it. Empty and 0 if no
+ * list was set. */
 uint64_t tree_config_text(struct tree *tree, struct buffer *out);
 
 #endif

@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The zxids that ZooKeeper's clients are shown. Handed ZxidOps by tree_apply.c, asked by server/zk.
+ * Maps log indexes to the zxids that ZooKeeper clients see.
  *
- * A client that comes from another ensemble has seen zxids that are larger than ours, and would be
- * refused. So the zxids leap above those before the first of its nodes is made here. They leap for new
- * entries only: what a client was told of an older one stays true, and of two entries the later one
- * goes on to have the larger zxid, so all comparisons of clients hold across the leap, for sessions
- * that are connected too.
+ * A client from another ensemble has seen larger zxids than ours and would be refused. So the zxids jump above that
+ * ensemble's before its first node is imported. The jump affects only new entries. Older zxids stay valid and later
+ * entries still have larger ones, so all comparisons by clients hold across the jump, even in connected sessions.
  *
  * Invariant: `from` and `added` ascend from base to base.
  */
@@ -14,7 +12,7 @@
 #include "server/tree/tree_operation.h"
 
 #define BASE_BYTES 16u
-#define EPOCH_BITS 32u /* of a zxid of ZooKeeper count its entries, those above its leaders */
+#define EPOCH_BITS 32u /* the low bits of a ZooKeeper zxid count entries, the high bits leaders */
 
 void zxid_bases_load(struct tree *tree)
 {
