@@ -25,6 +25,7 @@ struct need {
     const char *key;
     const char *value;
     bool is_written;
+    bool is_missing_data;
     int access;          /* for access(2) */
     char path[PATH_MAX]; /* the value or its folder */
     char real[PATH_MAX]; /* with symlinks resolved */
@@ -84,7 +85,9 @@ static void list_needs(const struct config *config, const char *config_path, str
     }
     folder_of(config->data, folder);
     if (access(config->data, F_OK) != 0) {
-        add_written(out, "data", config->data, folder, X_OK);
+        add_written(out, "data", config->data, folder,
+                    owner_makes_folder(config->data) ? X_OK : W_OK | X_OK);
+        out->need[out->count - 1].is_missing_data = true;
     } else {
         add_written(out, "data", config->data, config->data,
                     owner_gives_folder(config->data) ? F_OK : R_OK | W_OK | X_OK);
@@ -181,11 +184,12 @@ static enum err check_user(const struct passwd *user, const struct needs *needs,
     for (size_t i = 0; i < needs->count; i++) {
         const struct need *need = &needs->need[i];
         if (access(need->path, need->access) != 0) {
-            (void)buffer_printf(error,
-                                "%s: the service's user %s cannot %s %s: %s; change its owner or "
-                                "mode, or those of the folders above it",
-                                need->key, user->pw_name, need->is_written ? "write in" : "read",
-                                need->path, strerror(errno));
+            const char *remedy = need->is_missing_data
+                                     ? "mount the disk of the data folder, or create the folder"
+                                     : "change its owner or mode, or those of the folders above it";
+            (void)buffer_printf(error, "%s: the service's user %s cannot %s %s: %s; %s", need->key,
+                                user->pw_name, need->is_written ? "write in" : "read", need->path,
+                                strerror(errno), remedy);
             return ERR_ACCESS;
         }
     }

@@ -22,25 +22,44 @@
 #include "server/host/identity.h"
 
 #define FOLDERS_OPEN_MAX 16
+#define PACKAGE_DATA     "/var/lib/quorumfs"
+
+/* The entries that a replica makes in its data folder. Any other may belong to another program. */
+static const char *const replica_names[] = {
+    "identity", "identity.new",      "lock",       "log",    "diverged", "store", "store.old",
+    "incoming", "incoming.complete", "checkpoint", "saving", "saved"};
 
 /* For the callback of nftw, which gets no argument. */
 static struct {
     const struct passwd *user;
     struct buffer *error;
+    dev_t device; /* of the path where the walk began */
 } walk;
 
-static int give(const char *path, const struct stat *found, int kind, struct FTW *place)
+/* Chowns `name`; `path` is for the message. */
+static bool give_one(const char *path, const char *name, const struct stat *found)
 {
-    (void)kind;
-    /* Use the name relative to the current folder: the running replica could swap a folder of the path for a
-     * symlink. */
     if (found->st_uid == walk.user->pw_uid ||
-        lchown(path + place->base, walk.user->pw_uid, walk.user->pw_gid) == 0 || errno == ENOENT) {
-        return 0;
+        lchown(name, walk.user->pw_uid, walk.user->pw_gid) == 0 || errno == ENOENT) {
+        return true;
     }
     (void)buffer_printf(walk.error, "cannot give %s to the user %s: %s", path, walk.user->pw_name,
                         strerror(errno));
-    return -1;
+    return false;
+}
+
+static int give(const char *path, const struct stat *found, int kind, struct FTW *place)
+{
+    if (place->level == 0) {
+        walk.device = found->st_dev;
+    }
+    /* FTW_MOUNT would skip too much: on overlayfs a file has another device than its folder. */
+    if (kind == FTW_D && found->st_dev != walk.device) {
+        return FTW_SKIP_SUBTREE;
+    }
+    /* Use the name relative to the current folder: the running replica could swap a folder of the
+     * path for a symlink. */
+    return give_one(path, path + place->base, found) ? FTW_CONTINUE : FTW_STOP;
 }
 
 /* True for an entry that an unused data folder would not have. A new disk has lost+found, and a failed start leaves
@@ -75,7 +94,7 @@ static bool is_unused(const char *folder)
 
 static bool holds_replica(const char *folder)
 {
-    char path[CONFIG_PATH_BYTES + sizeof("/identity")];
+    char path[PATH_MAX + sizeof("/identity")];
 
     (void)snprintf(path, sizeof(path), "%s/identity", folder);
     return access(path, F_OK) == 0;
@@ -91,7 +110,8 @@ static bool real_folder_of(const char *path, char out[PATH_MAX])
 
 static enum err give_all(const char *path)
 {
-    if (nftw(path, give, FOLDERS_OPEN_MAX, FTW_PHYS | FTW_CHDIR) == 0 || errno == ENOENT) {
+    if (nftw(path, give, FOLDERS_OPEN_MAX, FTW_PHYS | FTW_CHDIR | FTW_ACTIONRETVAL) == 0 ||
+        errno == ENOENT) {
         return ERR_OK;
     }
     if (walk.error->len == 0) {
@@ -122,16 +142,55 @@ static enum err refuse_running(const struct config *config)
     return ERR_BUSY;
 }
 
+/* A missing folder may be on a disk that is not mounted. A replica would take a new one for a lost
+ * disk, or found an empty ensemble in it. */
+static enum err refuse_missing(const char *data)
+{
+    char parent[PATH_MAX];
+    struct stat found;
+
+    if (real_folder_of(data, parent) && stat(parent, &found) == 0 &&
+        found.st_uid == walk.user->pw_uid) {
+        return ERR_OK; /* The replica needs no help to make it. */
+    }
+    (void)buffer_printf(walk.error,
+                        "the data folder %s does not exist: mount its disk, or create it", data);
+    return ERR_NO_NODE;
+}
+
+static enum err give_replica_names(const char *folder)
+{
+    char path[PATH_MAX + NAME_MAX + 1];
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; i < sizeof(replica_names) / sizeof(replica_names[0]) && err == ERR_OK; i++) {
+        (void)snprintf(path, sizeof(path), "%s/%s", folder, replica_names[i]);
+        err = give_all(path);
+    }
+    return err;
+}
+
 static enum err give_data(const char *data)
 {
     char real[PATH_MAX];
+    struct stat found;
 
-    if (mkdir(data, 0700) != 0 && errno != EEXIST) {
+    if (owner_makes_folder(data) && mkdir(data, 0700) != 0 && errno != EEXIST) {
         (void)buffer_printf(walk.error, "cannot make %s: %s", data, strerror(errno));
         return ERR_IO;
     }
     /* The folder may be a link to another disk. */
-    return owner_gives_folder(data) && realpath(data, real) != NULL ? give_all(real) : ERR_OK;
+    if (realpath(data, real) == NULL || lstat(real, &found) != 0) {
+        if (errno == ENOENT) {
+            return refuse_missing(data);
+        }
+        (void)buffer_printf(walk.error, "cannot read %s: %s", data, strerror(errno));
+        return ERR_IO;
+    }
+    if (!owner_gives_folder(real)) {
+        return ERR_OK;
+    }
+    return give_one(real, real, &found) ? give_replica_names(real) : ERR_IO;
 }
 
 size_t owner_list_files(const struct config *config, struct owner_file out[OWNER_FILES])
@@ -170,6 +229,11 @@ bool owner_gives_file(const char *path, const char *config_path)
 bool owner_gives_folder(const char *data)
 {
     return holds_replica(data) || is_unused(data);
+}
+
+bool owner_makes_folder(const char *data)
+{
+    return strcmp(data, PACKAGE_DATA) == 0 || strcmp(data, PACKAGE_DATA "/") == 0;
 }
 
 enum err owner_give(const struct config *config, const char *config_path, const char *user,

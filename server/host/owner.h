@@ -24,10 +24,14 @@ size_t owner_list_files(const struct config *config, struct owner_file out[OWNER
 bool owner_gives_file(const char *path, const char *config_path);
 /* False for a folder that holds files but no replica: `data = /` by mistake must change nothing. */
 bool owner_gives_folder(const char *data);
+/* True for the data folder of the packages. Any other may be missing because its disk is not
+ * mounted. */
+bool owner_makes_folder(const char *data);
 
-/* Chowns these files, and the data folder with its contents; creates a missing data folder. ERR_CONFIG: no such
- * user. ERR_BUSY: a replica of another user runs on the folder, and nothing was changed. ERR_IO: a chown failed.
- * `error` gets a sentence. */
+/* Chowns these files, the data folder and the replica's own files in it; creates the data folder of
+ * the packages. ERR_CONFIG: no such user. ERR_BUSY: a replica of another user runs on the folder,
+ * and nothing was changed. ERR_NO_NODE: the data folder is missing, and the user does not own its
+ * parent. ERR_IO: a chown failed. `error` gets a sentence. */
 enum err owner_give(const struct config *config, const char *config_path, const char *user,
                     struct buffer *error);
 

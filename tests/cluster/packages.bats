@@ -356,6 +356,7 @@ mkdir /mnt/open /mnt/full
 touch /mnt/full/letter
 (umask 077; head -c 32 /dev/urandom | base64 >/mnt/open/peer.key)
 refused 'data = /mnt/closed/data' 'user quorumfs cannot write in /mnt/closed'
+refused 'data = /mnt/open/missing' 'mount the disk of the data folder, or create'
 refused 'data = /mnt/full' 'user quorumfs cannot write in /mnt/full'
 refused 'data = /home/data' 'cannot see /home'
 refused 'data = /usr/local/data' 'cannot write below /usr'
@@ -388,9 +389,9 @@ systemctl start quorumd
 quorumctl key add web1 --file /run/web1.key --read-only
 [ "$(quorumctl --server 127.0.0.1 --key /run/web1.key get /conf)" = v2 ]
 
-: "a new disk, and a folder that is missing on root's disk"
-mkdir -p /mnt/disk/lost+found
-for data in /mnt/disk /mnt/open/missing; do
+: "a new disk, and an empty folder of root"
+mkdir -p /mnt/disk/lost+found /mnt/open/empty
+for data in /mnt/disk /mnt/open/empty; do
     sed "s|^data.*|data = $data|" /run/plain >$conf
     systemctl stop quorumd
     quorumd --check --config $conf

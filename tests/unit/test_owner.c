@@ -6,6 +6,7 @@
 
 #include <fcntl.h>
 #include <ftw.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -88,7 +90,7 @@ static void test_a_replicas_folder_is_given_with_all_in_it(void **state)
     make_file("data/identity");
     make_file("data/log/1");
     make_file("other/file");
-    assert_int_equal(symlink("../other/file", path_of("data/link")), 0);
+    assert_int_equal(symlink("../../other/file", path_of("data/log/link")), 0);
     give();
     assert_true(is_given("data") && is_given("data/identity") && is_given("data/log/1"));
     assert_false(is_given("other/file"));
@@ -125,16 +127,65 @@ static void test_keys_beside_the_configuration_are_given(void **state)
     assert_false(is_given("etc/ca.key") || is_given("ssl/host.key"));
 }
 
-static void test_a_missing_folder_is_made_and_a_new_disk_is_given(void **state)
+static void test_a_new_disk_is_given(void **state)
 {
     (void)state;
     assert_int_equal(mkdir(path_of("data/lost+found"), 0700), 0);
     give();
     assert_true(is_given("data"));
+}
+
+static void test_the_folder_of_a_missing_disk_is_not_made(void **state)
+{
+    struct buffer error = {0};
+    (void)state;
+    (void)snprintf(config.data, sizeof config.data, "%s/other/new", folder);
+    assert_int_equal(owner_give(&config, "/x", USER, &error), ERR_NO_NODE);
+    assert_non_null(strstr((const char *)error.data, "mount its disk"));
+    assert_int_not_equal(access(config.data, F_OK), 0);
+    assert_false(is_given("other"));
+    assert_true(owner_makes_folder("/var/lib/quorumfs"));
+    buffer_done(&error);
+}
+
+/* As in a container, whose volume belongs to the user. */
+static void test_a_missing_folder_in_one_of_the_user_is_no_error(void **state)
+{
+    (void)state;
+    assert_int_equal(chown(path_of("other"), USER_UID, USER_UID), 0);
     (void)snprintf(config.data, sizeof config.data, "%s/other/new", folder);
     give();
-    assert_true(is_given("other/new"));
-    assert_false(is_given("other"));
+}
+
+static void test_files_of_other_programs_in_the_folder_stay(void **state)
+{
+    (void)state;
+    make_file("data/identity");
+    assert_int_equal(mkdir(path_of("data/store"), 0700), 0);
+    make_file("data/store/CURRENT");
+    assert_int_equal(mkdir(path_of("data/postgres"), 0700), 0);
+    make_file("data/postgres/secret");
+    make_file("data/letter");
+    give();
+    assert_true(is_given("data") && is_given("data/store/CURRENT"));
+    assert_false(is_given("data/postgres") || is_given("data/postgres/secret") ||
+                 is_given("data/letter"));
+}
+
+static void test_a_filesystem_mounted_below_the_log_stays(void **state)
+{
+    (void)state;
+    make_file("data/identity");
+    assert_int_equal(mkdir(path_of("data/log/disk"), 0700), 0);
+    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0 ||
+        mount("none", path_of("data/log/disk"), "tmpfs", 0, NULL) != 0) {
+        skip();
+    }
+    make_file("data/log/disk/letter");
+    give();
+    bool is_changed = is_given("data/log/disk") || is_given("data/log/disk/letter");
+    assert_int_equal(umount(path_of("data/log/disk")), 0);
+    assert_false(is_changed);
 }
 
 static void test_only_regular_files_below_a_folder_of_ours_are_given(void **state)
@@ -188,8 +239,15 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_keys_beside_the_configuration_are_given, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_a_missing_folder_is_made_and_a_new_disk_is_given,
-                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_new_disk_is_given, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_the_folder_of_a_missing_disk_is_not_made, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_missing_folder_in_one_of_the_user_is_no_error, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_files_of_other_programs_in_the_folder_stay, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_filesystem_mounted_below_the_log_stays, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_only_regular_files_below_a_folder_of_ours_are_given,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_replica_that_runs_as_another_user_keeps_its_files,
