@@ -118,7 +118,8 @@ enum err data_look(const struct config *config, const struct replica_identity *i
     struct log_state state;
     enum err err = identity_refuse_diverged(config->data, error);
 
-    err = err == ERR_OK ? log_look_open(config, &log, &state, error) : err;
+    err = err == ERR_OK ? log_look_open(config, /* give_up_damaged */ false, &log, &state, error)
+                        : err;
     if (err == ERR_OK && identity->formed && state.last_index == 0) {
         (void)buffer_printf(error,
                             "%s/log is empty, but the identity beside it says that it was not",

@@ -9,13 +9,23 @@
 
 #define PATH_BYTES (CONFIG_PATH_BYTES + 8u)
 
-/* Recovery rewrites the end of the log. Here those writes go to /dev/null. */
+/* Recovery rewrites the end of the log. Here new files are /dev/null, and the others are
+ * read-only. */
 static int look_open(void *context, const char *path, int flags, mode_t mode)
 {
     bool is_written = (flags & (O_CREAT | O_TRUNC)) != 0;
 
     return log_io_system.open(context, is_written ? "/dev/null" : path,
                               is_written ? O_RDWR : O_RDONLY, mode);
+}
+
+static ssize_t look_write(void *context, int fd, const void *from, size_t len, off_t offset)
+{
+    (void)context;
+    (void)fd;
+    (void)from;
+    (void)offset;
+    return (ssize_t)len;
 }
 
 static int look_sync(void *context, int fd)
@@ -53,16 +63,19 @@ static int look_unlink(void *context, const char *path)
     return 0;
 }
 
-enum err log_look_open(const struct config *config, struct log **out, struct log_state *state,
-                       struct buffer *error)
+enum err log_look_open(const struct config *config, bool give_up_damaged, struct log **out,
+                       struct log_state *state, struct buffer *error)
 {
     static struct log_io io; /* outlives the log */
     char folder[PATH_BYTES];
-    struct log_options options = {
-        .folder = folder, .io = &io, .segment_bytes = config_segment_bytes(config)};
+    struct log_options options = {.folder = folder,
+                                  .io = &io,
+                                  .segment_bytes = config_segment_bytes(config),
+                                  .give_up_damaged = give_up_damaged};
 
     io = log_io_system;
     io.open = look_open;
+    io.pwrite = look_write;
     io.fdatasync = look_sync;
     io.ftruncate = look_truncate;
     io.fallocate = look_allocate;

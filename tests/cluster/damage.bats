@@ -178,6 +178,21 @@ refused()
     [ "$(ctl "$behind" get /a)" = new ]
 }
 
+@test "--check accepts a record of the log's end that is old, zeros or empty, and leaves it so" {
+    start_ensemble 1
+    local end=$T/1/data/log/end file
+    cp "$end" "$T/old"
+    head -c 512 /dev/zero >"$T/zeros"
+    : >"$T/empty"
+    ctl 1 create /a new
+    kill_all
+    for file in old zeros empty; do
+        cp "$T/$file" "$end"
+        "$QUORUMD" --config "$T/1/conf" --check
+        cmp "$T/$file" "$end"
+    done
+}
+
 @test "if all logs have lost the same entries, one replica can be made a new ensemble" {
     start_ensemble 3
     ctl 1 create /a old
