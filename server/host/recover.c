@@ -17,6 +17,7 @@
 #include "common/clock.h"
 #include "server/base/newest_members.h"
 #include "server/host/identity.h"
+#include "server/host/log_look.h"
 #include "server/log/log.h"
 #include "server/store/store.h"
 #include "server/tree/tree.h"
@@ -28,6 +29,7 @@ struct survivor {
     int lock_fd;
     struct replica_identity identity;
     struct log *log;
+    bool is_damaged; /* the log needs cut_log, which replaces the read-only `log` */
     struct log_state state;
     struct store *store;
     struct tree *tree;
@@ -92,25 +94,32 @@ static enum err new_ensemble(struct survivor *survivor, struct buffer *error)
     return identity_save(survivor->config->data, identity, error);
 }
 
-/* Saves the new ensemble id before it truncates a damaged log: a log that has lost entries must not continue under
- * the id of an ensemble that relies on them. */
-static enum err open_log(struct survivor *survivor, bool yes, struct buffer *error)
+static enum err open_log_files(struct survivor *survivor, bool give_up_damaged,
+                               struct buffer *error)
 {
     char folder[PATH_BYTES];
     struct log_options options = {.folder = folder,
                                   .io = &log_io_system,
-                                  .segment_bytes = config_segment_bytes(survivor->config)};
-    enum err err = ERR_OK;
+                                  .segment_bytes = config_segment_bytes(survivor->config),
+                                  .give_up_damaged = give_up_damaged};
 
     path_of(folder, survivor, "log");
-    err = log_open(&options, &survivor->log, &survivor->state, error);
+    return log_open(&options, &survivor->log, &survivor->state, error);
+}
+
+/* Opens a damaged log read-only, as it will be after the cut, so that the checks come first
+ * (invariant 1). */
+static enum err open_log(struct survivor *survivor, bool yes, struct buffer *error)
+{
+    enum err err = open_log_files(survivor, /* give_up_damaged */ false, error);
+
     if (err != ERR_CORRUPT || !yes) {
         return err;
     }
     buffer_clear(error);
-    err = new_ensemble(survivor, error);
-    options.give_up_damaged = true;
-    return err == ERR_OK ? log_open(&options, &survivor->log, &survivor->state, error) : err;
+    survivor->is_damaged = true;
+    return log_look_open(survivor->config, /* give_up_damaged */ true, &survivor->log,
+                         &survivor->state, error);
 }
 
 static enum err open_tree(struct survivor *survivor, struct buffer *error)
@@ -352,6 +361,18 @@ out:
     return err;
 }
 
+/* Saves the new ensemble id before it truncates a damaged log: a log that has lost entries must not
+ * continue under the id of an ensemble that relies on them. */
+static enum err cut_log(struct survivor *survivor, struct buffer *error)
+{
+    enum err err = new_ensemble(survivor, error);
+
+    log_close(survivor->log);
+    survivor->log = NULL;
+    err = err == ERR_OK ? open_log_files(survivor, /* give_up_damaged */ true, error) : err;
+    return err == ERR_OK ? fit_cut_log(survivor) : err;
+}
+
 static enum err carry_out(struct survivor *survivor, struct buffer *text, struct buffer *error)
 {
     enum err err = new_ensemble(survivor, error);
@@ -380,6 +401,7 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
 
     *out = RECOVER_NEEDED;
     err = err == ERR_OK ? find_members(&survivor, error) : err;
+    err = err == ERR_OK && survivor.is_damaged ? cut_log(&survivor, error) : err;
     if (err != ERR_OK) {
         goto out;
     }

@@ -278,6 +278,21 @@ agree()
     ctl 1 create /after
 }
 
+@test "a log that is damaged before the applied index is given up, and the tree stays whole" {
+    start_ensemble 1
+    local i
+    for i in 1 2 3; do
+        ctl 1 create "/n$i" "text $i"
+    done
+    stop_replica 1
+    flip_bit "$(ls "$T"/1/data/log/*.log)" $((2 * 512 + 40))
+    "$QUORUMD" --config "$T/1/conf" --recover-alone --yes | grep "The log was damaged"
+    start_replica 1
+    wait_for 10 serves 1
+    [ "$(ctl 1 get /n3)" = "text 3" ]
+    ctl 1 create /after
+}
+
 @test "an idle replica needs less than 64 MiB" {
     start_ensemble 3
     local i rss

@@ -5,7 +5,9 @@
  */
 #include "server/host/recover.h"
 
+#include <fcntl.h>
 #include <ftw.h>
+#include <glob.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,6 +25,10 @@
 #define INCARNATION 77u
 #define FOUNDED_NS  1000
 #define LATE_NS     INT64_MAX /* later than any clock says */
+
+/* Offsets in the segment. Its header and each group of the fixture have one sector. */
+#define IN_HEADER   20
+#define IN_GROUP(n) ((n)*512 + 60)
 
 struct fixture {
     struct config config;
@@ -276,6 +282,65 @@ static void a_log_that_does_not_reach_the_tree_is_refused(void **state)
     assert_true(is_same_ensemble(&identity, &fixture->before));
 }
 
+/* Inverts a byte of the only segment, so a second call repairs it. */
+static void flip(const struct fixture *fixture, off_t offset)
+{
+    char pattern[CONFIG_PATH_BYTES + 32];
+    glob_t found;
+    uint8_t byte = 0;
+
+    (void)snprintf(pattern, sizeof(pattern), "%s/log/*.log", fixture->config.data);
+    assert_int_equal(glob(pattern, 0, NULL, &found), 0);
+    int fd = open(found.gl_pathv[0], O_RDWR | O_CLOEXEC);
+    assert_int_equal(pread(fd, &byte, 1, offset), 1);
+    byte ^= 0xffu;
+    assert_int_equal(pwrite(fd, &byte, 1, offset), 1);
+    (void)close(fd);
+    globfree(&found);
+}
+
+static void expect_refusal_without_change(struct fixture *fixture, off_t damaged_offset)
+{
+    enum recover_result result = RECOVER_NEEDED;
+
+    flip(fixture, damaged_offset);
+    assert_int_not_equal(recover(fixture, true, &result), ERR_OK);
+    struct replica_identity identity = identity_now(fixture);
+    assert_true(is_same_ensemble(&identity, &fixture->before));
+    flip(fixture, damaged_offset);
+    open_folder(fixture);
+    assert_int_equal(fixture->state.last_index, 3);
+    close_folder(fixture);
+}
+
+static void a_damaged_log_stays_if_the_recovery_is_refused(void **state)
+{
+    struct fixture *fixture = *state;
+    char path[CONFIG_PATH_BYTES + 32];
+
+    expect_refusal_without_change(fixture, IN_HEADER);
+    expect_refusal_without_change(fixture, IN_GROUP(1)); /* no entry would be left */
+    (void)snprintf(path, sizeof(path), "%s/store/CURRENT", fixture->config.data);
+    assert_int_equal(truncate(path, 1), 0);
+    expect_refusal_without_change(fixture, IN_GROUP(2));
+}
+
+static void a_damaged_log_is_cut_for_a_new_ensemble(void **state)
+{
+    struct fixture *fixture = *state;
+    enum recover_result result = RECOVER_NEEDED;
+
+    flip(fixture, IN_GROUP(2));
+    assert_int_equal(recover(fixture, true, &result), ERR_OK);
+    assert_int_equal(result, RECOVER_DONE);
+    struct replica_identity identity = identity_now(fixture);
+    assert_false(is_same_ensemble(&identity, &fixture->before));
+    open_folder(fixture);
+    assert_int_equal(fixture->state.last_index, 2); /* entry 1 and the new members */
+    assert_int_equal(fixture->state.last_term, 5);
+    close_folder(fixture);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -289,6 +354,9 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_log_that_does_not_reach_the_tree_is_refused, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_damaged_log_stays_if_the_recovery_is_refused, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_damaged_log_is_cut_for_a_new_ensemble, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
