@@ -11,10 +11,11 @@
 
 #include "fs/zookeeper/image.h"
 
-/* Loads the newest complete snapshot and replays the log after it. `folder` is the dataDir, its version-2, or a single
- * snapshot. `log_folder` holds the log; NULL: the same as `folder`. The server may be running. ERR_NO_NODE,
- * ERR_MALFORMED, disk errors: `said` gets a message. With ERR_OK, `said` gets a warning if no log follows the snapshot,
- * as in most backups. The caller must call image_done on `out`, even after an error. */
+/* Loads the newest complete snapshot and replays the log after it. `folder` is the dataDir, its
+ * version-2, or a single snapshot. `log_folder` holds the log; NULL: the same as `folder`. The
+ * server may be running. ERR_NO_NODE, ERR_MALFORMED, disk errors: `said` gets a message. With
+ * ERR_OK, `said` gets a warning if no log follows the snapshot, as in most backups, or if the last
+ * log of an epoch is incomplete. The caller must call image_done on `out`, even after an error. */
 enum err files_read(const char *folder, const char *log_folder, struct image *out,
                     struct buffer *said);
 
@@ -40,8 +41,9 @@ void files_write_drop(struct files_writer *writer);
  * ERR_MEMORY; errors of scratch_take. */
 enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *image);
 
-/* Applies the transactions after image->zxid. An incomplete entry counts as the end of the file.
- * ERR_MALFORMED: not a log, or a damaged entry; otherwise as files_take_snapshot. */
+/* Applies the transactions after image->zxid. An incomplete entry counts as the end of the file and
+ * sets image->log_is_cut. ERR_MALFORMED: not a log, or a damaged entry; otherwise as
+ * files_take_snapshot. */
 enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image);
 
 #endif

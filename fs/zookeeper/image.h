@@ -55,6 +55,7 @@ struct image {
     size_t count;
     uint64_t zxid;        /* of the newest transaction in the image */
     uint64_t logged_zxid; /* of the newest transaction in the logs that were read; 0: none */
+    bool log_is_cut;      /* the last log that was read ends in an incomplete entry */
     struct scratch scratch;
 };
 

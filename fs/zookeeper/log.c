@@ -218,17 +218,24 @@ static enum err take_entry(const struct jute_bytes *entry, struct image *image)
     return apply(&header, header.type, &in, image);
 }
 
+static bool is_zeros(const struct jute_in *in)
+{
+    return in->left == 0 || (in->at[0] == 0 && memcmp(in->at, in->at + 1, in->left - 1) == 0);
+}
+
 enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image)
 {
     struct jute_in in = jute_in(bytes, len);
     enum err err = record_take_header(&in, "ZKLG") ? ERR_OK : ERR_MALFORMED;
 
     while (err == ERR_OK) {
+        const struct jute_in rest = in;
         int64_t sum = jute_long(&in);
         struct jute_bytes entry = jute_bytes(&in);
         bool is_whole = !in.bad && entry.len != 0 && in.left > 0 && *in.at == END_OF_ENTRY;
 
         if (!is_whole) {
+            image->log_is_cut = !is_zeros(&rest);
             return ERR_OK; /* the end, or an entry that is being written */
         }
         in.at++;

@@ -13,7 +13,8 @@
 #include "fs/zookeeper/files.h"
 #include "fs/zookeeper/unpack.h"
 
-#define FILES_MAX 100000u
+#define FILES_MAX   100000u
+#define EPOCH_SHIFT 32u /* the upper half of a zxid is its epoch */
 
 struct found {
     uint64_t zxid;
@@ -139,49 +140,83 @@ static enum err read_snapshot(const char *folder, struct image *out, struct buff
 
 /* ---- its logs ---- */
 
-/* True if transactions are missing between the snapshot and the first log. Replaying the later ones
- * would give a tree that never existed. */
-static bool has_gap(const struct list *logs, uint64_t zxid)
+static bool is_later_epoch(uint64_t zxid, uint64_t than)
 {
-    uint64_t first = logs->count != 0 ? logs->files[0].zxid : 0;
+    return zxid >> EPOCH_SHIFT > than >> EPOCH_SHIFT;
+}
 
-    return (uint32_t)zxid != 0 && first > zxid + 1 && first >> 32 == zxid >> 32;
+/* Refuses a log unless it continues the image: replaying it would give a tree that never existed. A
+ * log is named after its first transaction, and each epoch counts from 1. */
+static enum err refuse_gap(const char *folder, const struct found *log, const struct image *image,
+                           struct buffer *said)
+{
+    uint64_t epoch_start = log->zxid >> EPOCH_SHIFT << EPOCH_SHIFT;
+    uint64_t next = (is_later_epoch(log->zxid, image->zxid) ? epoch_start : image->zxid) + 1;
+
+    if (log->zxid <= next) {
+        return ERR_OK;
+    }
+    buffer_clear(said);
+    (void)buffer_printf(said,
+                        "%s: the transactions from 0x%llx to 0x%llx are missing: copy their "
+                        "whole log, too, or the snapshot alone",
+                        folder, (unsigned long long)next, (unsigned long long)log->zxid - 1);
+    return ERR_NO_NODE;
+}
+
+/* Only warns: zxids do not show where an epoch ended, and a crash also leaves an incomplete
+ * entry. */
+static void warn_of_cut(const char *folder, const struct found *log, const struct image *image,
+                        struct buffer *said)
+{
+    if (image->log_is_cut && is_later_epoch(log->zxid, image->zxid) && said->len == 0) {
+        (void)buffer_printf(said,
+                            "%s: the log before %s has an incomplete entry behind zxid 0x%llx. "
+                            "Unless the server crashed there, changes are missing",
+                            folder, log->name, (unsigned long long)image->zxid);
+    }
+}
+
+static enum err read_log(const char *folder, const struct found *log, struct image *image,
+                         struct buffer *said)
+{
+    struct jute_bytes bytes = {0};
+    struct buffer path = {0};
+    enum err err = read_file(folder, log, &image->scratch, &bytes, &path);
+
+    /* A newly created log is empty. */
+    err = err == ERR_OK && bytes.len != 0 ? files_take_log(bytes.data, bytes.len, image) : err;
+    if (err != ERR_OK) {
+        buffer_clear(said);
+    }
+    if (err == ERR_MALFORMED) {
+        (void)buffer_printf(said, "%s: the log is damaged behind zxid 0x%llx",
+                            (const char *)path.data, (unsigned long long)image->zxid);
+    } else if (err != ERR_OK) {
+        (void)buffer_printf(said, "%s: %s", (const char *)path.data, err_text(err));
+    }
+    buffer_done(&path);
+    return err;
 }
 
 static enum err read_logs(const char *folder, struct image *image, struct buffer *said)
 {
     struct list list;
-    struct jute_bytes bytes = {0};
-    struct buffer path = {0};
     const uint64_t first = image->zxid;
     enum err err = list_files(folder, "log", &list);
 
     if (err == ERR_IO) {
         (void)buffer_printf(said, "%s: %s", folder, strerror(errno));
-    } else if (err == ERR_OK && has_gap(&list, first)) {
-        (void)buffer_printf(said,
-                            "%s: the transactions from 0x%llx to 0x%llx are missing: copy their "
-                            "log, too, or the snapshot alone",
-                            folder, (unsigned long long)first + 1,
-                            (unsigned long long)list.files[0].zxid - 1);
-        err = ERR_NO_NODE;
     }
     for (size_t i = 0; i < list.count && err == ERR_OK; i++) {
         if (i + 1 < list.count && list.files[i + 1].zxid <= first) {
             continue; /* the snapshot covers this whole log */
         }
-        err = read_file(folder, &list.files[i], &image->scratch, &bytes, &path);
-        /* A newly created log is empty. */
-        err = err == ERR_OK && bytes.len != 0 ? files_take_log(bytes.data, bytes.len, image) : err;
-        if (err == ERR_MALFORMED) {
-            (void)buffer_printf(said, "%s: the log is damaged behind zxid 0x%llx",
-                                (const char *)path.data, (unsigned long long)image->zxid);
-        } else if (err != ERR_OK) {
-            (void)buffer_printf(said, "%s: %s", (const char *)path.data, err_text(err));
-        }
+        warn_of_cut(folder, &list.files[i], image, said);
+        err = refuse_gap(folder, &list.files[i], image, said);
+        err = err == ERR_OK ? read_log(folder, &list.files[i], image, said) : err;
     }
     free(list.files);
-    buffer_done(&path);
     return err;
 }
 
@@ -225,6 +260,7 @@ static enum err read_folder(const char *folder, const char *log_folder, struct i
     }
     err = err == ERR_OK ? read_logs(log_folder != NULL ? logs : folder, out, said) : err;
     if (err == ERR_OK && !is_followed(out, zxid)) {
+        buffer_clear(said);
         (void)buffer_printf(said,
                             "%s: its log is not here, so later changes are missing. If the server "
                             "has a dataLogDir, name it by --logs",

@@ -403,6 +403,57 @@ static void a_damaged_entry_of_a_log_is_refused(void **state)
     buffer_done(&log);
 }
 
+/* Writes a log with two transactions, without its last `cut` bytes. */
+static void write_two(const struct fixture *fixture, uint64_t zxid, size_t cut)
+{
+    struct buffer log = {0};
+    char name[32];
+
+    begin_log(&log);
+    put_one(&log, zxid, SET_DATA, "/a");
+    put_one(&log, zxid + 1, SET_DATA, "/a");
+    (void)snprintf(name, sizeof(name), "log.%llx", (unsigned long long)zxid);
+    write_file(fixture, name, log.data, log.len - cut);
+    buffer_done(&log);
+}
+
+static void transactions_that_are_missing_between_logs_are_reported(void **state)
+{
+    static const struct {
+        size_t cut; /* of the first log, which has ZXID + 1 and ZXID + 2 */
+        uint64_t second;
+        enum err err;
+        const char *said; /* NULL: nothing */
+    } cases[] = {
+        {0, 0x100000003, ERR_OK, NULL},
+        {0, 0x100000005, ERR_NO_NODE, "from 0x100000003 to 0x100000004 are missing"},
+        {5, 0x100000003, ERR_NO_NODE, "from 0x100000002 to 0x100000002 are missing"},
+        {5, 0x100000002, ERR_OK, NULL}, /* a single server has crashed and gone on */
+        {0, 0x300000001, ERR_OK, NULL},
+        {0, 0x300000004, ERR_NO_NODE, "from 0x300000001 to 0x300000003 are missing"},
+        {5, 0x300000001, ERR_OK, "incomplete entry behind zxid 0x100000001"},
+    };
+    const struct fixture *fixture = *state;
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct buffer said = {0};
+        struct image image;
+        char name[32];
+        write_two(fixture, ZXID + 1, cases[i].cut);
+        write_two(fixture, cases[i].second, 0);
+        assert_int_equal(files_read(fixture->folder, NULL, &image, &said), cases[i].err);
+        assert_true(cases[i].err != ERR_OK || image.zxid == cases[i].second + 1);
+        assert_int_equal(said.len != 0, cases[i].said != NULL);
+        assert_true(cases[i].said == NULL ||
+                    strstr((const char *)said.data, cases[i].said) != NULL);
+        (void)snprintf(name, sizeof(name), "log.%llx", (unsigned long long)cases[i].second);
+        remove_file(fixture, name);
+        image_done(&image);
+        buffer_done(&said);
+    }
+    remove_file(fixture, "log.100000001");
+}
+
 /* ZooKeeper logs them with the parts that would have succeeded. */
 static void a_transaction_that_failed_changes_nothing(void **state)
 {
@@ -491,6 +542,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(no_damaged_snapshot_is_taken, setup, teardown),
         cmocka_unit_test(a_log_ends_where_its_last_write_was_cut),
         cmocka_unit_test(a_damaged_entry_of_a_log_is_refused),
+        cmocka_unit_test_setup_teardown(transactions_that_are_missing_between_logs_are_reported,
+                                        setup, teardown),
         cmocka_unit_test(a_transaction_that_failed_changes_nothing),
         cmocka_unit_test_setup_teardown(an_acl_that_a_snapshot_lacks_is_taken_from_the_log, setup,
                                         teardown),
