@@ -6,6 +6,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
@@ -84,6 +86,27 @@ static bool take_name(int from, const char *name)
     return true;
 }
 
+/* Renames the open `file` durably. Syncs its whole filesystem if the directory may be written but
+ * not read. Returns false with errno. */
+static bool rename_durably(int file, const char *name, const char *path)
+{
+    char copied[PATH_MAX];
+
+    if (rename(name, path) != 0) {
+        return false;
+    }
+    (void)snprintf(copied, sizeof copied, "%s", path);
+    int folder = open(dirname(copied), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (folder < 0) {
+        return syncfs(file) == 0;
+    }
+    bool is_durable = fsync(folder) == 0 || errno == EINVAL; /* EINVAL: not supported there */
+    int reason = errno;
+    (void)close(folder);
+    errno = reason;
+    return is_durable;
+}
+
 /* The file gets its final name only when complete. Its temporary name contains the `id` of this
  * save, because other hosts may save to the same path on a shared disk. */
 static enum ctl_exit take_to_file(struct ctl *ctl, uint64_t id, int from, const char *path)
@@ -97,7 +120,7 @@ static enum ctl_exit take_to_file(struct ctl *ctl, uint64_t id, int from, const 
     }
     const char *name = (const char *)partial.data;
     if (take_name(from, name)) {
-        if (rename(name, path) != 0) {
+        if (!rename_durably(from, name, path)) {
             code = complain("write", path, strerror(errno));
             (void)unlink(name);
         }
@@ -109,7 +132,7 @@ static enum ctl_exit take_to_file(struct ctl *ctl, uint64_t id, int from, const 
         code = complain("write", name, strerror(errno));
         goto out;
     }
-    if (!copy(ctl, from, to) || fsync(to) != 0 || rename(name, path) != 0) {
+    if (!copy(ctl, from, to) || fsync(to) != 0 || !rename_durably(to, name, path)) {
         code = complain("write", path, strerror(errno));
         (void)unlink(name);
     }

@@ -155,6 +155,16 @@ tree_of()
     done
 }
 
+@test "the name of a saved snapshot is synced" {
+    command -v strace || skip "strace is missing"
+    start_ensemble 1
+    mkdir "$T/backups"
+    # LeakSanitizer does not work under ptrace.
+    ASAN_OPTIONS=detect_leaks=0 strace -y -o "$T/calls" -e trace=fsync,/^rename \
+        "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" snapshot save "$T/backups/snapshot"
+    grep -A 1 ^rename "$T/calls" | grep '^fsync(.*/backups>) *= 0'
+}
+
 @test "on another host the snapshot of its own replica is not taken for that of the one that answers" {
     [ "$(id -u)" -eq 0 ] || skip "needs root"
     start_ensemble 1
