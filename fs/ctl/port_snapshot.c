@@ -35,6 +35,9 @@ static enum err next_zxid(struct ctl *ctl, uint64_t *out)
     Wire__Answer *answer = NULL;
     enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
 
+    if (err == ERR_OK && answer->status == NULL) {
+        err = ERR_MALFORMED;
+    }
     if (err == ERR_OK) {
         *out = ((answer->status->zookeeper_zxid >> EPOCH_BITS) + 1) << EPOCH_BITS;
     }
