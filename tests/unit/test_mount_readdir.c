@@ -51,10 +51,10 @@ int fuse_reply_err(fuse_req_t req, int err)
     return 0;
 }
 
-int fuse_reply_buf(fuse_req_t req, const char *bytes, size_t size)
+int fuse_reply_buf(fuse_req_t req, const char *buf, size_t size)
 {
     (void)req;
-    (void)bytes;
+    (void)buf;
     replied_bytes = size;
     return 0;
 }
