@@ -169,6 +169,13 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
     if (raft_is_majority_with(raft, peer)) {
         peer->durable_sent = raft->log.durable_index;
         raft->durable_told = raft->log.durable_index;
+    } else {
+        /* The peer remembers this index (raft_loss.c). It must be committed: a peer with older
+         * members may take the two of us for a majority and commit up to it, and our reads would
+         * not wait for that. */
+        peer->durable_sent = raft->log.durable_index < raft->log.commit_index
+                                 ? raft->log.durable_index
+                                 : raft->log.commit_index;
     }
     raft_send(raft, (struct raft_message){
                         .type = RAFT_MSG_HEARTBEAT,
