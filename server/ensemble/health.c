@@ -273,6 +273,63 @@ static bool is_locked_out(const struct replica *replica, const struct health *he
     return strangers != 0 && health->spare_voters < 0 && health->spare_voters + strangers >= 0;
 }
 
+static bool lacks_entries(const struct replica *replica, const struct health_member *member)
+{
+    const struct peer *peer = peers_find(replica->peers, member->id);
+    struct raft_status raft;
+
+    if (member->is_self) {
+        replica_raft_status(replica, &raft);
+        return raft.lacks_entries;
+    }
+    return member->version != NULL && peer != NULL && peer->lacks_entries;
+}
+
+/* Names the voters in `is_named` as "member 1" or "members 1, 3". Returns their number. */
+static size_t say_voters(const struct health *health, const bool is_named[MEMBERS_MAX], char *text)
+{
+    char ids[HEALTH_TEXT_BYTES] = "";
+    size_t count = 0;
+
+    for (size_t i = 0; i < health->member_count; i++) {
+        if (is_named[i]) {
+            SAY(ids, "%s%" PRIu64, count++ != 0 ? ", " : "", health->member[i].id);
+        }
+    }
+    SAY(text, "%s %s", count == 1 ? "member" : "members", ids);
+    return count;
+}
+
+/* A voter that has lost entries votes only for a replica that has them. */
+static void say_election(const struct replica *replica, struct health *health)
+{
+    char *text = health->refusal;
+    bool lacks[MEMBERS_MAX] = {false};
+    bool is_away[MEMBERS_MAX] = {false};
+    bool any_lacks = false;
+    bool any_is_away = false;
+
+    for (size_t i = 0; i < health->member_count; i++) {
+        const struct health_member *member = &health->member[i];
+        lacks[i] = member->is_voter && lacks_entries(replica, member);
+        is_away[i] = member->is_voter && member->has[RISK_UNREACHABLE];
+        any_lacks |= lacks[i];
+        any_is_away |= is_away[i];
+    }
+    if (!any_lacks) {
+        SAY(text, "an election is under way; if it lasts, see the log");
+        return;
+    }
+    size_t count = say_voters(health, lacks, text);
+    SAY(text, " %s lost changes: ", count == 1 ? "has" : "have");
+    if (any_is_away) {
+        SAY(text, "start ");
+        (void)say_voters(health, is_away, text);
+    } else {
+        SAY(text, "start a replica that has them; if there is none, see 'quorumd --recover-alone'");
+    }
+}
+
 static void say_refusal(const struct replica *replica, struct health *health)
 {
     char *text = health->refusal;
@@ -285,10 +342,11 @@ static void say_refusal(const struct replica *replica, struct health *health)
                   "content on all hosts");
     } else if (!replica->identity.formed) {
         say_forming(replica, health);
+    } else if (replica->leader == 0 && health->spare_voters < 0) {
+        SAY(text, "there is no leader: no majority of the members can be reached");
     } else if (replica->leader == 0) {
-        SAY(text, "there is no leader: %s",
-            health->spare_voters < 0 ? "no majority of the members can be reached"
-                                     : "an election is under way; if it lasts, see the log");
+        SAY(text, "there is no leader: ");
+        say_election(replica, health);
     } else if (!replica->serving) {
         SAY(text, "this replica has not caught up with the others yet");
     } else if (upkeep_refuses_growth(replica)) {

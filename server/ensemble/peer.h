@@ -52,6 +52,7 @@ struct peer {
     char version[VERSION_BYTES]; /* "": it has reported neither version nor disk */
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
+    bool lacks_entries; /* see raft_status */
     struct goal goal;
     /* agreement.c */
     enum peer_alarm alarm;

@@ -150,7 +150,10 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
     Wire__Progress *pointers[MEMBERS_MAX];
     Wire__Report report = WIRE__REPORT__INIT;
     Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
+    struct raft_status raft;
 
+    replica_raft_status(replica, &raft);
+    report.lacks_entries = raft.lacks_entries;
     report.low = upkeep_is_low(replica, replica->identity.id);
     report.version = wire_bytes(version_text, strlen(version_text));
     report.clock_ns = clock_ns;
@@ -236,6 +239,7 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     }
     upkeep_take_space(replica, from, report);
     text_plain(from->version, sizeof from->version, report->version.data, report->version.len);
+    from->lacks_entries = report->lacks_entries;
     from->disk_bytes = report->disk_bytes;
     from->disk_free_bytes = report->disk_free_bytes;
     if (report->clock_ns > 0 && members_is_member(replica, from)) {

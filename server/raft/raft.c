@@ -429,6 +429,7 @@ void raft_status(const struct raft *raft, struct raft_status *out)
         .last_index = raft->log.last_index,
         .durable_index = raft->log.durable_index,
         .applied_index = raft->log.applied_index,
+        .lacks_entries = raft_log_lacks(&raft->log),
         .members_index = raft->members_index,
         .change_ready = raft_change_is_ready(raft),
         .peer_count = raft->peer_count,

@@ -239,7 +239,6 @@ struct raft_start {
 struct raft;
 
 /* NULL: no memory. A non-voter (not in members, or a learner) never campaigns.
- *
  * Snapshots: effects.snapshots lists the peers that need one. The receiver installs the snapshot and creates a new
  * core that starts after it, with the same {term, vote}. */
 struct raft *raft_new(const struct raft_config *config, const struct raft_start *start);
@@ -286,6 +285,7 @@ struct raft_status {
     uint64_t last_index;
     uint64_t durable_index;
     uint64_t applied_index;
+    bool lacks_entries;     /* the disk has lost entries, and the log has not caught up with them */
     uint64_t members_index; /* the entry that holds raft_members() */
     bool change_ready; /* this is the leader and RAFT_EV_CHANGE would not be refused as too soon */
     size_t peer_count;
