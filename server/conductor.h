@@ -55,6 +55,9 @@ enum err losses_judge(const struct replica *replica, const struct log_state *sta
                       const struct newest_members *newest, struct raft_start *start);
 /* Logs a loss of entries that the leader has reported. */
 void losses_told(const struct replica *replica, const struct raft_effects *effects);
+/* Ends this replica for good if it acts as the only voter although a peer of its ensemble has
+ * newer members: it may have written entries that no other replica has. True: it has ended. */
+bool losses_end_older_copy(const struct replica *replica, const struct replica_hello *hello);
 
 /* ---- telling.c ---- */
 

@@ -5,11 +5,14 @@
  *     lost              others vote                               the only voter
  *     entries           votes only for replicas that have them    continues without them
  *     term and vote     does not start                            continues: its vote was always for itself
+ *
+ * A replica that may have lost a change of the members does not count as the only voter.
  */
 #include <inttypes.h>
 
 #include "common/logging.h"
 #include "server/conductor.h"
+#include "server/ensemble/members.h"
 
 /* A snapshot may have replaced the lost entries since the log was opened. */
 static bool lacks_entries(const struct log_state *state)
@@ -21,7 +24,7 @@ static bool lacks_entries(const struct log_state *state)
 enum err losses_judge(const struct replica *replica, const struct log_state *state,
                       const struct newest_members *newest, struct raft_start *start)
 {
-    bool is_alone = newest_members_is_alone(newest, &replica->identity);
+    bool is_alone = newest_members_is_alone(newest, state, &replica->identity);
 
     if (state->vote_is_lost && !is_alone) {
         return ERR_CORRUPT; /* The host has already refused this case with a message. */
@@ -54,4 +57,25 @@ void losses_told(const struct replica *replica, const struct raft_effects *effec
               " reason=\"the disk is older than what the leader knows\""
               " action=\"votes only for replicas that have them, until the leader has sent them\"",
               status.durable_index, effects->lost_index, status.leader);
+}
+
+bool losses_end_older_copy(const struct replica *replica, const struct replica_hello *hello)
+{
+    struct raft_status status;
+
+    replica_raft_status(replica, &status);
+    /* No change of the members is committed without the only voter, so its log has them all. */
+    if (replica->raft == NULL || status.lacks_entries ||
+        hello->members_index <= status.members_index ||
+        !newest_members_is_only_voter(members_now(replica), &replica->identity)) {
+        return false;
+    }
+    log_error("replica", "state_diverged",
+              "peer=%" PRIu64 " members_index=%" PRIu64 " own=%" PRIu64
+              " reason=\"the data folder is an older copy, from before other members were added\""
+              " action=\"stops; move the data folder away and start again\"",
+              hello->id, hello->members_index, status.members_index);
+    replica->env.diverged(replica->env.context, hello->members_index);
+    replica->env.fail(replica->env.context, ERR_CORRUPT, "the data folder is an older copy");
+    return true;
 }

@@ -57,13 +57,19 @@ enum err newest_members_find(struct tree *tree, const struct raft_members *found
                          : err;
 }
 
-bool newest_members_is_alone(const struct newest_members *newest,
+bool newest_members_is_alone(const struct newest_members *newest, const struct log_state *state,
                              const struct replica_identity *identity)
+{
+    return !state->members_are_lost && newest_members_is_only_voter(&newest->members, identity);
+}
+
+bool newest_members_is_only_voter(const struct raft_members *members,
+                                  const struct replica_identity *identity)
 {
     bool is_voter = false;
 
-    for (size_t i = 0; i < newest->members.count; i++) {
-        const struct raft_member *member = &newest->members.member[i];
+    for (size_t i = 0; i < members->count; i++) {
+        const struct raft_member *member = &members->member[i];
         if (member->id == identity->id) {
             is_voter = member->voter && member->incarnation == identity->incarnation;
         } else if (member->voter || member->was_voter) {

@@ -26,8 +26,13 @@ enum err newest_members_find(struct tree *tree, const struct raft_members *found
                              uint64_t last_index, log_read_fn *read, void *context,
                              struct newest_members *out);
 
-/* True if this folder belongs to the only voter, so that no other replica relies on its promises. */
-bool newest_members_is_alone(const struct newest_members *newest,
+/* True if this folder belongs to the only voter, so that no other replica relies on its
+ * promises. False if the log has lost an entry that may have added voters. */
+bool newest_members_is_alone(const struct newest_members *newest, const struct log_state *state,
                              const struct replica_identity *identity);
+
+/* True if `identity` is the only voter of these members. */
+bool newest_members_is_only_voter(const struct raft_members *members,
+                                  const struct replica_identity *identity);
 
 #endif

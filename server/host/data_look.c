@@ -70,7 +70,7 @@ enum err data_look_vote(const char *folder, const struct replica_identity *ident
                                              log, &newest)
                        : ERR_MEMORY;
     tree_free(tree);
-    if (err == ERR_OK && !newest_members_is_alone(&newest, identity)) {
+    if (err == ERR_OK && !newest_members_is_alone(&newest, state, identity)) {
         (void)buffer_printf(error,
                             "%s/log/vote is missing or damaged: this replica does not know whom it "
                             "voted for; move the data folder away and start again, and the other "

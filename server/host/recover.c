@@ -398,6 +398,7 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
 {
     struct survivor survivor = {.config = config, .lock_fd = -1};
     enum err err = open_all(&survivor, yes, error);
+    bool is_alone = false;
 
     *out = RECOVER_NEEDED;
     err = err == ERR_OK ? find_members(&survivor, error) : err;
@@ -409,12 +410,15 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
     if (survivor.state.gave_up) {
         (void)buffer_printf(text, "The log was damaged: what was behind its last entry is lost.\n");
     }
-    if (newest_members_is_alone(&survivor.newest, &survivor.identity) && survivor.state.gave_up) {
+    /* A diverged single voter is an older copy from a larger ensemble, and has to leave it. */
+    is_alone = newest_members_is_alone(&survivor.newest, &survivor.state, &survivor.identity) &&
+               !identity_is_diverged(config->data);
+    if (is_alone && survivor.state.gave_up) {
         *out = RECOVER_DONE;
         say_ensemble(text, "This replica is now the ensemble ", &survivor);
         goto out;
     }
-    if (newest_members_is_alone(&survivor.newest, &survivor.identity)) {
+    if (is_alone) {
         *out = RECOVER_NOT_NEEDED;
         (void)buffer_printf(text, "This replica is the only voter: it needs no other. Nothing was "
                                   "changed.\n");

@@ -209,7 +209,7 @@ enum err log_open(const struct log_options *options, struct log **out, struct lo
         err = log_recover(log, options, state, error);
     }
     if (err == ERR_OK) {
-        err = log_end_note(log); /* `end` may lag after a power failure or an older release. */
+        err = log_end_catch_up(log);
     }
     if (err == ERR_OK) {
         err = log_check_space(log, &is_low);
@@ -227,6 +227,7 @@ enum err log_open(const struct log_options *options, struct log **out, struct lo
     if (log_end_is_ahead(log)) {
         state->lost_index = log->end.index;
         state->lost_term = log->end.term;
+        state->members_are_lost = log_end_has_lost_members(log);
     }
     *out = log;
     log = NULL;
@@ -337,6 +338,11 @@ static enum err append_group(struct log *log, struct raft_entry *const *entries,
     err = log_write_group(log, &group);
     if (err == ERR_NO_SPACE) {
         log->last = before;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (entries[i]->type == RAFT_ENTRY_MEMBERS) {
+            log_end_note_members(log, entries[i]->index);
+        }
     }
     return err == ERR_OK ? log_end_note(log) : err;
 }

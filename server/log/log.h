@@ -78,6 +78,7 @@ struct log_state {
     bool vote_is_lost;    /* the record is missing or damaged: term and vote are 0 */
     uint64_t lost_index;  /* the log was once durable up to here but now ends earlier; 0: no loss */
     uint64_t lost_term;   /* of that entry */
+    bool members_are_lost; /* one of the lost entries may have changed the members */
 };
 
 struct log;

@@ -4,7 +4,10 @@
  * a log without its last groups looks intact. This file reveals the loss, and the replica then votes only for
  * candidates that have the lost entries (docs/consensus.md, "Damaged and old disks").
  *
- *     sector: magic number, index, term, zeros, checksum (struct log_slot)
+ *     sector: magic number, index, term, members index, zeros, checksum (struct log_slot)
+ *
+ * No entry after the members index changes the members. So a single voter can tell whether its
+ * lost entries may have added other voters.
  *
  * It is written after each group and synced about once a second by the log thread, so it adds no sync to a write.
  * After a power failure it may lag behind the log, but it is never wrong.
@@ -31,14 +34,17 @@ static bool is_older(const struct log_position *a, const struct log_position *b)
 /* A full disk is no error: the file is then older than the log, as after a power failure. */
 static enum err write_end(struct log *log, const struct log_position *end)
 {
+    uint64_t members_index = log->members_index < end->index ? log->members_index : end->index;
+    const struct log_slot slot = {.magic = END_MAGIC,
+                                  .word = {end->index, end->term, members_index}};
     uint8_t sector[LOG_SECTOR_BYTES];
     enum err err = ERR_OK;
 
-    log_slot_encode(sector,
-                    &(struct log_slot){.magic = END_MAGIC, .word = {end->index, end->term}});
+    log_slot_encode(sector, &slot);
     err = log_disk_write(&log->disk, log->end_fd, END_NAME, sector, sizeof(sector), 0);
     if (err == ERR_OK) {
         log->end = *end;
+        log->members_index = members_index;
         log->end_is_unsynced = true;
     }
     return err;
@@ -62,6 +68,7 @@ enum err log_end_open(struct log *log)
         /* If it is damaged, the log itself is whole: disks are expected to fail in one place at a time. */
         if (err == ERR_OK && log_slot_decode(sector, &slot)) {
             log->end = (struct log_position){.index = slot.word[0], .term = slot.word[1]};
+            log->members_index = slot.word[2];
             log->end_is_unsynced = true; /* It may have been seen in the page cache only. */
         }
     }
@@ -71,6 +78,26 @@ enum err log_end_open(struct log *log)
 bool log_end_is_ahead(const struct log *log)
 {
     return is_older(&log->last, &log->end);
+}
+
+bool log_end_has_lost_members(const struct log *log)
+{
+    /* A lost entry of a newer term may have a lower index than the last entry. */
+    return log_end_is_ahead(log) &&
+           (log->members_index > log->last.index || log->members_index == log->end.index);
+}
+
+void log_end_note_members(struct log *log, uint64_t index)
+{
+    log->members_index = index > log->members_index ? index : log->members_index;
+}
+
+enum err log_end_catch_up(struct log *log)
+{
+    if (is_older(&log->end, &log->last)) {
+        log_end_note_members(log, log->last.index); /* The file has not seen the last entries. */
+    }
+    return log_end_note(log);
 }
 
 enum err log_end_note(struct log *log)
@@ -93,8 +120,12 @@ enum err log_end_cut(struct log *log, const struct log_position *before)
 enum err log_save_end(struct log *log, uint64_t index, uint64_t term)
 {
     const struct log_position end = {.index = index, .term = term};
-    enum err err = is_older(&log->end, &end) ? write_end(log, &end) : ERR_OK;
+    enum err err = ERR_OK;
 
+    if (is_older(&log->end, &end)) {
+        log_end_note_members(log, index); /* The types of the lost entries are unknown. */
+        err = write_end(log, &end);
+    }
     err = err == ERR_OK ? log_sync_end(log) : err;
     log->failed = log->failed || (err != ERR_OK && err != ERR_NO_SPACE);
     return err;

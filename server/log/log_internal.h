@@ -239,12 +239,12 @@ struct log {
     uint64_t vote_counter; /* of the newest record */
     int end_fd;
     struct log_position end; /* as the file `end` has it; time_ns is not used */
+    uint64_t members_index;  /* no later entry, present or lost, changes the members */
     bool end_is_unsynced;
     struct buffer group; /* the group that is being written */
     struct log_position last;
     uint32_t generation;
-    /* The disk filled up during a truncation: `last` is cut, but the truncation group is not written yet. */
-    bool truncation_due;
+    bool truncation_due; /* the disk is full: `last` is cut, but no truncation group is written */
     bool has_reserve;
     bool no_reserve; /* the file system cannot reserve */
     bool low_space;  /* the last result of log_check_space */

@@ -28,6 +28,12 @@ enum err log_vote_open(struct log *log, struct log_state *state);
 enum err log_end_open(struct log *log);
 /* True if the file `end` names entries that the log lacks. */
 bool log_end_is_ahead(const struct log *log);
+/* True if the log has lost entries, and one of them may have changed the members. */
+bool log_end_has_lost_members(const struct log *log);
+/* Notes that this entry may change the members. The next write of the file includes that. */
+void log_end_note_members(struct log *log, uint64_t index);
+/* As log_end_note, after recovery: the file may lag after a power failure or an older release. */
+enum err log_end_catch_up(struct log *log);
 /* Records that the log is durable up to log->last. */
 enum err log_end_note(struct log *log);
 /* Call before removing all entries after `before`. ERR_NO_SPACE: try again. */

@@ -67,6 +67,26 @@ refused()
     [ "$status" -eq 1 ] && grep -q "^quorumd: .*$2" "$T/said"
 }
 
+health_says() { { ctl "$1" --timeout 1 status || true; } | grep "^health .*$2"; }
+
+# Starts the single voter 1 again and adds two more; all three have /a = new.
+grow_to_three()
+{
+    local i
+    for i in 2 3; do
+        new_member "$i"
+    done
+    sed -i "1i peer_listen = 127.0.0.1:${PEER_PORTS[1]}" "$T/1/conf"
+    start_replica 1
+    wait_for 20 takes_changes 1
+    for i in 2 3; do
+        ctl 1 members --wait 20 add "$i" "127.0.0.1:${PEER_PORTS[i]}"
+    done
+    ctl 1 set /a new
+    ctl 2 sync
+    ctl 3 sync
+}
+
 @test "one bad sector takes no vote, and a replica that has lost its vote does not start" {
     start_ensemble 3
     local i before
@@ -122,6 +142,8 @@ refused()
     wait_for 10 grep -q "level=error .*event=entries_lost" "$T/2/log"
     # Longer than an election takes.
     ctl 3 --timeout 2 set /a other && return 1
+    wait_for 10 health_says 2 "no leader: member 2 has lost changes: start member 1;"
+    wait_for 10 health_says 3 "no leader: member 2 has lost changes: start member 1;"
     start_replica 1
     wait_for 20 takes_changes 3
     [ "$(ctl 3 get /a)" = new ]
@@ -147,6 +169,68 @@ refused()
     start_replica 1
     wait_for 20 serves 1
     ! grep "event=entries_lost" "$T/1/log"
+}
+
+# Replica 1 ends up down, and its log has lost the entries that added two more voters.
+# Only `end` and `vote` are new.
+grow_and_lose_the_members()
+{
+    start_ensemble 1
+    ctl 1 create /a old
+    kill_replica 1
+    cp -a "$T/1/data" "$T/copy"
+    grow_to_three
+    kill_all
+    cp "$T/1/data/log/end" "$T/1/data/log/vote" "$T/copy/log"
+    rm -r "$T/1/data"
+    mv "$T/copy" "$T/1/data"
+}
+
+@test "a replica that has lost the entries that added the other voters does not lead alone" {
+    grow_and_lose_the_members
+    start_replica 1
+    wait_for 10 health_says 1 "member 1 has lost changes"
+    ctl 1 --timeout 1 set /a other && return 1
+    start_replica 2
+    start_replica 3
+    wait_for 20 takes_changes 1
+    ctl 1 sync
+    [ "$(ctl 1 get /a)" = new ]
+    # It takes part again.
+    catches_up 1 2
+    kill_replica 2
+    wait_for 20 ctl 1 --timeout 1 set /a newer
+}
+
+@test "a replica that has lost the entries that added the other voters can be made a new ensemble" {
+    grow_and_lose_the_members
+    "$QUORUMD" --config "$T/1/conf" --recover-alone --yes
+    start_replica 1
+    wait_for 20 takes_changes 1
+    [ "$(ctl 1 get /a)" = old ]
+}
+
+@test "a copy from before the other voters were added ends when it meets one of them" {
+    start_ensemble 1
+    ctl 1 create /a old
+    kill_replica 1
+    cp -a "$T/1/data" "$T/copy"
+    grow_to_three
+    kill_replica 1
+    rm -r "$T/1/data"
+    mv "$T/copy" "$T/1/data"
+    start_replica 1
+    wait_for 20 has_ended "${PIDS[1]}"
+    grep "level=error .*event=state_diverged .*older copy" "$T/1/log"
+    refused 1 "diverged exists"
+    wait_for 20 takes_changes 2
+    [ "$(ctl 2 get /a)" = new ]
+    # If the others are lost for good, the copy can become a new ensemble.
+    end_replicas
+    "$QUORUMD" --config "$T/1/conf" --recover-alone --yes
+    start_replica 1
+    wait_for 20 takes_changes 1
+    [ "$(ctl 1 get /a)" = old ]
 }
 
 @test "an older copy of a data folder: the leader knows, and the replica helps nobody who has no more" {
@@ -208,6 +292,7 @@ refused()
         start_replica "$i"
     done
     ctl 1 --timeout 2 set /a other && return 1
+    wait_for 10 health_says 1 "members 1, 2, 3 have lost changes: .*--recover-alone"
     kill_all
     run "$QUORUMD" --config "$T/1/conf" --recover-alone
     echo "$output"

@@ -560,6 +560,42 @@ static void a_log_without_its_last_groups_knows_what_it_had(void **state)
     }
 }
 
+/* Whether a copy of the closed log, with zeros behind entry `last`, reports lost members. */
+static bool loses_members(uint64_t last, uint64_t had)
+{
+    struct log_fixture copy;
+
+    log_fixture_copy(&copy, &fixture);
+    sim_disk_zero(copy.disk, LOG_FIXTURE_SEGMENT, offset_of(last + 1),
+                  offset_of(had + 1) - offset_of(last + 1));
+    log_fixture_open(&copy);
+    log_fixture_reopen(&copy);
+    assert_int_equal(copy.state.last_index, last);
+    bool are_lost = copy.state.members_are_lost;
+    log_fixture_done(&copy);
+    return are_lost;
+}
+
+static void a_log_knows_whether_its_lost_entries_changed_the_members(void **state)
+{
+    static const uint8_t data[LEN];
+    struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_MEMBERS, data, LEN);
+
+    (void)state;
+    append_groups(2);
+    entry->index = 3;
+    entry->term = 1;
+    assert_int_equal(log_append(fixture.log, &entry, 1), ERR_OK);
+    raft_entry_unref(entry);
+    log_fixture_append(&fixture, 4, 1, 1, LEN);
+    log_fixture_append(&fixture, 5, 1, 1, LEN);
+    assert_int_equal(log_sync_end(fixture.log), ERR_OK);
+    log_fixture_close(&fixture);
+    for (uint64_t last = 1; last < 5; last++) {
+        assert_int_equal(loses_members(last, 5), last < 3);
+    }
+}
+
 static void a_damaged_second_place_of_the_end_keeps_no_log_from_opening(void **state)
 {
     (void)state;
@@ -584,6 +620,7 @@ static void what_the_leader_knows_of_lost_entries_is_durable(void **state)
     log_fixture_open(&fixture);
     assert_int_equal(fixture.state.lost_index, 7);
     assert_int_equal(fixture.state.lost_term, 2);
+    assert_true(fixture.state.members_are_lost);
     /* A truncation brings nothing back; an entry of a later leader, who has all that counts, does. */
     assert_int_equal(log_truncate(fixture.log, 2), ERR_OK);
     log_fixture_reopen(&fixture);
@@ -635,6 +672,7 @@ int main(void)
         TEST(a_lost_vote_stays_lost_until_there_is_a_new_one),
         TEST(a_log_without_its_last_groups_knows_what_it_had),
         TEST(a_damaged_second_place_of_the_end_keeps_no_log_from_opening),
+        TEST(a_log_knows_whether_its_lost_entries_changed_the_members),
         TEST(what_the_leader_knows_of_lost_entries_is_durable),
         TEST(damage_that_appears_while_running_is_told_by_the_reader),
     };
