@@ -105,6 +105,9 @@
 #define KEYS_MAX            65536u /* of hosts; as many as sessions */
 #define KEYS_PAGE_MAX       256u   /* keys in one answer */
 
+/* Host names that one loop resolves at once, each in a thread: twice a client's servers. */
+#define LOOKUPS_MAX 64u
+
 /* Consensus. */
 #define MEMBERS_MAX           16u                     /* voters and learners */
 #define ADDRESS_BYTES_MAX     255u                    /* host:port of a member */

@@ -78,9 +78,7 @@ void stream_close(struct stream *stream)
     }
     leave_lists(stream);
     stream->closing = true;
-    if (stream->resolving) {
-        (void)uv_cancel((uv_req_t *)&stream->resolve);
-    }
+    stream_stop_resolving(stream);
     uv_close(&stream->uv.handle, on_closed);
 }
 
@@ -445,6 +443,7 @@ enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
 void stream_hub_done(struct stream_hub *hub)
 {
     CHECK_OP(hub->count, ==, 0u);
+    lookup_list_done(&hub->lookups);
     buffer_done(&hub->plain);
     free(hub->read_bytes);
     hub->read_bytes = NULL;

@@ -20,6 +20,7 @@
 #include "common/buffer.h"
 #include "common/err.h"
 #include "common/frame.h"
+#include "net/lookup.h"
 #include "net/tls.h"
 
 struct stream;
@@ -30,6 +31,7 @@ struct stream_hub {
     uv_loop_t *loop;
     struct stream_list changed; /* streams with something to write or to close */
     struct stream_list resumed; /* streams that resume reading in the next turn */
+    struct lookup_list lookups; /* of host names; they can outlive their streams */
     uint8_t *read_bytes;        /* shared read buffer for streams without a partial frame */
     struct buffer plain;        /* shared buffer for their decrypted bytes */
     size_t count;               /* streams that are not yet freed */

@@ -13,8 +13,7 @@
 
 /* Invariants:
  *   1. At most one write request is under way; later output gathers in `out`.
- *   2. The struct is freed when its handle is closed and no resolver request is under way, nowhere
- *      else.
+ *   2. The struct is freed when its socket and `resolve.answered` are closed, nowhere else.
  *   3. After `broken`, stream_end or stream_close no frame is handed over.
  *   4. A partial frame lies in `in`, decrypted; a stream without one needs no buffer of its own.
  *   5. While more than CHOKE_BYTES are unsent no further frame is handed over: a peer that does not read its
@@ -34,7 +33,7 @@ struct stream {
         uv_tcp_t tcp;
     } uv;
     uv_connect_t connect;
-    uv_getaddrinfo_t resolve;
+    struct lookup_waiter resolve;
     uv_write_t write;
     size_t attempt; /* of struct stream_target */
     TAILQ_ENTRY(stream) in_changed;
@@ -53,7 +52,7 @@ struct stream {
     int dial_status;       /* an error of stream_dial, reported at the next flush */
     uint64_t resumed_turn; /* the turn in which it entered hub->resumed */
     bool is_unix;
-    bool resolving;
+    bool resolving; /* `resolve.answered` is open */
     bool is_connected;
     bool is_dialed;     /* from stream_dial, and `connected` has not been called yet */
     bool is_tls_next;   /* TLS begins after the current frame */
@@ -96,6 +95,11 @@ void stream_release(struct stream *stream);
 
 /* Invariant 6. */
 bool stream_is_time_over(const struct stream *stream);
+
+/* ---- stream_open.c ---- */
+
+/* Stops waiting for the addresses of the host. No effect if the stream does not wait. */
+void stream_stop_resolving(struct stream *stream);
 
 /* ---- stream_write.c ---- */
 

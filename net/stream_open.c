@@ -161,27 +161,43 @@ static int dial_one(struct stream *stream, const struct addrinfo *list)
     return dial_address(stream, list->ai_addr);
 }
 
-static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *list)
+static void on_resolve_closed(uv_handle_t *handle)
 {
-    struct stream *stream = request->data;
+    struct stream *stream = handle->data;
 
     stream->resolving = false;
-    if (!stream_is_over(stream)) {
-        status = status == 0 ? dial_one(stream, list) : status;
-        if (status != 0) {
-            stream_give_up(stream, STREAM_CONNECT_FAILED, uv_strerror(status));
-        }
-    }
-    uv_freeaddrinfo(list);
     stream_release(stream);
+}
+
+void stream_stop_resolving(struct stream *stream)
+{
+    uv_handle_t *answered = (uv_handle_t *)&stream->resolve.answered;
+
+    if (stream->resolving && !uv_is_closing(answered)) {
+        lookup_leave(&stream->resolve);
+        uv_close(answered, on_resolve_closed);
+    }
+}
+
+static void on_resolved(uv_async_t *answered)
+{
+    struct stream *stream = answered->data;
+    const struct addrinfo *list = NULL;
+    int status = lookup_take(&stream->resolve, &list);
+
+    if (status == 0 && !stream_is_over(stream)) {
+        status = dial_one(stream, list);
+    }
+    stream_stop_resolving(stream);
+    if (status != 0) {
+        stream_give_up(stream, STREAM_CONNECT_FAILED, uv_strerror(status));
+    }
 }
 
 static int dial_host(struct stream *stream, const char *host, uint16_t port)
 {
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
     struct sockaddr_in v4;
     struct sockaddr_in6 v6;
-    char port_text[8];
     int status = 0;
 
     if (uv_ip4_addr(host, port, &v4) == 0) {
@@ -190,12 +206,13 @@ static int dial_host(struct stream *stream, const char *host, uint16_t port)
     if (uv_ip6_addr(host, port, &v6) == 0) {
         return dial_address(stream, (const struct sockaddr *)&v6);
     }
-    (void)snprintf(port_text, sizeof(port_text), "%u", (unsigned)port);
-    stream->resolve.data = stream;
-    status =
-        uv_getaddrinfo(stream->hub->loop, &stream->resolve, on_resolved, host, port_text, &hints);
-    stream->resolving = status == 0;
-    return status;
+    status = uv_async_init(stream->hub->loop, &stream->resolve.answered, on_resolved);
+    if (status != 0) {
+        return status;
+    }
+    stream->resolve.answered.data = stream;
+    stream->resolving = true;
+    return lookup_join(&stream->hub->lookups, host, port, &stream->resolve);
 }
 
 struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *to,

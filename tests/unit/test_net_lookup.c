@@ -1,0 +1,246 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Streams that dial host names while the name server is slow. This file replaces getaddrinfo:
+ * names that begin with "slow" wait until the test lets them go, names that end with "gone" are
+ * unknown, and all others have the address 127.0.0.1.
+ */
+#include <arpa/inet.h>
+#include <netdb.h>
+#include <semaphore.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "common/clock.h"
+#include "common/limits.h"
+#include "net/stream.h"
+#include "tests/lib/stream_turn.h"
+
+struct attempt {
+    struct stream *stream; /* NULL: closed */
+    bool is_connected;
+    char reason[80];
+};
+
+struct answer {
+    struct addrinfo info;
+    struct sockaddr_in address;
+};
+
+#define WAIT_MS 10000u
+
+static uv_loop_t loop;
+static struct stream_hub hub;
+static int listener;
+static uint16_t port;
+static sem_t may_answer;
+static atomic_uint calls;   /* of getaddrinfo */
+static atomic_uint waiting; /* calls that wait for `may_answer` */
+static atomic_uint answers; /* results that are not freed yet */
+
+#define WAIT_UNTIL(condition)                                               \
+    for (uint64_t end_ms = clock_monotonic_ms() + WAIT_MS; !(condition);) { \
+        assert_true(clock_monotonic_ms() < end_ms);                         \
+        turn_streams(&loop, &hub);                                          \
+    }
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints,
+                struct addrinfo **out)
+{
+    struct answer *answer = strstr(host, "gone") == NULL ? calloc(1, sizeof(*answer)) : NULL;
+
+    (void)hints;
+    answers += answer != NULL ? 1 : 0;
+    calls++;
+    if (strncmp(host, "slow", 4) == 0) {
+        waiting++;
+        (void)sem_wait(&may_answer);
+        waiting--;
+    }
+    if (answer == NULL) {
+        return EAI_NONAME;
+    }
+    answer->address.sin_family = AF_INET;
+    answer->address.sin_port = htons((uint16_t)strtoul(service, NULL, 10));
+    answer->address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    answer->info.ai_addr = (struct sockaddr *)&answer->address;
+    *out = &answer->info;
+    return 0;
+}
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+void freeaddrinfo(struct addrinfo *list)
+{
+    free(list);
+    answers--;
+}
+
+static void on_connected(void *arg)
+{
+    struct attempt *attempt = arg;
+
+    attempt->is_connected = true;
+    stream_close(attempt->stream);
+}
+
+static void on_broken(void *arg, enum stream_break what, const char *reason)
+{
+    struct attempt *attempt = arg;
+
+    assert_int_equal(what, STREAM_CONNECT_FAILED);
+    (void)snprintf(attempt->reason, sizeof(attempt->reason), "%s", reason);
+    stream_close(attempt->stream);
+}
+
+static void on_closed(void *arg)
+{
+    struct attempt *attempt = arg;
+
+    attempt->stream = NULL;
+}
+
+static void dial(struct attempt *attempt, const char *host)
+{
+    static const struct stream_events events = {
+        .connected = on_connected, .broken = on_broken, .closed = on_closed};
+    const struct stream_target target = {.host = host, .port = port};
+
+    *attempt = (struct attempt){.stream = stream_dial(&hub, &target, &events, attempt)};
+    assert_non_null(attempt->stream);
+}
+
+static struct attempt dial_to_the_end(const char *host)
+{
+    struct attempt attempt;
+
+    dial(&attempt, host);
+    WAIT_UNTIL(attempt.stream == NULL);
+    return attempt;
+}
+
+/* An attempt that times out while `count` lookups wait for the name server. */
+static void dial_and_give_up(const char *host, unsigned count)
+{
+    struct attempt attempt;
+
+    dial(&attempt, host);
+    WAIT_UNTIL(waiting == count);
+    stream_close(attempt.stream);
+    WAIT_UNTIL(attempt.stream == NULL);
+}
+
+static void answer_all(void)
+{
+    for (unsigned count = waiting; count > 0; count--) {
+        assert_int_equal(sem_post(&may_answer), 0);
+    }
+    WAIT_UNTIL(waiting == 0);
+}
+
+static int setup(void **state)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof(address);
+
+    (void)state;
+    calls = 0;
+    listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    assert_int_equal(bind(listener, (const struct sockaddr *)&address, len), 0);
+    assert_int_equal(getsockname(listener, (struct sockaddr *)&address, &len), 0);
+    assert_int_equal(listen(listener, 8), 0);
+    port = ntohs(address.sin_port);
+    assert_int_equal(uv_loop_init(&loop), 0);
+    assert_int_equal(stream_hub_init(&hub, &loop), ERR_OK);
+    return 0;
+}
+
+/* The hub ends without waiting for the name server, and late answers are freed. */
+static int teardown(void **state)
+{
+    (void)state;
+    stream_hub_done(&hub);
+    assert_false(uv_loop_alive(&loop));
+    answer_all();
+    WAIT_UNTIL(answers == 0);
+    assert_int_equal(uv_loop_close(&loop), 0);
+    (void)close(listener);
+    return 0;
+}
+
+static void slow_names_do_not_delay_another_name(void **state)
+{
+    (void)state;
+    dial_and_give_up("slow1", 1);
+    dial_and_give_up("slow2", 2);
+    dial_and_give_up("slow3", 3);
+    assert_true(dial_to_the_end("quick").is_connected);
+}
+
+static void later_attempts_wait_for_the_running_lookup(void **state)
+{
+    struct attempt attempts[2];
+
+    (void)state;
+    dial_and_give_up("slow", 1);
+    dial(&attempts[0], "slow");
+    dial(&attempts[1], "slow");
+    answer_all();
+    WAIT_UNTIL(attempts[0].stream == NULL && attempts[1].stream == NULL);
+    assert_true(attempts[0].is_connected && attempts[1].is_connected);
+    assert_int_equal(calls, 1);
+}
+
+static void an_answer_between_two_attempts_is_used_once(void **state)
+{
+    (void)state;
+    dial_and_give_up("slow", 1);
+    answer_all();
+    assert_true(dial_to_the_end("quick").is_connected);
+    assert_true(dial_to_the_end("slow").is_connected);
+    assert_int_equal(calls, 2);
+    dial_and_give_up("slow", 1);
+    assert_int_equal(calls, 3);
+}
+
+static void an_unknown_name_is_resolved_again_by_each_attempt(void **state)
+{
+    (void)state;
+    for (unsigned i = 1; i <= 2 * LOOKUPS_MAX; i++) {
+        assert_string_equal(dial_to_the_end("gone").reason, uv_strerror(UV_EAI_NONAME));
+        assert_int_equal(calls, i);
+    }
+}
+
+static void a_lookup_above_the_maximum_is_refused(void **state)
+{
+    char host[32];
+
+    (void)state;
+    for (unsigned i = 1; i <= LOOKUPS_MAX; i++) {
+        (void)snprintf(host, sizeof(host), "slow%u", i);
+        dial_and_give_up(host, i);
+    }
+    assert_string_equal(dial_to_the_end("quick").reason, uv_strerror(UV_EAI_AGAIN));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+#define LOOKUP_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+        LOOKUP_TEST(slow_names_do_not_delay_another_name),
+        LOOKUP_TEST(later_attempts_wait_for_the_running_lookup),
+        LOOKUP_TEST(an_answer_between_two_attempts_is_used_once),
+        LOOKUP_TEST(an_unknown_name_is_resolved_again_by_each_attempt),
+        LOOKUP_TEST(a_lookup_above_the_maximum_is_refused),
+    };
+
+    (void)sem_init(&may_answer, 0, 0);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
