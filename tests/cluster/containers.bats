@@ -56,7 +56,9 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
     cp "$FILES/compose.yaml" .
     head -c 32 /dev/urandom | base64 >peer.key
     chmod 440 peer.key
-    compose up -d replica1 replica2 replica3
+    compose up -d replica1
+    pin_bridge_address q_default
+    compose up -d replica2 replica3
     wait_for 30 podman exec quorumfs-1 quorumctl status
     [ "$(podman top quorumfs-1 user | tail -n 1 | xargs)" = quorumfs ]
     on_host curl -fsS http://127.0.0.1:8080/ready
@@ -113,6 +115,7 @@ make_secret()
     podman network create pods
     head -c 32 /dev/urandom | base64 | make_secret quorumfs-peer peer.key 2181
     start_pod replicas quorumfs-0
+    pin_bridge_address pods
     wait_for 30 answers quorumfs-0 "$(probe_of replicas startup)"
     answers quorumfs-0 "$(probe_of replicas liveness)" >/dev/null
     run -22 answers quorumfs-0 "$ready"

@@ -57,6 +57,17 @@ on_host() { timeout 300 nsenter --target "$CONTAINER_HOST_PID" --mount --net --p
 
 podman() { on_host podman "$@"; }
 
+# pin_bridge_address NETWORK: call it when the first container of the network runs. netavark 1.4
+# lets the bridge take the lowest MAC address of its ports. After each change, running containers
+# cannot reach the name server on the bridge until their ARP entry expires.
+pin_bridge_address()
+{
+    local bridge address
+    bridge=$(podman network inspect -f '{{.NetworkInterface}}' "$1")
+    read -r _ _ address _ < <(on_host ip -brief link show "$bridge")
+    on_host ip link set "$bridge" address "$address"
+}
+
 # make_base_image NAME PACKAGE...: a small Debian of the files of this machine, with apt and these packages.
 make_base_image()
 {
