@@ -32,6 +32,13 @@ uint64_t clock_monotonic_ms(void)
     return now_ms(CLOCK_MONOTONIC);
 }
 
+uint64_t clock_monotonic_ns(void)
+{
+    struct timespec time = now(CLOCK_MONOTONIC);
+
+    return (uint64_t)time.tv_sec * (uint64_t)NS_PER_S + (uint64_t)time.tv_nsec;
+}
+
 uint64_t clock_boottime_ms(void)
 {
     return now_ms(CLOCK_BOOTTIME);

@@ -10,6 +10,7 @@
 
 /* CLOCK_MONOTONIC in milliseconds: timers and timeouts of the replicas. */
 uint64_t clock_monotonic_ms(void);
+uint64_t clock_monotonic_ns(void);
 
 /* CLOCK_BOOTTIME in milliseconds: the client's lease, which must also run while the host sleeps. */
 uint64_t clock_boottime_ms(void);

@@ -16,6 +16,11 @@
 #include "common/err.h"
 #include "common/wire.pb-c.h"
 
+/* The bits of Attr.rights_set. */
+#define RIGHTS_SET_MODE 1u
+#define RIGHTS_SET_UID  2u
+#define RIGHTS_SET_GID  4u
+
 /* Unpacks. Unknown fields are tolerated. ERR_MALFORMED (also: no body in the oneof of an envelope,
  * an unknown enum number), ERR_MEMORY. */
 enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,

@@ -41,6 +41,10 @@ static void tell(struct replica *replica, const struct telling *telling, size_t 
 {
     const struct tree_result *result = &telling->result;
 
+    if (result->changes[at].only_finished) { /* Only mounts have a use for it. */
+        native_event(replica, &result->changes[at], telling->maker);
+        return;
+    }
     zk_names_told(replica, &result->changes[at]);
     history_add(replica->history, replica->tree, result->changes, result->change_count, at);
     native_event(replica, &result->changes[at], telling->maker);

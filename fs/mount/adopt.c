@@ -13,13 +13,31 @@
 #include "fs/mount/base/handover.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
+#include "fs/mount/files/version.h"
 #include "fs/mount/kernel/order.h"
+#include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/stale.h"
-#include "fs/mount/nodes/versions.h"
 
-/* Of a file that is held under other numbers too, nobody knows how often. */
-#define HELD_FOR_EVER (1ull << 40)
+/* Behind the nodes. */
+static enum err adopt_kinodes(struct mount *mount)
+{
+    struct handover *handover = mount->handover;
+    enum err err = ERR_OK;
+    for (uint64_t i = 0; err == ERR_OK && i < handover->head->node_count; i++) {
+        struct handover_node *record = &handover->nodes[i];
+        if (!kinode_is_record(record)) {
+            continue;
+        }
+        struct inode *inode = inode_find(mount, kinode_record_ino(record));
+        if (inode != NULL) {
+            err = kinode_adopt(mount, inode, record);
+        } else {
+            handover_node_free(handover, record);
+        }
+    }
+    return err;
+}
 
 enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err), void *arg)
 {
@@ -29,16 +47,17 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
     enum err err = promises != NULL ? ERR_OK : ERR_MEMORY;
     for (uint64_t i = 0; err == ERR_OK && i < handover->head->node_count; i++) {
         struct handover_node *record = &handover->nodes[i];
-        if (record->ino == 0) {
+        if (record->ino == 0 || kinode_is_record(record)) {
             continue;
         }
-        if (versions_is_nodeid(record->ino << 1)) {
+        if (kinode_is_temporary(record->ino << 1)) {
             handover_node_free(handover, record); /* It had no name, and all of it is lost. */
             continue;
         }
         struct inode *inode = inode_find(mount, record->ino);
         if (inode != NULL) {
             if (inode->record != record) { /* The root is known already. */
+                inode->record->is_layer = record->is_layer;
                 handover_node_free(handover, record);
             }
             continue;
@@ -48,9 +67,11 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
             err = ERR_MEMORY;
             break;
         }
-        record->nlookup[FACE_FILE] += record->parted != 0 ? HELD_FOR_EVER : 0;
         inode->promised = true;
         promises[count++] = (struct client_promise){.ino = record->ino};
+    }
+    if (err == ERR_OK) {
+        err = adopt_kinodes(mount);
     }
     if (err == ERR_OK) {
         err = client_reclaim(mount->client, promises, count, done, arg);
@@ -69,19 +90,54 @@ static void lose_changes(struct handle *handle)
     handle->failed = ERR_IO;
 }
 
+/* The versions of a file that is being read, while its content is fetched. */
+struct recovery {
+    struct fetch_waiter waiter;
+    struct mount *mount;
+    struct inode *inode;
+};
+
+static void content_fetched(struct fetch_waiter *waiter, enum err err)
+{
+    struct recovery *recovery = (void *)waiter;
+    struct inode *inode = recovery->inode;
+    for (struct kinode *kinode = &inode->kinode; err == ERR_OK && kinode != NULL;
+         kinode = kinode->next) {
+        version_check(recovery->mount, inode, kinode);
+    }
+    free(recovery);
+}
+
+/* Fetches the content before the file changes. If that fails, the next read tries again. */
+static void recover_versions(struct mount *mount, struct inode *inode)
+{
+    struct recovery *recovery = inode->fetch == NULL ? calloc(1, sizeof *recovery) : NULL;
+    if (recovery == NULL) {
+        return;
+    }
+    *recovery = (struct recovery){.waiter.done = content_fetched, .mount = mount, .inode = inode};
+    if (content_fetch(mount, inode, &recovery->waiter) != ERR_OK) {
+        free(recovery);
+    }
+}
+
 /* NULL: the file cannot be used any more. */
 static struct handle *open_file(struct mount *mount, const struct handover_file *record)
 {
     enum face face = FACE_FILE;
-    struct inode *inode =
-        inode_is_own(record->nodeid) ? NULL : inode_of_nodeid(mount, record->nodeid, &face);
-    if (inode == NULL) {
+    struct inode *inode = inode_of_nodeid(mount, record->nodeid, &face);
+    struct kinode *kinode = inode != NULL ? kinode_find(inode, record->nodeid) : NULL;
+    if (kinode == NULL) {
         return NULL;
     }
     int flags = record->flags & ~(O_CREAT | O_EXCL | O_TRUNC);
     struct handle *handle = handle_open(mount, inode, flags, record->opener_tid);
     if (handle == NULL) {
         return NULL;
+    }
+    version_adopt(mount, handle, kinode);
+    if (handle->keeps_version) {
+        recover_versions(mount, inode);
     }
     handle->direct = (record->open_flags & FOPEN_DIRECT_IO) != 0;
     handle->flushes = (record->open_flags & FOPEN_NOFLUSH) == 0;

@@ -24,7 +24,6 @@
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
-#include "fs/mount/nodes/versions.h"
 #include "fs/mount/replay/replay.h"
 
 /* A name in this directory means something else now. */
@@ -54,22 +53,10 @@ static void listing_of_parent_drop(struct mount *mount, uint64_t ino)
     }
 }
 
-/* Another host changes the data: who only reads the file goes on with what there was. */
-static void keep_version(struct mount *mount, struct inode *inode)
-{
-    const struct handle_uses uses = handle_uses(inode);
-    if (!uses.shares) {
-        versions_part(mount, inode, uses.opens);
-    }
-}
-
 static void data_changed(struct mount *mount, const Wire__Attr *attr)
 {
     struct inode *known = inode_find(mount, attr->ino);
     bool had_data = known != NULL && known->attr.data_bytes > 0;
-    if (known != NULL && known->attr.mzxid != attr->mzxid) {
-        keep_version(mount, known);
-    }
     struct inode *inode = inode_take(mount, attr, 0, false /* make */);
     if (inode == NULL) {
         return;
@@ -168,9 +155,6 @@ static void node_unknown(struct mount *mount, const Wire__Event *event)
     } else if (event->attr != NULL) {
         if (event->attr->birth_ns != inode->attr.birth_ns) {
             part(inode);
-        }
-        if (event->attr->mzxid != inode->attr.mzxid) {
-            keep_version(mount, inode);
         }
         (void)inode_take(mount, event->attr, 0, false /* make */);
     } else {

@@ -18,11 +18,13 @@
 #include "common/check.h"
 #include "common/key_file.h"
 #include "common/logging.h"
+#include "common/version.h"
 #include "fs/mount/adopt.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/mount.h"
 #include "fs/mount/changes.h"
 #include "fs/mount/files/publish.h"
+#include "fs/mount/files/version.h"
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
@@ -161,7 +163,8 @@ static void on_renew(uv_timer_t *timer)
     const struct life *life = timer->data;
     const struct mount *mount = &life->mount;
     if (device_descriptor(mount->device) >= 0 && device_is_idle(mount->device) &&
-        mount->publishes->first == NULL && mount->streams == NULL && !lease_is_needed(mount)) {
+        mount->publishes->first == NULL && mount->streams == NULL && !lease_is_needed(mount) &&
+        !version_is_any_old(mount)) {
         holder_renew();
         log_warn("life", "no_holder", "%s", "action=\"mount again to run another program\"");
         CHECK(uv_timer_stop(timer) == 0);
@@ -343,9 +346,9 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
         fail_start(life);
         return;
     }
-    inode_hold(root, FACE_DIR);
+    inode_hold(root, inode_nodeid(mount, root->ino, FACE_DIR));
     ops_refresh_statfs(mount);
-    ops_learn_level(mount);
+    (void)ops_has_level(mount, FEATURE_LEVEL_MAX);
     bool adopts = holder_device() >= 0;
     if ((adopts ? adopt_nodes(mount, on_adopted, life) : mount_now(life)) != ERR_OK) {
         fail_start(life);
@@ -384,6 +387,7 @@ static void follow_restores(struct life *life)
     client_status(life->mount.client, &status);
     if (status.restores != life->restores) {
         life->restores = status.restores;
+        life->mount.feature_level = 0; /* The copies may be of a lower one. */
         changes_restored(&life->mount);
     }
 }

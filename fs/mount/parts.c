@@ -8,22 +8,25 @@
 
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
+#include "fs/mount/files/unfinished.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/release.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/removed.h"
-#include "fs/mount/nodes/versions.h"
 #include "fs/mount/ops/ops.h"
+#include "fs/mount/replay/replay.h"
+#include "fs/mount/tasks/retry.h"
 #include "fs/mount/tasks/task.h"
 
 enum err parts_new(struct mount *mount)
 {
     static enum err (*const news[])(struct mount * mount) = {
-        order_new, names_new, versions_new,  contents_new, removals_new, publishes_new,
-        tasks_new, locks_new, lifetimes_new, figures_new,  lease_new,
+        order_new, names_new,     contents_new, removals_new, publishes_new,  tasks_new,
+        locks_new, lifetimes_new, figures_new,  lease_new,    prefetches_new, unfinished_new,
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof news / sizeof news[0] && err == ERR_OK; i++) {
@@ -32,6 +35,7 @@ enum err parts_new(struct mount *mount)
     if (err == ERR_OK) {
         mount->tasks->is_dead = lease_is_dead;
         mount->publishes->refused = lease_refused;
+        mount->publishes->published = replay_published;
     }
     return err;
 }
@@ -43,12 +47,13 @@ void parts_end(struct mount *mount)
     publish_done(mount);
     lifetime_done(mount);
     removed_done(mount);
+    prefetches_end(mount);
 }
 
 void parts_free(struct mount *mount)
 {
     handle_close_all(mount);
-    versions_free(mount);
+    retries_free(mount);
     inode_free_all(mount);
     lease_free(mount->lease);
     figures_free(mount->figures);
@@ -56,6 +61,8 @@ void parts_free(struct mount *mount)
     locks_free(mount->locks);
     tasks_free(mount->tasks);
     publishes_free(mount->publishes);
+    unfinished_free(mount);
+    prefetches_free(mount->prefetches);
     removals_free(mount->removals);
     contents_free(mount->contents);
     names_free(mount->names);

@@ -44,6 +44,8 @@ void attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
     out->links = attr->links > 1 ? attr->links : 0;
     out->face = (Wire__Face)attr->face;
     out->null_data = attr->null_data;
+    out->unfinished = attr->unfinished;
+    out->rights_set = attr->rights_set;
 }
 
 void answer_send(struct replica *replica, struct client *client, Wire__Answer *answer)

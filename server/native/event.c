@@ -60,6 +60,8 @@ static void send_change(struct replica *replica, const struct tree_change *chang
     attr_to_wire(&change->attr, &attr);
     event.attr = &attr;
     event.truncated = change->truncated;
+    event.only_finished = change->only_finished;
+    event.closed = change->closed;
     if (change->kind != CHANGE_DATA && change->kind != CHANGE_ATTR) {
         attr_to_wire(&change->parent_attr, &parent_attr);
         event.parent_attr = &parent_attr;

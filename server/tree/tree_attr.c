@@ -40,9 +40,17 @@ static enum err check_times(const struct apply *apply, const struct node_attr *a
     if (other) {
         return ERR_PERM;
     }
-    return op->set_atime || op->set_mtime
+    return op->set_atime || op->set_mtime || op->finishes
                ? access_check(apply->tree, attr, &apply->who, ACCESS_WRITE)
                : ERR_OK;
+}
+
+void attr_note_rights(const struct tree *tree, struct node_attr *attr, unsigned rights)
+{
+    attr->aversion++;
+    if (tree->feature_level >= FEATURE_NEW_FILES && attr->kind == NODE_FILE && attr->version == 0) {
+        attr->rights_set |= (uint8_t)rights;
+    }
 }
 
 static void change_mode_and_owner(const struct apply *apply, struct node_attr *attr,
@@ -51,7 +59,9 @@ static void change_mode_and_owner(const struct apply *apply, struct node_attr *a
     if (!op->set_mode && !op->set_uid && !op->set_gid) {
         return;
     }
-    attr->aversion++;
+    attr_note_rights(apply->tree, attr,
+                     (op->set_mode ? RIGHTS_SET_MODE : 0) | (op->set_uid ? RIGHTS_SET_UID : 0) |
+                         (op->set_gid ? RIGHTS_SET_GID : 0));
     if (op->set_uid) {
         attr->uid = op->uid;
     }
@@ -113,7 +123,7 @@ static enum err set_acl(struct apply *apply, struct node *node, const Wire__Seta
                 (!attr->has_acl || attr->mode_binds_too);
     acl_store(apply->tree, attr, op->acl.data, op->acl.len);
     attr->mode_binds_too = is_theirs && attr->has_acl;
-    attr->aversion++;
+    attr_note_rights(apply->tree, attr, RIGHTS_SET_MODE);
     attr->ctime_ns = apply->now_ns;
     attr->azxid = apply->zxid;
     node_store(apply->tree, node);
@@ -157,8 +167,8 @@ static bool changes_anything(const Wire__SetattrOp *op)
 static bool is_alone(const Wire__SetattrOp *op)
 {
     return !op->set_mode && !op->set_uid && !op->set_gid && !op->set_atime && !op->set_mtime &&
-           !op->of_data && !op->set_lifetime && op->yields == NULL &&
-           !(op->set_acl && op->creates_min != 0);
+           !op->of_data && !op->set_lifetime && op->yields == NULL && !op->finishes &&
+           !op->closes && !(op->set_acl && op->creates_min != 0);
 }
 
 bool setattr_is_valid(const void *message)
@@ -172,19 +182,50 @@ bool setattr_is_valid(const void *message)
     if (op->creates_min != 0) {
         return address_is_valid(op->at) && is_alone(op) && op->creates_min <= INT32_MAX;
     }
-    return address_is_valid(op->at) && (!op->set_mode || (op->mode & ~MODE_MASK) == 0) &&
+    return address_is_valid(op->at) && (op->finishes || !op->closes) &&
+           (!op->set_mode || (op->mode & ~MODE_MASK) == 0) &&
            !(op->of_data && (op->set_mode || op->set_uid || op->set_gid || op->set_lifetime));
 }
 
-/* Keeps only the changes that alter a field which still has the value that the client knows. Even a chown to the same
- * owner would clear set-user-ID, which another client may have set. */
+/* Keeps only the changes that alter a field which nobody has set since the client looked. Even a chown to the same owner
+ * would clear set-user-ID, which another client may have set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
     const Wire__Rights *known = op->yields;
+    unsigned newer = known->none_set ? attr->rights_set : 0;
 
-    op->set_mode = op->set_mode && attr->mode == known->mode && op->mode != known->mode;
-    op->set_uid = op->set_uid && attr->uid == known->uid && op->uid != known->uid;
-    op->set_gid = op->set_gid && attr->gid == known->gid && op->gid != known->gid;
+    op->set_mode = op->set_mode && attr->mode == known->mode && op->mode != known->mode &&
+                   (newer & RIGHTS_SET_MODE) == 0;
+    op->set_uid = op->set_uid && attr->uid == known->uid && op->uid != known->uid &&
+                  (newer & RIGHTS_SET_UID) == 0;
+    op->set_gid = op->set_gid && attr->gid == known->gid && op->gid != known->gid &&
+                  (newer & RIGHTS_SET_GID) == 0;
+}
+
+/* The operation has been judged. */
+static void change(struct apply *apply, struct node *node, const Wire__SetattrOp *op)
+{
+    struct tree *tree = apply->tree;
+    size_t first_change = tree->change_count;
+    bool only_finishes = !changes_anything(op);
+
+    if (only_finishes && !op->closes && !(op->finishes && node->attr.unfinished)) {
+        return;
+    }
+    change_mode_and_owner(apply, &node->attr, op);
+    change_times(apply, &node->attr, op);
+    if (op->set_lifetime) {
+        node->attr.lifetime = (enum node_lifetime)op->lifetime;
+    }
+    node->attr.unfinished = node->attr.unfinished && !op->finishes;
+    node->attr.ctime_ns = only_finishes ? node->attr.ctime_ns : apply->now_ns;
+    node->attr.azxid = apply->zxid;
+    node_store(tree, node);
+    tree_event_add_each(apply, CHANGE_ATTR, node, /* truncated */ false);
+    for (size_t i = first_change; i < tree->change_count; i++) {
+        tree->changes[i].only_finished = only_finishes;
+        tree->changes[i].closed = op->closes;
+    }
 }
 
 enum err tree_attr_set(struct apply *apply, const void *message)
@@ -219,17 +260,7 @@ enum err tree_attr_set(struct apply *apply, const void *message)
     if (op->yields != NULL) {
         yield_to_newer(&at->node->attr, &left);
     }
-    if (changes_anything(op)) {
-        change_mode_and_owner(apply, &at->node->attr, op);
-        change_times(apply, &at->node->attr, op);
-        if (op->set_lifetime) {
-            at->node->attr.lifetime = (enum node_lifetime)op->lifetime;
-        }
-        at->node->attr.ctime_ns = apply->now_ns;
-        at->node->attr.azxid = apply->zxid;
-        node_store(tree, at->node);
-        tree_event_add_each(apply, CHANGE_ATTR, at->node, /* truncated */ false);
-    }
+    change(apply, at->node, op);
     apply->out->ino = at->node->attr.ino;
     apply->out->has_attr = true;
     apply->out->attr = at->node->attr;

@@ -14,6 +14,7 @@
 #include "server/tree/tree_heir.h"
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_patch.h"
+#include "server/tree/tree_posix_acl.h"
 
 /* A sequence number of any size, with its closing NUL. */
 #define SEQUENCE_TEXT_BYTES 24u
@@ -156,6 +157,7 @@ static struct node_attr new_attr(const struct apply *apply, const Wire__CreateOp
         .ttl_ms = op->ttl_ms,
         .native = is_native(apply, op),
         .null_data = op->null_data,
+        .unfinished = op->unfinished,
     };
 
     set_lifetime(apply, op, dir, &attr);
@@ -195,7 +197,9 @@ static void insert(struct apply *apply, const struct node_attr *dir, struct node
     tree->node_count++;
     xattrs_give(tree, node, op->xattrs, op->n_xattrs);
     acl_store(tree, &node->attr, op->acl.data, op->acl.len);
-    if (!op->staging) {
+    if (op->posix_acl.len != 0) {
+        xattr_give_acl(tree, &node->attr, op->posix_acl.data, op->posix_acl.len);
+    } else if (!op->staging) {
         xattr_inherit_acl(tree, dir, op->umasked, &node->attr);
     }
     heir_come(apply, &node->attr, dir->ino, node->name);
@@ -278,11 +282,15 @@ static bool has_plain_data(const Wire__CreateOp *op)
 
 static bool content_is_valid(const Wire__CreateOp *op)
 {
-    return op->content == NULL
-               ? op->n_xattrs == 0
-               : op->kind == WIRE__KIND__KIND_FILE && op->data.len == 0 && op->stage == 0 &&
-                     op->content->from == NULL && write_is_valid(op->content) &&
-                     xattrs_are_valid(op->xattrs, op->n_xattrs);
+    bool is_empty_file = op->kind == WIRE__KIND__KIND_FILE && op->data.len == 0 && op->stage == 0;
+
+    if (op->content == NULL) {
+        return op->n_xattrs == 0 && op->posix_acl.len == 0 && (is_empty_file || !op->unfinished);
+    }
+    return is_empty_file && !op->unfinished && op->content->from == NULL &&
+           write_is_valid(op->content) && xattrs_are_valid(op->xattrs, op->n_xattrs) &&
+           (op->posix_acl.len == 0 || (op->posix_acl.len <= XATTRS_BYTES_MAX &&
+                                       posix_acl_is_valid(op->posix_acl.data, op->posix_acl.len)));
 }
 
 bool create_is_valid(const void *message)

@@ -99,6 +99,8 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     attr->azxid = apply->zxid;
     attr->version++;
     attr->null_data = op->null_data;
+    attr->unfinished = false;
+    attr->rights_set = 0;
     reapable_lives(apply->tree, attr);
     xattr_drop_capability(apply->tree, attr);
     /* As in Linux's setattr_should_drop_sgid(), a writer outside the group clears set-group-ID even without group

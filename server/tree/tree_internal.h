@@ -259,6 +259,10 @@ bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name
 /* Drops security.capability, because the node's content or owner has changed. Call node_store after this function or
  * the next. */
 void xattr_drop_capability(struct tree *tree, struct node_attr *attr);
+/* Gives a new node this valid POSIX ACL; its mode stays. */
+void xattr_give_acl(struct tree *tree, struct node_attr *attr, const uint8_t *acl, size_t len);
+/* Records that these rights (RIGHTS_SET_*) of the node are being set (tree_attr.c). */
+void attr_note_rights(const struct tree *tree, struct node_attr *attr, unsigned rights);
 /* Applies the directory's default ACL, if any, to a new node. The umask is then ignored: `umasked` holds the
  * permissions that it removed. */
 void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t umasked,

@@ -61,7 +61,8 @@ enum row_offset {
     ROW_PZXID = 96,
     ROW_AZXID = 104,
     ROW_CREATES = 112,
-    ROW_CHILDREN = 120,
+    ROW_CHILDREN = 120, /* in its lower seven bytes */
+    ROW_NEW_FILE = 120, /* one byte: rights_set and NEW_UNFINISHED */
     ROW_SUBDIRS = 128, /* if the node cannot have children: links - 1 */
     ROW_OWNER = 136,
     ROW_HOLDER_LEN = 144,
@@ -80,6 +81,9 @@ enum mode_more {
 };
 
 #define MORE_FACE_SHIFT 13u
+
+#define NEW_UNFINISHED 0x80u
+#define CHILDREN_MASK  (UINT64_MAX >> 8)
 
 /* As in ZooKeeper, the owner field also encodes "container" and the time to live. */
 #define OWNER_CONTAINER (1ull << 63)
@@ -272,6 +276,7 @@ static void attr_encode(const struct node_attr *attr, uint8_t *row)
     put_be64(row + ROW_AZXID, attr->azxid);
     put_be64(row + ROW_CREATES, attr->creates);
     put_be64(row + ROW_CHILDREN, attr->children);
+    row[ROW_NEW_FILE] = (uint8_t)(attr->rights_set | (attr->unfinished ? NEW_UNFINISHED : 0));
     put_be64(row + ROW_SUBDIRS, node_is_linked(attr) ? attr->links - 1 : attr->subdirs);
     put_be64(row + ROW_OWNER, owner_encode(attr));
 }
@@ -310,7 +315,9 @@ void node_attr_decode(const uint8_t *row, size_t len, uint64_t parent, struct no
         .version = get_be32(row + ROW_VERSION),
         .aversion = get_be32(row + ROW_AVERSION),
         .creates = get_be64(row + ROW_CREATES),
-        .children = get_be64(row + ROW_CHILDREN),
+        .children = get_be64(row + ROW_CHILDREN) & CHILDREN_MASK,
+        .unfinished = (row[ROW_NEW_FILE] & NEW_UNFINISHED) != 0,
+        .rights_set = (uint8_t)(row[ROW_NEW_FILE] & ~NEW_UNFINISHED),
         .links = 1,
         .within = (flags & FLAG_WITHIN) != 0 ? get_be64(row + ROW_EXTRA) : 0,
         .moved = (flags & FLAG_MOVED) != 0 ? get_be64(row + moved_at(flags)) : 0,

@@ -85,6 +85,8 @@ struct node_attr {
     bool null_data;      /* a ZooKeeper client set the data to null, which differs from empty */
     bool native; /* made by a mount or quorumctl: with no ACL, its mode limits ZooKeeper clients */
     enum node_face face;
+    bool unfinished;    /* as in wire.proto */
+    uint8_t rights_set; /* the same: RIGHTS_SET_* */
 };
 
 enum change_kind { /* the numbers of wire.proto's EventKind */
@@ -126,6 +128,8 @@ struct tree_change {
     struct node_attr to_parent_attr;
     bool replaced;
     bool exchanged;
+    bool only_finished;             /* ATTR: as in wire.proto */
+    bool closed;                    /* the same */
     bool truncated;                 /* DATA: the length was set first */
     struct node_attr replaced_attr; /* exchanged: afterwards; replaced: as of a removed node */
     size_t acl_at;  /* REMOVED, or replaced: offset of its ACL in tree_result.acls */

@@ -242,6 +242,18 @@ static void give(struct tree *tree, struct node_attr *attr, const char *name,
     replace(tree, attr, merge(tree, &new, /* remove */ false).count);
 }
 
+void xattr_give_acl(struct tree *tree, struct node_attr *attr, const uint8_t *acl, size_t len)
+{
+    bool has_more = false;
+
+    (void)posix_acl_mode(acl, len, &has_more);
+    if (has_more) {
+        buffer_clear(&tree->acl);
+        CHECK(buffer_append(&tree->acl, acl, len) == ERR_OK);
+        give(tree, attr, POSIX_ACL_ACCESS, &tree->acl);
+    }
+}
+
 void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t umasked,
                        struct node_attr *attr)
 {
@@ -324,7 +336,7 @@ static void take_mode(const struct apply *apply, struct node_attr *attr, uint32_
                       bool kill_sgid)
 {
     attr->mode = (attr->mode & ~MODE_PERMISSIONS) | permissions;
-    attr->aversion++;
+    attr_note_rights(apply->tree, attr, RIGHTS_SET_MODE);
     if (kill_sgid || (!apply->who.trusted && !access_in_group(&apply->who, attr->gid))) {
         attr->mode &= ~MODE_SETGID;
     }

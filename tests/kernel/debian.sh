@@ -15,9 +15,9 @@ cd "$(dirname "$0")/../.."
 
 : "${QUORUMFS_BIN:?run by make check}"
 # What depends on the kernel: streams, cached names, events for watchers, shared mappings.
-selection='one line in, one answer out|an event comes when the new state|before Linux 6.6'
+selection='one line in, one answer out|an event comes when the new state|before Linux 6.6|one version:|an overlay copies'
 if [ $# -eq 0 ]; then
-    set -- -f "$selection" tests/mount/{ctl,inotify,kernels}.bats
+    set -- -f "$selection" tests/mount/{acl,ctl,inotify,kernels,reading}.bats
 fi
 
 # Debian 12 has it installed; on other releases packaging/deps.sh unpacks it.
@@ -54,7 +54,7 @@ ip link set lo up
 insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/fuse/fuse.ko
 insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/overlayfs/overlay.ko
 mount -t fusectl fusectl /sys/fs/fuse/connections
-export READS=3 EVENTS=10 REPLICAS=1 PATH=$PATH HOME=/mnt TMPDIR=/mnt QUORUMFS_BIN=$QUORUMFS_BIN QUORUMFS_TESTS=${QUORUMFS_TESTS:-}
+export READS=3 CROWD_READS=1000 EVENTS=10 REPLICAS=1 PATH=$PATH HOME=/mnt TMPDIR=/mnt QUORUMFS_BIN=$QUORUMFS_BIN QUORUMFS_TESTS=${QUORUMFS_TESTS:-}
 cd "$PWD"
 tests/bats.bash $(cat "$work/arguments")
 echo \$? >/run/out/status

@@ -14,6 +14,7 @@
 
 #include "common/clock.h"
 #include "fs/mount/files/publish.h"
+#include "fs/mount/files/version.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/locks/owner.h"
@@ -76,6 +77,7 @@ int locks_setup(void **state)
     locks.file = fixture_held(&locks.fixture, LOCKS_INO, WIRE__KIND__KIND_FILE, 3);
     locks.handle = handle_open(mount, locks.file, O_RDWR, getpid());
     assert_non_null(locks.handle);
+    assert_int_equal(version_open(mount, locks.handle, &locks.file->kinode, 0), ERR_OK);
     return 0;
 }
 

@@ -79,7 +79,7 @@ struct inode *fixture_held(struct mount_fixture *fixture, uint64_t ino, Wire__Ki
     const Wire__Attr attr = fixture_attr(ino, kind, zxid);
     struct inode *inode = inode_take(&fixture->mount, &attr, 1 /* grant */, true /* make */);
     assert_non_null(inode);
-    inode_hold(inode, inode_face(&attr));
+    inode_hold(inode, inode_nodeid(&fixture->mount, ino, inode_face(&attr)));
     return inode;
 }
 
@@ -252,6 +252,13 @@ enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
     return push(nodeid, attr_only, "", 0);
 }
 
+enum err inval_longer(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
+{
+    (void)last_byte;
+    current->length_raised = bytes;
+    return inval_inode(inval, nodeid, false /* attr_only */);
+}
+
 enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len)
 {
     (void)inval;
@@ -325,6 +332,12 @@ void device_epoch(struct device *device)
 {
     (void)device;
     current->epochs++;
+}
+
+void device_forget_attr(struct device *device, uint64_t nodeid)
+{
+    (void)device;
+    current->attr_forgotten = nodeid;
 }
 
 bool device_kills_privilege(const struct device *device)

@@ -70,6 +70,8 @@ struct mount_fixture {
     uint64_t lasts_ms;   /* an invalidation of ino 4 */
     size_t cuts;         /* of the connection */
     size_t epochs;
+    uint64_t attr_forgotten; /* the nodeid of the last device_forget_attr */
+    uint64_t length_raised;  /* the bytes of the last inval_longer */
     size_t names_dropped;
 
     /* The replica. */

@@ -116,18 +116,13 @@ PYTHON
     wait_for 30 saves_calls
 }
 
-@test "what is written again and again is read past the page cache, what was changed once is not" {
+@test "a cat of a cached file costs one request, whatever its size and however often it has changed" {
     for i in {1..20}; do
         ctl 1 set /d/f1 "change $i" >&8
     done
+    head -c 300000 /dev/zero >"$A/d/f3"
     sync "$B"
-    [ "$(figure=requests cost "for i in range(100): assert content('d/f1') == b'change 20'")" -ge 400 ]
-    umount "$B"
-    mount_tree b 2 3 1
-    [ "$(figure=requests cost "for i in range(100): assert content('d/f1') == b'change 20'")" -ge 400 ]
-    cost "content('d/f3')"
-    ctl 1 set /d/f3 once >&8
-    sync "$B"
-    cost "content('d/f3')"
-    costs 200 "for i in range(100): assert content('d/f3') == b'once'"
+    cost "content('d/f1'), content('d/f3'), content('d/f1'), content('d/f3')"
+    costs 200 "for i in range(100): assert content('d/f1') == b'change 20'"
+    costs 200 "for i in range(100): assert content('d/f3')"
 }

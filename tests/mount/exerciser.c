@@ -194,19 +194,8 @@ static void compare(const uint8_t *found, size_t offset, size_t len, const char 
     }
 }
 
-/* A descriptor that only reads goes on with the version that it began with, until it reads at the
- * start again. */
-static void go_to_newest(int fd)
-{
-    uint8_t byte = 0;
-    if (pread(fd, &byte, 1, 0) < 0) {
-        stop("read at the start", 0);
-    }
-}
-
 static void read_at(int fd, size_t offset, size_t len)
 {
-    go_to_newest(fd);
     size_t want = offset < state.len ? state.len - offset : 0;
     want = want < len ? want : len;
     size_t got = 0;
@@ -229,7 +218,13 @@ static void do_read(void)
     size_t offset = below(state.bytes_max);
     size_t len = 1 + below(PIECE_BYTES);
     note("read", offset, len);
-    read_at(any_handle(O_RDONLY), offset, len);
+    /* A descriptor that only reads keeps its version. The old ones stay open beside it. */
+    int fd = below(2) == 0 ? open(path(), O_RDONLY) : dup(any_handle(O_RDWR));
+    if (fd < 0) {
+        stop("open", 0);
+    }
+    read_at(fd, offset, len);
+    (void)close(fd);
 }
 
 static void do_truncate(void)

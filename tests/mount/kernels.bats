@@ -86,12 +86,12 @@ PROGRAM
     done
 }
 
-@test "since Linux 6.6: a mapping of a small file shows what another host writes, without a call" {
+@test "since Linux 6.6: the mapping of a writer shows the changes of another host, without a call" {
     mount_both ""
     echo old >"$A/f"
     python3 - "$A/f" "$B/f" <<'PYTHON'
 import mmap, sys, time
-with open(sys.argv[1], 'rb') as file:
+with open(sys.argv[1], 'r+b') as file:
     pages = mmap.mmap(file.fileno(), 0, mmap.MAP_SHARED, mmap.PROT_READ)
     assert pages[:] == b'old\n'
     with open(sys.argv[2], 'wb') as other:
@@ -103,23 +103,17 @@ with open(sys.argv[1], 'rb') as file:
 PYTHON
 }
 
-@test "before Linux 6.6: files can be mapped as shared, readers see one version, who goes on follows" {
+@test "before Linux 6.6: files can be mapped as shared, readers see one version, a locker sees the newest" {
     mount_both 6.1
     touch "$T/bound"
     python3 - "$A" "$B" "$T/bound" "${READS:-25}" 3>&- 8>&- <<'PYTHON'
-import fcntl, mmap, os, subprocess, sys, threading, time
+import fcntl, mmap, os, subprocess, sys, threading
 a, b, bound, reads = sys.argv[1:]
 
 def write(name, data):
     with open(f'{b}/{name}', 'wb') as file:
         file.write(data)
     os.system(f'sync {a}')
-
-def until(is_so):
-    end = time.monotonic() + 30
-    while not is_so():
-        assert time.monotonic() < end, is_so
-        time.sleep(0.05)
 
 write('mapped', b'a' * 10000)
 with open(a + '/mapped', 'r+b') as file, mmap.mmap(file.fileno(), 0) as view:
@@ -150,7 +144,7 @@ finally:
     stop = True
     thread.join()
 
-# Who has a lock, and who goes on reading, sees what is new; so do a watch and a bind mount.
+# A locker sees the new content, and so do a watch and a bind mount.
 write('read', b'1')
 os.system(f'mount --bind {a}/read {bound}')
 watch = subprocess.Popen(['inotifywait', '-e', 'modify', a + '/read'], stderr=subprocess.PIPE)
@@ -158,11 +152,9 @@ while b'established' not in watch.stderr.readline():
     pass
 reader, locker = (os.open(a + '/read', os.O_RDONLY) for i in range(2))
 assert os.pread(reader, 9, 0) == os.pread(locker, 9, 0) == b'1'
-begin = time.monotonic()
 write('read', b'22')
-assert os.pread(reader, 9, 0) == b'1' or time.monotonic() - begin > 3 # then it follows
 assert watch.wait(30) == 0
-until(lambda: os.pread(reader, 9, 0) == b'22')
+assert os.pread(reader, 9, 0) == b'1'
 write('read', b'333')
 fcntl.flock(locker, fcntl.LOCK_SH)
 assert os.pread(locker, 9, 0) == b'333'

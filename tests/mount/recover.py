@@ -129,7 +129,7 @@ fails(errno.EIO, os.close, locked)
 write(f'{there}/d/read', 'three')
 subprocess.check_call(['sync', here])
 assert read('read') == 'three'
-assert os.pread(reader, 10, 0) == b'three'
+assert os.pread(reader, 10, 0) != b'three'  # It keeps its version.
 for fd in reader, writer, log, unlocked, removed:
     os.close(fd)
 kill()

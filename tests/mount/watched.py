@@ -3,6 +3,9 @@
 # watched.py LOCAL A B: what is watched below B gets the same events when A changes it as below LOCAL, a local
 # directory, after the same operations there. Before each of them B's kernel forgets all names that nobody uses: an
 # inotify watch holds only what is watched, and none of the directories above.
+#
+# Cases in which a file is watched run twice more, with the operations on A and on B, while programs read all files.
+# Then the name of a changed file leads to another kernel inode than the watched one.
 import ctypes
 import os
 import select
@@ -39,6 +42,8 @@ CASES = {
     'the directory itself': ([DIR], ['chmod a/b/c 700', 'rename a/b/c a/c', 'unlink a/c/f', 'rmdir a/c']),
     'directories change places': ([DIR, 'x/y'], ['exchange a/b x', 'write x/c/f 2', 'write a/b/y/new 1',
                                                  'exchange x/c a/b/y', 'write a/b/y/f 3', 'write x/c/new2 1']),
+    'empty files': ([DIR], ['empty a/b/c/new', 'touch a/b/c/new', 'touch a/b/c/f']),
+    'a program': ([DIR, FILE], ['chmod a/b/c/f 755', 'write a/b/c/f 2', 'touch a/b/c/f', 'write a/b/c/f 3']),
     'it is made again': ([DIR], ['unlink a/b/c/f', 'rmdir a/b/c', 'mkdir a/b/c', 'write a/b/c/f 1']),
 }
 
@@ -115,30 +120,51 @@ def forget():
     assert libc.mount(None, B.encode(), None, 32 | 2 | 4, None) == 0, os.strerror(ctypes.get_errno())
 
 
-def is_told():
-    with open(f'{B}/.quorumfs/status') as status:
-        return 'replay_waiting 0\n' in status.read()
+def wait_until_told():
+    end = time.monotonic() + 20
+    while time.monotonic() < end:
+        with open(f'{B}/.quorumfs/status') as status:
+            if 'replay_waiting 0\n' in status.read():
+                return
+        time.sleep(0.001)
 
 
-bad = 0
-for number, (case, (paths, lines)) in enumerate(CASES.items()):
-    if ONLY not in case:
-        continue
-    local, a, b = (f'{root}/{number}' for root in (LOCAL, A, B))
+def open_all(root):
+    return [open(f'{folder}/{name}') for folder, _, names in os.walk(root) for name in names]
+
+
+def compare(number, case, host, with_readers):
+    paths, lines = CASES[case]
+    local, changed, watched = (f'{root}/{number}' for root in (LOCAL, host, B))
     prepare(local)
-    prepare(a)
+    prepare(f'{A}/{number}')
     sync()
-    expected, found = Watcher(local, paths), Watcher(b, paths)
+    wait_until_told()
+    expected, found = Watcher(local, paths), Watcher(watched, paths)
+    readers, is_same = [], True
     for line in lines:
         forget()
+        readers += open_all(local) + open_all(watched) if with_readers else []
         does(local, line)
-        does(a, line)
+        does(changed, line)
         sync()
-        end = time.monotonic() + 20
-        while not is_told() and time.monotonic() < end:
-            time.sleep(0.001)
+        wait_until_told()
         right, events = expected.events(), found.events()
-        if right != events:
-            bad += 1
-            print(f'{case}: {line}\n  expected {right}\n  found    {events}')
-sys.exit(bad != 0)
+        if line == lines[-1]:  # DELETE_SELF comes with the last close.
+            for reader in readers:
+                reader.close()
+            sync()
+            wait_until_told()
+            right, events = right + expected.events(), events + found.events()
+        end = time.monotonic() + 20  # The close of an empty file is told after it has returned.
+        while len(events) < len(right) and time.monotonic() < end and select.select([found.fd], [], [], 5)[0]:
+            events += found.events()
+        if sorted(right) != sorted(events) if with_readers else right != events:
+            is_same = False
+            print(f'{case} (on {host}, readers: {with_readers}): {line}\n  expected {right}\n  found    {events}')
+    return is_same
+
+
+runs = [(case, A, False) for case in CASES]
+runs += [(case, host, True) for case in CASES if FILE in CASES[case][0] for host in (A, B)]
+sys.exit(not all([compare(number, *run) for number, run in enumerate(runs) if ONLY in run[0]]))

@@ -313,7 +313,7 @@ static void what_the_kernel_forgets_gives_its_promise_back(void **state)
 {
     (void)state;
     fixture.mount.grant_seen = 5;
-    inode_hold(file, FACE_FILE);
+    inode_hold(file, FILE_NODEID);
     inode_forget(&fixture.mount, FILE_NODEID, 1);
     assert_int_equal(fixture.forgotten_count, 0);
     inode_forget(&fixture.mount, FILE_NODEID, 1);

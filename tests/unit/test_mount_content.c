@@ -184,20 +184,6 @@ static void content_is_current_only_while_changes_of_it_are_promised(void **stat
     assert_non_null(content_current(file));
 }
 
-static void a_pinned_version_outlives_the_newest(void **state)
-{
-    (void)state;
-    content_set(&fixture.mount, file, content_new("old", 3, 3));
-    struct handle *handle = handle_open(&fixture.mount, file, 0, 0);
-    assert_non_null(handle);
-    handle_pin(handle, content_ref(file->content));
-    content_set(&fixture.mount, file, content_new("newer", 5, 4));
-    assert_int_equal(handle->pin->len, 3);
-    assert_memory_equal(handle->pin->data, "old", 3);
-    assert_int_equal(fixture.mount.contents->bytes, 5);
-    handle_close(&fixture.mount, handle);
-}
-
 static void the_cache_is_bounded_and_keeps_what_is_open(void **state)
 {
     (void)state;
@@ -329,7 +315,6 @@ int main(void)
         TEST(an_answer_that_does_not_fit_the_file_is_refused),
         TEST(a_read_that_waited_in_vain_is_an_outage),
         TEST(content_is_current_only_while_changes_of_it_are_promised),
-        TEST(a_pinned_version_outlives_the_newest),
         TEST(the_cache_is_bounded_and_keeps_what_is_open),
         TEST(a_full_cache_keeps_what_was_fetched_until_all_waiters_have_seen_it),
         TEST(who_may_not_read_does_not_keep_others_from_it),

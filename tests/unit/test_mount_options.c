@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <sys/mount.h>
 
 /* Parses the words up to a NULL, as a program of this name. */
 static enum err parse_as(const char *program, struct mount_options *out, struct buffer *error,
@@ -175,7 +176,8 @@ static void a_context_may_have_commas_between_quotes(void **state)
     const char *const words[] = {"a", "/m", "-o", "ro,context=\"u:o:t:s0:c1,c2\",noexec", NULL};
     assert_int_equal(parse(&options, &error, true, words), ERR_OK);
     assert_true(options.read_only);
-    assert_string_equal((const char *)options.kernel.data, ",context=\"u:o:t:s0:c1\\,c2\",noexec");
+    assert_string_equal((const char *)options.kernel.data, ",context=\"u:o:t:s0:c1\\,c2\"");
+    assert_true((options.kernel_flags & MS_NOEXEC) != 0);
     mount_options_done(&options);
     buffer_done(&error);
 }

@@ -40,8 +40,8 @@ static int setup(void **state)
     mount = &fixture.mount;
     attr.mode = 0640;
     assert_int_equal(unnamed_new(mount, &attr, &file), ERR_OK);
-    inode_hold(file, FACE_FILE);
     nodeid = inode_nodeid(mount, file->ino, FACE_FILE);
+    inode_hold(file, nodeid);
     waiter = (struct publish_waiter){.done = on_done};
     told = 0;
     return 0;
@@ -123,7 +123,7 @@ static void the_kernel_goes_on_to_know_it_by_its_old_nodeid(void **state)
     name_it("f");
     answer_made(0, NODE_INO, 0);
     assert_ptr_equal(inode_of_nodeid(mount, nodeid, &face), file);
-    assert_int_equal(inode_newest(mount, NODE_INO, FACE_FILE), nodeid);
+    assert_int_equal(kinode_choose(mount, file, FOR_ANYTHING)->nodeid, NODE_INO << 1);
     inode_forget(mount, nodeid, 1);
     assert_null(inode_find(mount, NODE_INO));
 }

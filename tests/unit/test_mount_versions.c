@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/versions: which files keep their old content for whom when others change them.
+ * Tests of kinodes and the versions that readers keep in them.
  */
-#include "fs/mount/nodes/versions.h"
+#include "fs/mount/files/version.h"
 
 #include <fcntl.h>
 #include <setjmp.h>
@@ -11,31 +11,56 @@
 
 #include <cmocka.h>
 
+#include "common/clock.h"
 #include "fs/mount/changes.h"
-#include "fs/mount/files/handle.h"
+#include "fs/mount/files/publish.h"
 #include "fs/mount/files/shown.h"
+#include "fs/mount/files/writer.h"
 #include "fs/mount/nodes/content.h"
+#include "fs/mount/nodes/overlay.h"
 #include "tests/lib/mount_fixture.h"
 
 #define FILE_INO    9u
 #define FILE_NODEID (FILE_INO << 1)
+#define ROOT_NODEID 1u
 
 static struct mount_fixture fixture;
 static struct mount *mount;
+static struct inode *root;
 static struct inode *file;
 static struct handle *reader;
+
+/* A lookup of the file's name. */
+static struct kinode *look_up(enum purpose purpose)
+{
+    struct kinode *kinode = kinode_choose(mount, file, purpose);
+    struct stat stat;
+    inode_hold(file, kinode->nodeid);
+    (void)shown_attr(mount, file, kinode->nodeid, &stat);
+    (void)kinode_take_name(mount, file, kinode);
+    return kinode;
+}
+
+static struct handle *open_at(struct kinode *kinode, int flags)
+{
+    struct handle *handle = handle_open(mount, file, flags, 0);
+    assert_non_null(handle);
+    assert_int_equal(version_open(mount, handle, kinode, clock_monotonic_ns()), ERR_OK);
+    return handle;
+}
 
 static int setup(void **state)
 {
     (void)state;
     mount_fixture_open(&fixture);
     mount = &fixture.mount;
-    (void)fixture_held(&fixture, 1, WIRE__KIND__KIND_DIR, 1);
+    root = fixture_held(&fixture, 1, WIRE__KIND__KIND_DIR, 1);
     file = fixture_held(&fixture, FILE_INO, WIRE__KIND__KIND_FILE, 3);
+    inode_set_name(file, 1, "f", 1);
     content_set(mount, file, content_new("old", 3, 3));
     file->attr.data_bytes = 3;
-    reader = handle_open(mount, file, O_RDONLY, 0);
-    assert_non_null(reader);
+    reader = open_at(look_up(FOR_ANYTHING), O_RDONLY);
+    fixture.pushed_count = 0;
     return 0;
 }
 
@@ -46,116 +71,189 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Another host has written 5 bytes. */
-static void change(uint64_t zxid)
+/* Another host has written this, and it has been fetched. */
+static void change(const char *text)
 {
     Wire__Event event = WIRE__EVENT__INIT;
-    Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, zxid);
-    attr.data_bytes = 5;
+    Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, file->attr.azxid + 1);
+    attr.data_bytes = strlen(text);
     event.kind = WIRE__EVENT_KIND__EVENT_DATA;
-    event.zxid = zxid;
+    event.zxid = attr.azxid;
     event.parent = 1;
     event.ino = FILE_INO;
     event.attr = &attr;
     changes_event(mount, &event);
+    content_set(mount, file, content_new(text, strlen(text), attr.mzxid));
 }
 
-static uint64_t newest(void)
+static off_t size_at(uint64_t nodeid)
 {
-    return inode_newest(mount, FILE_INO, FACE_FILE);
+    struct stat stat;
+    (void)shown_attr(mount, file, nodeid, &stat);
+    assert_int_equal(stat.st_ino, FILE_NODEID);
+    return stat.st_size;
 }
 
-static void a_reader_keeps_its_version_and_the_name_means_another_inode(void **state)
+static void a_reader_keeps_its_version_and_the_name_leads_to_another_kinode(void **state)
 {
     (void)state;
     enum face face = FACE_DIR;
+    change("newer");
+    assert_int_equal(fixture_count(&fixture, ROOT_NODEID, "f"), 1);
+    assert_int_equal(fixture.epochs, 0);
+    const struct kinode *newest = look_up(FOR_ANYTHING);
+    assert_int_equal(newest->nodeid, NODEID_SLOT_ONE | FILE_NODEID);
+    assert_ptr_equal(inode_of_nodeid(mount, newest->nodeid, &face), file);
+    assert_int_equal(size_at(newest->nodeid), 5);
+    version_check(mount, file, &file->kinode);
+    assert_int_equal(size_at(FILE_NODEID), 3);
+    assert_memory_equal(file->kinode.version.content->data, "old", 3);
+    change("third!");
+    assert_ptr_equal(look_up(FOR_ANYTHING), newest); /* Nobody reads that one. */
+}
+
+static void a_version_is_invalidated_once_for_many_changes(void **state)
+{
+    (void)state;
+    change("one");
+    assert_int_equal(size_at(FILE_NODEID), 3);
+    change("two");
+    assert_int_equal(fixture_count(&fixture, FILE_NODEID, NULL), 1);
+    assert_true(fixture.pushed[0].attr_only);
+}
+
+static void a_version_grows_when_the_kernel_has_dropped_its_last_page(void **state)
+{
+    (void)state;
+    change("older");
+    assert_true(version_may_grow(file, &file->kinode));
+    version_check(mount, file, &file->kinode);
+    assert_false(fixture.pushed[fixture.pushed_count - 1].attr_only);
+    assert_int_equal(size_at(FILE_NODEID), 3);
+    fixture.inodes_done = fixture.inodes_given;
+    assert_int_equal(fixture.length_raised, 5);
+    assert_int_equal(size_at(FILE_NODEID), 5);
+    assert_true(kinode_is_current(&file->kinode));
+}
+
+static void a_kinode_shows_the_file_again_when_its_last_reader_has_left(void **state)
+{
+    (void)state;
+    struct handle *second = open_at(&file->kinode, O_RDONLY);
+    change("newer");
+    handle_close(mount, reader);
+    assert_int_equal(size_at(FILE_NODEID), 3);
+    handle_close(mount, second);
+    assert_int_equal(size_at(FILE_NODEID), 5);
+    assert_false(fixture.pushed[fixture.pushed_count - 1].attr_only);
+}
+
+static void a_file_that_nobody_reads_changes_in_place(void **state)
+{
+    (void)state;
+    handle_close(mount, reader);
+    change("newer");
+    assert_int_equal(fixture_count(&fixture, ROOT_NODEID, "f"), 0);
+    (void)open_at(look_up(FOR_ANYTHING), O_RDONLY);
+    assert_null(file->kinode.next);
+}
+
+static void a_new_length_is_cached_only_when_the_kernel_surely_has_it(void **state)
+{
+    (void)state;
     struct stat stat;
-    size_t epochs = fixture.epochs;
-    change(5);
-    uint64_t nodeid = newest();
-    assert_true(nodeid != FILE_NODEID);
-    assert_true(fixture.epochs > epochs);
-    assert_ptr_equal(inode_of_nodeid(mount, nodeid, &face), file);
-    assert_ptr_equal(inode_of_nodeid(mount, FILE_NODEID, &face), file);
-    assert_int_equal(face, FACE_FILE);
-    assert_memory_equal(versions_content(mount, FILE_NODEID)->data, "old", 3);
-    assert_null(versions_content(mount, nodeid));
-    shown_stat(mount, file, FACE_FILE, &stat);
-    assert_int_equal(stat.st_ino, FILE_NODEID);
-    assert_int_equal(stat.st_size, 5);
-    versions_stat(mount, FILE_NODEID, &stat);
-    assert_int_equal(stat.st_size, 3);
-    /* The next change is none for it, and needs no third inode. */
-    change(6);
-    assert_int_equal(newest(), nodeid);
-    assert_memory_equal(versions_content(mount, FILE_NODEID)->data, "old", 3);
+    handle_close(mount, reader);
+    change("newer");
+    reader = open_at(look_up(FOR_ANYTHING), O_RDONLY);
+    version_note_getattr(file, &file->kinode, reader, 0);
+    assert_false(shown_attr(mount, file, FILE_NODEID, &stat) > 0.0);
+    size_t pushed = fixture_count(&fixture, FILE_NODEID, NULL);
+    kinodes_invalidate_attr(mount, file);
+    assert_int_equal(fixture_count(&fixture, FILE_NODEID, NULL), pushed);
+    version_note_getattr(file, &file->kinode, reader, 0);
+    assert_true(shown_attr(mount, file, FILE_NODEID, &stat) > 0.0);
 }
 
-static void behind_the_last_close_the_old_inode_follows_until_it_is_forgotten(void **state)
+static void a_writer_gets_a_kinode_of_its_own_and_readers_see_no_emptied_file(void **state)
 {
     (void)state;
-    change(5);
-    size_t before = fixture_count(&fixture, FILE_NODEID, NULL);
+    assert_false(kinode_suits(mount, &file->kinode, FOR_WRITING));
+    struct kinode *written = look_up(FOR_WRITING);
+    assert_ptr_not_equal(written, &file->kinode);
+    assert_false(kinode_suits(mount, written, FOR_READING)); /* before the open, too */
+    assert_int_equal(writer_opens_empty(mount, open_at(written, O_WRONLY | O_TRUNC)), ERR_OK);
+    assert_int_equal(size_at(written->nodeid), 0);
+    assert_int_equal(size_at(FILE_NODEID), 3);
+    struct kinode *third = look_up(FOR_READING);
+    (void)open_at(third, O_RDONLY);
+    assert_int_equal(size_at(third->nodeid), 3);
+    assert_ptr_equal(look_up(FOR_ANYTHING), written);
+}
+
+static void a_locker_follows_the_file_when_no_reader_is_left(void **state)
+{
+    (void)state;
+    struct handle *locker = open_at(&file->kinode, O_RDONLY);
+    change("newer");
+    version_leave(mount, locker);
+    assert_int_equal(size_at(FILE_NODEID), 3);
     handle_close(mount, reader);
-    versions_closed(mount, FILE_NODEID);
-    assert_null(versions_content(mount, FILE_NODEID));
-    assert_int_equal(fixture_count(&fixture, FILE_NODEID, NULL), before + 1);
-    change(6);
-    assert_int_equal(fixture_count(&fixture, FILE_NODEID, NULL), before + 2);
-    assert_int_equal(versions_hold_oldest(mount, file), FILE_NODEID);
-    inode_forget(mount, FILE_NODEID, 1);
-    assert_int_equal(versions_hold_oldest(mount, file), FILE_NODEID);
+    assert_int_equal(size_at(FILE_NODEID), 5);
+    assert_false(kinode_suits(mount, &file->kinode, FOR_READING));
+}
+
+static void all_names_of_a_linked_file_are_looked_up_again(void **state)
+{
+    (void)state;
+    file->attr.links = 2;
+    kinodes_outdate(mount, file);
+    assert_int_equal(fixture.epochs, 1);
+}
+
+static void a_file_in_a_layer_of_an_overlay_has_one_kinode(void **state)
+{
+    (void)state;
+    handle_close(mount, reader);
+    overlay_add_layer(mount, root);
+    assert_false(open_at(look_up(FOR_READING), O_RDONLY)->keeps_version);
+    assert_ptr_equal(look_up(FOR_WRITING), &file->kinode);
+}
+
+static void the_inode_goes_with_the_last_lookup_of_its_kinodes(void **state)
+{
+    (void)state;
+    change("newer");
+    uint64_t newest = look_up(FOR_ANYTHING)->nodeid;
+    handle_close(mount, reader);
     inode_forget(mount, FILE_NODEID, 2);
-    assert_null(inode_find(mount, FILE_INO)); /* Nobody has looked up the new inode. */
+    assert_false(kinode_is_held(file, &file->kinode));
+    assert_true(inode_is_held(file));
+    inode_forget(mount, newest, 1);
+    assert_null(inode_find(mount, FILE_INO));
 }
 
-/* The kernel may hold what the program before has given it. */
-static void the_next_program_gives_no_nodeid_again(void **state)
+/* As after a handover: only length and hash are left of the version. */
+static void lose_content(void)
 {
-    (void)state;
-    uint64_t nodeid = versions_new_nodeid(mount);
-    versions_free(mount);
-    assert_int_equal(versions_new(mount), ERR_OK);
-    assert_int_not_equal(versions_new_nodeid(mount), nodeid);
-}
-
-static void who_locks_a_file_reads_the_newest_version(void **state)
-{
-    (void)state;
-    change(5);
-    versions_follow(mount, FILE_NODEID);
-    assert_null(versions_content(mount, FILE_NODEID));
-}
-
-static void a_file_that_is_written_here_changes_in_place(void **state)
-{
-    (void)state;
-    struct handle *writer = handle_open(mount, file, O_RDWR, 0);
-    change(5);
-    assert_int_equal(newest(), FILE_NODEID);
-    handle_close(mount, writer);
-}
-
-static void what_nobody_has_open_changes_in_place(void **state)
-{
-    (void)state;
+    struct handover_version *record = handover_version_of(mount->handover, file->record);
+    const struct handover_version kept = *record;
     handle_close(mount, reader);
-    change(5);
-    assert_int_equal(newest(), FILE_NODEID);
+    *record = kept;
+    reader = handle_open(mount, file, O_RDONLY, 0);
+    version_adopt(mount, reader, &file->kinode);
 }
 
-static void only_programs_keep_their_version_where_others_are_read_directly(void **state)
+static void the_next_program_finds_a_version_only_at_the_beginning_of_the_file(void **state)
 {
     (void)state;
-    mount->direct_maps = true;
-    file->pages = true;
-    change(5);
-    assert_int_equal(newest(), FILE_NODEID);
-    content_set(mount, file, content_new("\177ELF\2", 5, 5));
-    file->pages = true;
-    change(6);
-    assert_true(newest() != FILE_NODEID);
-    assert_int_equal(versions_content(mount, FILE_NODEID)->len, 5);
+    lose_content();
+    change("newer");
+    version_check(mount, file, &file->kinode);
+    assert_null(file->kinode.version.content);
+    assert_int_equal(size_at(FILE_NODEID), 3);
+    change("older");
+    version_check(mount, file, &file->kinode);
+    assert_int_equal(file->kinode.version.content->len, 5);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -163,13 +261,18 @@ static void only_programs_keep_their_version_where_others_are_read_directly(void
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_reader_keeps_its_version_and_the_name_means_another_inode),
-        TEST(behind_the_last_close_the_old_inode_follows_until_it_is_forgotten),
-        TEST(the_next_program_gives_no_nodeid_again),
-        TEST(who_locks_a_file_reads_the_newest_version),
-        TEST(a_file_that_is_written_here_changes_in_place),
-        TEST(what_nobody_has_open_changes_in_place),
-        TEST(only_programs_keep_their_version_where_others_are_read_directly),
+        TEST(a_reader_keeps_its_version_and_the_name_leads_to_another_kinode),
+        TEST(a_version_is_invalidated_once_for_many_changes),
+        TEST(a_version_grows_when_the_kernel_has_dropped_its_last_page),
+        TEST(a_kinode_shows_the_file_again_when_its_last_reader_has_left),
+        TEST(a_file_that_nobody_reads_changes_in_place),
+        TEST(a_new_length_is_cached_only_when_the_kernel_surely_has_it),
+        TEST(a_writer_gets_a_kinode_of_its_own_and_readers_see_no_emptied_file),
+        TEST(a_locker_follows_the_file_when_no_reader_is_left),
+        TEST(all_names_of_a_linked_file_are_looked_up_again),
+        TEST(a_file_in_a_layer_of_an_overlay_has_one_kinode),
+        TEST(the_inode_goes_with_the_last_lookup_of_its_kinodes),
+        TEST(the_next_program_finds_a_version_only_at_the_beginning_of_the_file),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

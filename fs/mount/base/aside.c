@@ -5,13 +5,24 @@
  */
 #include "fs/mount/base/aside.h"
 
+#include <fcntl.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/types.h>
 #include <time.h>
 #include <unistd.h>
+
+#include "common/clock.h"
+
+#define NS_PER_S 1000000000u
+
+/* A job is given up when its thread was asleep at so many looks in a row. */
+#define LOOK_NS          2000000u
+#define ASLEEP_LOOKS_MAX 5u
 
 struct job {
     void (*run)(void *data);
@@ -22,6 +33,7 @@ struct job {
 
 /* A thread and the job that it has; on the heap, as a thread may stay behind. */
 struct worker {
+    atomic_int tid;         /* 0: it has not started yet */
     pid_t process;          /* it is not there in one that was forked later */
     pthread_cond_t changed; /* a job has come, or is done */
     struct job *job;        /* NULL: it waits for one */
@@ -41,6 +53,7 @@ static void *work(void *arg)
 {
     struct worker *self = arg;
     bool is_left = false;
+    atomic_store(&self->tid, gettid());
     (void)pthread_mutex_lock(&mutex);
     while (!is_left) {
         while (self->job == NULL) {
@@ -84,15 +97,44 @@ static struct worker *worker_new(void)
     return new;
 }
 
-/* Called with the mutex; returns whether the job is done. */
-static bool wait_for(struct job *job)
+/* True if the worker waits for something else than a processor: probably for this mount. */
+static bool is_asleep(void)
 {
-    struct timespec until;
-    int status = 0;
-    (void)clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += ASIDE_MS / 1000u;
-    while (!job->is_done && status == 0) {
-        status = pthread_cond_timedwait(&worker->changed, &mutex, &until);
+    char path[64];
+    char text[128];
+    (void)snprintf(path, sizeof path, "/proc/self/task/%d/stat", atomic_load(&worker->tid));
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    ssize_t len = read(fd, text, sizeof text - 1);
+    (void)close(fd);
+    text[len > 0 ? len : 0] = '\0';
+    const char *state = strrchr(text, ')');
+    return state != NULL && strncmp(state, ") R", 3) != 0;
+}
+
+/* Called with the mutex, which the worker gets meanwhile. */
+static void wait_a_moment(const struct job *job)
+{
+    uint64_t until_ns = clock_monotonic_ns() + LOOK_NS;
+    const struct timespec until = {.tv_sec = (time_t)(until_ns / NS_PER_S),
+                                   .tv_nsec = (long)(until_ns % NS_PER_S)};
+    while (!job->is_done && pthread_cond_timedwait(&worker->changed, &mutex, &until) == 0) {
+    }
+}
+
+/* Called with the mutex; returns whether the job is done. */
+static bool wait_for(const struct job *job)
+{
+    uint64_t until_ms = clock_monotonic_ms() + ASIDE_MS;
+    unsigned asleep = 0;
+    wait_a_moment(job);
+    while (!job->is_done && asleep < ASLEEP_LOOKS_MAX && clock_monotonic_ms() < until_ms) {
+        (void)pthread_mutex_unlock(&mutex); /* Else the worker might sleep for that. */
+        asleep = is_asleep() ? asleep + 1 : 0;
+        (void)pthread_mutex_lock(&mutex);
+        wait_a_moment(job);
     }
     return job->is_done;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Two tables of records in a sparse file in memory, as large as they may ever be: nothing has to grow, or to move,
+ * Three tables of records in a sparse file in memory, as large as they may ever be: nothing has to grow, or to move,
  * while somebody may be killed. Filled by inode.c, opened.c and device.c; read by adopt.c.
  */
 #include "fs/mount/base/handover.h"
@@ -16,18 +16,14 @@
 
 _Static_assert(sizeof(struct handover_head) <= HEAD_BYTES, "the head has a page of its own");
 
-#define NODES_BYTES (NODES_MAX * sizeof(struct handover_node))
-#define FILES_BYTES (FILES_MAX * sizeof(struct handover_file))
-#define ALL_BYTES   (HEAD_BYTES + NODES_BYTES + FILES_BYTES)
+#define NODES_BYTES    (NODES_MAX * sizeof(struct handover_node))
+#define FILES_BYTES    (FILES_MAX * sizeof(struct handover_file))
+#define VERSIONS_BYTES (NODES_MAX * sizeof(struct handover_version))
+#define ALL_BYTES      (HEAD_BYTES + NODES_BYTES + FILES_BYTES + VERSIONS_BYTES)
 
 int handover_create(void)
 {
-    int fd = memfd_create("quorumfs-handover", MFD_CLOEXEC);
-    if (fd >= 0 && ftruncate(fd, ALL_BYTES) != 0) {
-        (void)close(fd);
-        fd = -1;
-    }
-    return fd;
+    return memfd_create("quorumfs-handover", MFD_CLOEXEC);
 }
 
 void handover_clear(struct handover *handover)
@@ -58,7 +54,8 @@ static void find_free(struct handover *handover)
 struct handover *handover_open(int fd)
 {
     struct handover *handover = calloc(1, sizeof *handover);
-    void *memory = handover != NULL
+    /* The holder may be an earlier program with fewer tables. */
+    void *memory = handover != NULL && ftruncate(fd, ALL_BYTES) == 0
                        ? mmap(NULL, ALL_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0)
                        : MAP_FAILED;
     if (memory == MAP_FAILED) {
@@ -68,6 +65,7 @@ struct handover *handover_open(int fd)
     handover->head = memory;
     handover->nodes = (void *)((char *)memory + HEAD_BYTES);
     handover->files = (void *)((char *)memory + HEAD_BYTES + NODES_BYTES);
+    handover->versions = (void *)((char *)memory + HEAD_BYTES + NODES_BYTES + FILES_BYTES);
     if (handover->head->layout == HANDOVER_LAYOUT) {
         find_free(handover);
     } else {
@@ -104,6 +102,12 @@ void handover_node_free(struct handover *handover, struct handover_node *node)
 {
     *node = (struct handover_node){.nlookup = {handover->free_node}};
     handover->free_node = (uint64_t)(node - handover->nodes) + 1;
+}
+
+struct handover_version *handover_version_of(const struct handover *handover,
+                                             const struct handover_node *node)
+{
+    return &handover->versions[node - handover->nodes];
 }
 
 struct handover_file *handover_file_new(struct handover *handover, uint64_t nodeid)

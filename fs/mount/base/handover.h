@@ -13,7 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* To be raised with each change of the structs below: then the next program mounts afresh. */
+/* To be raised with each change of the structs below that an earlier program would misread or fill wrongly: then the next
+ * program mounts afresh. */
 #define HANDOVER_LAYOUT 3u
 
 /* INIT as it was agreed, with its header; the kernel does not say it twice. */
@@ -28,12 +29,18 @@ enum remounted {
     REMOUNTED_READ_WRITE,
 };
 
-/* A known node. Both kinds of records begin alike. */
+/* A known node, or a further kinode of one (kinode.c). */
 struct handover_node {
     uint64_t ino;         /* 0: the record is free */
     uint64_t nlookup[2];  /* by face: how often the kernel holds it */
-    uint32_t parted;      /* versions.h: some of that is held under other numbers */
+    uint32_t is_layer;    /* of an overlay (overlay.h) */
     uint32_t unpublished; /* programs have written what is not published */
+};
+
+/* The version that the readers of a kinode keep (version.h). It has the index of the kinode's record. */
+struct handover_version {
+    uint64_t bytes;
+    uint64_t hash; /* 0: there is none */
 };
 
 /* An open file. The kernel knows it by the number of its record + 1. */
@@ -53,17 +60,19 @@ struct handover_head {
     uint8_t init[HANDOVER_INIT_BYTES]; /* what the kernel has offered, as far as it was taken */
     uint64_t node_count;               /* records that were ever used */
     uint64_t file_count;
-    uint64_t session;   /* of the program that serves */
-    uint64_t zxid_seen; /* newest state that programs of this host may know */
-    uint64_t nodeids;   /* that were not made of an ino, until now (versions.c) */
+    uint64_t session;                      /* of the program that serves */
+    uint64_t zxid_seen;                    /* newest state that programs of this host may know */
+    uint64_t nodeids;                      /* temporary ones that were given until now (kinode.c) */
     int32_t workers[HANDOVER_WORKERS_MAX]; /* 0: none */
     enum remounted remounted;
+    uint32_t has_layers; /* overlay.h */
 };
 
 struct handover {
     struct handover_head *head;
     struct handover_node *nodes;
     struct handover_file *files;
+    struct handover_version *versions;
     uint64_t
         free_node; /* number of the first free record + 1; 0: none. The next one stands in its second field */
     uint64_t free_file;
@@ -82,6 +91,8 @@ void handover_clear(struct handover *handover);
 /* NULL: there are too many. */
 struct handover_node *handover_node_new(struct handover *handover, uint64_t ino);
 void handover_node_free(struct handover *handover, struct handover_node *node);
+struct handover_version *handover_version_of(const struct handover *handover,
+                                             const struct handover_node *node);
 struct handover_file *handover_file_new(struct handover *handover, uint64_t nodeid);
 void handover_file_free(struct handover *handover, struct handover_file *file);
 

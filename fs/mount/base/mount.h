@@ -18,6 +18,10 @@
 /* Whatever is promised may be cached this long: changes are pushed. */
 #define CACHE_SECONDS 1e6
 
+/* The bits of a nodeid that tell the kinodes of one file apart (nodes/kinode.h). */
+#define NODEID_SLOT_ONE  (1ull << 46)
+#define NODEID_SLOT_BITS (0xffffu * NODEID_SLOT_ONE)
+
 struct condition;
 struct contents;
 struct device;
@@ -32,12 +36,15 @@ struct listing;
 struct locks;
 struct names;
 struct order;
+struct prefetches;
 struct publishes;
 struct removals;
+struct renumbered;
 struct replay;
+struct retry;
 struct stream;
 struct tasks;
-struct versions;
+struct timer;
 struct watched;
 
 struct mount {
@@ -52,10 +59,11 @@ struct mount {
     struct inval *inval;
     struct order *order;
     struct names *names;
-    struct versions *versions;
+    struct prefetches *prefetches;
     struct removals *removals;
     struct contents *contents;
     struct publishes *publishes;
+    struct timer *finish_timer; /* unfinished.c */
     struct tasks *tasks;
     struct locks *locks;
     struct lease *lease;
@@ -64,12 +72,14 @@ struct mount {
     struct figures *figures;
 
     /* Tables and lists, each kept by the file with its name. */
-    struct inode *inodes;         /* by ino */
-    struct handle *handles;       /* all open files */
-    struct condition *conditions; /* the newest first */
-    struct watched *watched;      /* processes, by number */
-    struct stream *streams;       /* open `.quorumfs/events` */
-    struct listing *listings;     /* pages of directories that are being listed */
+    struct inode *inodes;          /* by ino */
+    struct handle *handles;        /* all open files */
+    struct condition *conditions;  /* the newest first */
+    struct watched *watched;       /* processes, by number */
+    struct stream *streams;        /* open `.quorumfs/events` */
+    struct renumbered *renumbered; /* kinode.c: temporary nodeids of files that have a name */
+    struct retry *retries;         /* threads that the kernel lets try once more */
+    struct listing *listings;      /* pages of directories that are being listed */
 
     uint64_t root_ino;
     bool names_callers;  /* replicas judge who asks (caller.h) */
@@ -84,12 +94,6 @@ struct mount {
     uint64_t requests;   /* of the kernel, without FORGET and INTERRUPT, which are no questions */
     bool names_promised; /* the kernel knows FUSE_NOTIFY_INC_EPOCH and may keep names */
     bool direct_maps;    /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
-
-    /* ops_open.c: threads that the kernel lets try once more */
-    struct open_again {
-        pid_t tid;
-        uint64_t until_ms;
-    } opens_again[64];
 
     /* ops_unnamed.c */
     uint32_t feature_level; /* of the ensemble, as far as is known */

@@ -43,7 +43,7 @@ const char mount_options_help[] =
     "  timeo=S                give up after S seconds without a leader (default 10)\n"
     "  soft, hard             give up after timeo (default); wait for ever\n"
     "  sync                   publish every write before it returns\n"
-    "  read=cached|pinned     pinned: small files bypass the page cache, too\n"
+    "  read=cached|pinned     accepted, without effect\n"
     "  inotify=full|off       report changes of other hosts (default); or not\n"
     "  nolock                 flock and fcntl locks fail with ENOLCK\n"
     "  consistency=sequential|linearizable\n"
@@ -74,7 +74,7 @@ static const char *const options_ignored[] = {
 static const char *const options_ignored_value[] = {"comment", "user",    "users",    "helper",
                                                     "uhelper", "user_id", "group_id", "max_read"};
 
-/* Handed on to the kernel as they are. */
+/* Flags of the kernel. */
 static const struct kernel_option {
     const char *name;
     unsigned long flag; /* of mount(2) */
@@ -248,7 +248,8 @@ static enum err take_with_value(struct mount_options *out, const char *name, con
                              SESSION_TIMEOUT_MS_MAX / 1000u, &out->session_timeout_ms, error);
     }
     if (strcmp(name, "read") == 0) {
-        return parse_choice(name, value, "cached", "pinned", &out->read_pinned, error);
+        bool is_pinned = false; /* Every reader keeps its version. */
+        return parse_choice(name, value, "cached", "pinned", &is_pinned, error);
     }
     if (strcmp(name, "inotify") == 0) {
         return parse_choice(name, value, "full", "off", &out->inotify_off, error);
@@ -310,7 +311,7 @@ static enum err take_word(struct mount_options *out, const char *word, struct bu
         if (strcmp(option->name, word) == 0) {
             out->kernel_flags &= ~option->flag;
             out->kernel_flags |= option->set ? option->flag : 0;
-            return buffer_printf(&out->kernel, ",%s", word);
+            return ERR_OK;
         }
     }
     return is_for_others(word) || IS_ONE_OF(options_ignored, word)

@@ -32,7 +32,6 @@ struct mount_options {
     bool hard;         /* wait for ever, interruptible */
     bool sync;         /* publish each write */
     bool linearizable; /* each open and lookup is a read barrier */
-    bool read_pinned;  /* never the page cache */
     bool inotify_off;  /* changes made elsewhere are not replayed for watchers */
     bool nolock;       /* flock and fcntl answer ENOLCK */
     uint32_t timeo_ms;

@@ -18,6 +18,7 @@
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <poll.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -28,12 +29,14 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "fs/mount/base/aside.h"
 
 #define STAT_FLAGS        7u /* so many blanks behind the name of the program in /proc/PID/stat */
 #define STAT_START        20u
 #define STAT_EXIT_CODE    50u
 #define KERNEL_PF_EXITING 0x4u /* include/linux/sched.h; the same since Linux 2.6 */
+#define FALL_ASLEEP_MS    20u
 #define DESCRIPTORS_MAX   256u /* are looked at: the loop waits for that */
 
 static int pidfd_open(pid_t pid)
@@ -293,9 +296,15 @@ pid_t process_parent(pid_t tgid)
 /* proc(5): the number of the system call, then its arguments in hexadecimal. An empty text if it cannot be told. */
 static void read_system_call(pid_t tid, char *text, size_t text_bytes)
 {
-    if (tid == 0 || !read_proc(tid, "syscall", text, text_bytes)) {
-        text[0] = '\0';
+    /* The thread may not have gone to sleep yet since it has sent its request. */
+    uint64_t until_ms = clock_monotonic_ms() + FALL_ASLEEP_MS;
+    while (tid != 0 && read_proc(tid, "syscall", text, text_bytes)) {
+        if (strncmp(text, "running", 7) != 0 || clock_monotonic_ms() > until_ms) {
+            return;
+        }
+        (void)sched_yield();
     }
+    text[0] = '\0';
 }
 
 bool process_mounts(pid_t tid)
@@ -305,6 +314,35 @@ bool process_mounts(pid_t tid)
     read_system_call(tid, text, sizeof text);
     unsigned long number = strtoul(text, &end, 10);
     return end != text && (number == SYS_mount || number == SYS_fsconfig);
+}
+
+bool process_serves_nfs(pid_t tid)
+{
+    char name[PROGRAM_NAME_BYTES];
+    return read_proc(process_tgid(tid), "comm", name, sizeof name) &&
+           (strcmp(name, "nfsd\n") == 0 || strcmp(name, "ganesha.nfsd\n") == 0);
+}
+
+/* A number in the text of /proc/TID/fdinfo/FD; 0: it is not there. */
+static uint64_t fdinfo_number(const char *text, const char *key, int base)
+{
+    const char *line = strstr(text, key);
+    return line == NULL ? 0 : strtoull(line + strlen(key), NULL, base);
+}
+
+bool process_polls_end(pid_t tid, uint64_t st_ino, uint64_t end)
+{
+    char text[256];
+    char file[64];
+    char *at = text;
+    read_system_call(tid, text, sizeof text);
+    (void)strtoul(text, &at, 10);
+    /* The descriptor is the first argument of fstat, fstatat and statx. */
+    (void)snprintf(file, sizeof file, "fdinfo/%lu", strtoul(at, NULL, 16));
+    return at != text && read_proc(tid, file, text, sizeof text) &&
+           fdinfo_number(text, "\nino:", 10) == st_ino &&
+           (fdinfo_number(text, "flags:", 8) & O_NONBLOCK) != 0 &&
+           fdinfo_number(text, "pos:", 10) >= end;
 }
 
 bool process_locks_for_itself(pid_t tid)

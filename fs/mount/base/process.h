@@ -81,6 +81,14 @@ bool process_locks_for_itself(pid_t tid);
  * needs. */
 bool process_mounts(pid_t tid);
 
+/* Whether this thread, which waits for us, belongs to an NFS server: that of the kernel, or NFS-Ganesha. */
+bool process_serves_nfs(pid_t tid);
+
+/* Whether this thread, which waits for us in fstat(2), polls the end of a file as `tail -f` does: the descriptor is that of
+ * this st_ino, has O_NONBLOCK, and is at this offset or behind it. False if it cannot be told, which needs what ptrace(2)
+ * needs. */
+bool process_polls_end(pid_t tid, uint64_t st_ino, uint64_t end);
+
 /* Whether this thread is root to the kernel: it has CAP_SYS_ADMIN, and not in a user namespace of its own. False
  * if it cannot be told. */
 bool process_is_admin(pid_t tid);

@@ -13,6 +13,12 @@
 #include "common/check.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
+#include "fs/mount/files/version.h"
+
+/* A program that only reads or replaces a file needs less time for that. */
+#define SHORT_USE_MS 200u
+
+#define FLAG_EXEC 0x20 /* __FMODE_EXEC of Linux */
 
 struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, pid_t tid)
 {
@@ -24,6 +30,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
     handle->flags = flags;
     handle->opened_ms = uv_now(mount->loop);
     handle->opened_mark = mount->change_count;
+    handle->opened_mzxid = inode->attr.mzxid;
     /* One request less for most readers. Locks on bytes go at the first close(2) of their process. */
     handle->flushes = handle_may_change(flags) || inode->has_range_locks;
     handle->opener_tid = tid;
@@ -43,6 +50,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
 void handle_close(struct mount *mount, struct handle *handle)
 {
     publish_closed(handle);
+    version_close(mount, handle);
     DL_DELETE2(handle->inode->handles, handle, previous, next);
     DL_DELETE2(mount->handles, handle, all_previous, all_next);
     process_close(&handle->opener);
@@ -52,7 +60,6 @@ void handle_close(struct mount *mount, struct handle *handle)
     if ((handle->flags & O_ACCMODE) == O_RDWR) {
         mapped_close(handle->inode);
     }
-    content_unref(handle->pin);
     caller_unref(handle->caller);
     inode_unref(mount, handle->inode);
     free(handle);
@@ -65,16 +72,56 @@ void handle_close_all(struct mount *mount)
     }
 }
 
-struct handle_uses handle_uses(const struct inode *inode)
+bool handle_users_may_leave(const struct mount *mount, const struct inode *inode,
+                            const struct kinode *kinode, pid_t tid)
 {
     const struct handle *handle = NULL;
-    struct handle_uses uses = {0};
+    bool is_any = false;
     DL_FOREACH2(inode->handles, handle, next)
     {
-        uses.opens++;
-        uses.shares = uses.shares || handle_may_change(handle->flags) || handle->locks != NULL;
+        if (handle->nodeid != kinode->nodeid ||
+            !(handle->keeps_version || handle_may_change(handle->flags))) {
+            continue;
+        }
+        if (handle->opener_tid == tid || uv_now(mount->loop) - handle->opened_ms >= SHORT_USE_MS) {
+            return false;
+        }
+        is_any = true;
     }
-    return uses;
+    return is_any;
+}
+
+struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid)
+{
+    struct handle *handle = inode->handles;
+    while (handle != NULL &&
+           !(handle->nodeid == nodeid && handle->keeps_version && handle->opener_tid == tid)) {
+        handle = handle->next;
+    }
+    return handle;
+}
+
+struct handle *handle_find_unwritten(const struct inode *inode, pid_t tid)
+{
+    struct handle *handle = inode->publish == NULL ? inode->handles : NULL;
+    while (handle != NULL && !(handle_is_writer(handle) && handle->opener_tid == tid &&
+                               handle->opened_mzxid == inode->attr.mzxid)) {
+        handle = handle->next;
+    }
+    return handle;
+}
+
+bool handle_is_written_by(const struct inode *inode, pid_t tid)
+{
+    const struct handle *handle = NULL;
+    pid_t tgid = process_tgid(tid);
+    DL_FOREACH2(inode->handles, handle, next)
+    {
+        if (handle_has_changes(handle) && handle->opener.tgid == tgid) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool handle_is_writer(const struct handle *handle)
@@ -85,6 +132,11 @@ bool handle_is_writer(const struct handle *handle)
 bool handle_may_change(int flags)
 {
     return (flags & O_ACCMODE) != O_RDONLY || (flags & O_TRUNC) != 0;
+}
+
+bool handle_executes(int flags)
+{
+    return (flags & FLAG_EXEC) != 0;
 }
 
 /* Forgets writers that have exited. */
@@ -210,12 +262,6 @@ bool handle_is_abandoned(const struct mount *mount, const struct handle *handle,
     bool has_begun = handle->truncated && !handle->written;
     return (has_begun || (handle->judged && handle_has_changes(handle))) &&
            process_is_killed(tid) && is_closed_for_good(mount, handle, process_tgid(tid));
-}
-
-void handle_pin(struct handle *handle, struct content *content)
-{
-    content_unref(handle->pin);
-    handle->pin = content;
 }
 
 static void handle_note_removed(struct inode *inode)

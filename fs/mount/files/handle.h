@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Open files: who opened them, who wrote through them, which version they read.
+ * Open files: the processes that opened them and wrote through them.
  */
 #ifndef QUORUMFS_HANDLE_H
 #define QUORUMFS_HANDLE_H
@@ -24,9 +24,16 @@ struct handle {
     struct handle *next;
     struct handle *all_previous; /* in mount->handles */
     struct handle *all_next;
-    int flags;            /* of open(2) */
-    uint64_t opened_ms;   /* loop time */
-    uint64_t opened_mark; /* mount->change_count */
+    uint64_t nodeid;         /* of the kinode that counts it (version.h); 0: none does */
+    bool keeps_version;      /* it reads the version of that kinode; else it follows the file */
+    uint64_t contents_asked; /* kinode->contents when its program last asked for attributes */
+    bool is_locker;          /* a lock was asked for through it */
+    int flags;               /* of open(2) */
+    uint64_t opened_ms;      /* loop time */
+    uint64_t opened_mark;    /* mount->change_count */
+    uint64_t opened_mzxid;   /* of the file */
+    bool owes_finish;     /* unfinished.h: it has made the file, and readers elsewhere may wait */
+    bool owes_close;      /* the same, and watchers elsewhere have not heard CLOSE_WRITE */
     bool names_unchecked; /* the way to the file may have changed before the open (lock.c) */
     pid_t opener_tid;
     struct process opener;
@@ -48,7 +55,6 @@ struct handle {
     bool flushes;          /* the kernel tells of each close(2) of it */
     struct release *locks; /* lock.c: one for each owner that has some through it */
     struct owned *owned;   /* lifetime.c: the node that goes with it, or NULL */
-    struct content *pin;   /* the version that is read through it, or NULL */
 };
 
 /* tid: the opening thread. NULL: no memory. */
@@ -57,17 +63,26 @@ void handle_close(struct mount *mount, struct handle *handle);
 
 void handle_close_all(struct mount *mount);
 
-/* How this host uses the file. */
-struct handle_uses {
-    size_t opens;
-    bool shares; /* somebody writes it or has locked it: he wants to see what others do */
-};
-struct handle_uses handle_uses(const struct inode *inode);
+/* True if the kinode has readers or writers, all of which are other threads than `tid` and have opened it a moment ago:
+ * they will probably close it soon. */
+bool handle_users_may_leave(const struct mount *mount, const struct inode *inode,
+                            const struct kinode *kinode, pid_t tid);
+
+/* An open file of this thread that keeps the version of this kinode, or NULL. */
+struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid);
+
+/* The open file through which this thread could have written the file, but has not; or NULL. */
+struct handle *handle_find_unwritten(const struct inode *inode, pid_t tid);
+
+/* True if the process of this thread has unpublished changes in the file. */
+bool handle_is_written_by(const struct inode *inode, pid_t tid);
 
 bool handle_is_writer(const struct handle *handle);
 
 /* An open(2) with these flags may change the file: that with O_RDONLY | O_TRUNC does, too. */
 bool handle_may_change(int flags);
+/* These are the flags of an OPEN for execve(2). */
+bool handle_executes(int flags);
 
 /* A write came through it, by this thread (0: unknown or none). */
 void handle_note_write(struct handle *handle, pid_t tid);
@@ -78,9 +93,6 @@ void handle_note_page(struct inode *inode);
 /* All that is known about a FLUSH by this thread. */
 struct publish_question handle_question(const struct mount *mount, struct handle *handle,
                                         pid_t tid);
-
-/* Replaces the pin (takes the reference); NULL: none. */
-void handle_pin(struct handle *handle, struct content *content);
 
 /* An operation of this host has removed the node, or put another in the place of this name, which the
  * tables still show: programs that have it open go on with it, though it is gone. Nodes that nobody

@@ -17,7 +17,6 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/pages.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/kernel/order.h"
 
 struct mapped {
     size_t handles;
@@ -25,18 +24,12 @@ struct mapped {
     bool written; /* since the last publish */
 };
 
-static void forget_pages(struct mount *mount, struct inode *inode)
-{
-    inode->pages = false;
-    order_inode(mount, inode_newest(mount, inode->ino, FACE_FILE), false /* attr_only */);
-}
-
 void mapped_open(struct mount *mount, struct inode *inode)
 {
     if (inode->mapped == NULL) {
         inode->mapped = calloc(1, sizeof *inode->mapped);
         if (inode->pages) {
-            forget_pages(mount, inode);
+            kinodes_invalidate_pages(mount, inode);
         }
     }
     if (inode->mapped != NULL) {
@@ -110,10 +103,10 @@ void mapped_is_published(struct inode *inode)
 bool mapped_forget(struct mount *mount, struct inode *inode)
 {
     if (inode->pages) {
-        forget_pages(mount, inode);
+        kinodes_invalidate_pages(mount, inode);
         return true;
     }
-    return order_inode_waits(mount, inode_newest(mount, inode->ino, FACE_FILE));
+    return kinodes_are_being_invalidated(mount, inode);
 }
 
 bool mapped_write_back_of(struct mount *mount, struct inode *inode)

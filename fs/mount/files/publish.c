@@ -112,6 +112,7 @@ static enum err changed(struct publish *publish, uint64_t length, enum err err)
     if (err == ERR_OK) {
         publish->changed_ns = clock_realtime_ns();
         publish_view_drop(publish);
+        kinodes_note_write(publish->mount, inode);
     }
     if (patch_is_empty(&publish->pending.patch)) {
         publish->pending.judged = (struct judged){0};
@@ -144,6 +145,10 @@ enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t b
     enum err err = patch_truncate(&publish->pending.patch, place_of(mount, inode), bytes);
     if (err == ERR_OK) {
         refused_is_truncated(&publish->pending.refused, bytes);
+    }
+    if (err == ERR_OK && bytes == 0 && publish_length_below(inode) > 0 &&
+        publish->pending.replaces_ns == 0) {
+        publish->pending.replaces_ns = clock_monotonic_ns();
     }
     return changed(publish, length, err);
 }

@@ -119,6 +119,15 @@ struct content *publish_content_for(struct inode *inode, const struct handle *vi
 enum err publish_read(const struct inode *inode, const struct handle *viewer, uint64_t offset,
                       size_t size, struct buffer *out);
 
+/* When a program began to replace the content, if that change is pending and visible (CLOCK_MONOTONIC); else 0. */
+uint64_t publish_replaces_since_ns(const struct inode *inode);
+/* That was a moment ago, so the program will probably finish soon. */
+bool publish_is_being_replaced(const struct inode *inode);
+/* The program has opened the file with O_TRUNC, and has written nothing yet. */
+bool publish_is_only_emptied(const struct inode *inode);
+/* The content before that change, as publish_content_for; needs inode->content. */
+struct content *publish_replaced_content(struct inode *inode);
+
 /* Who has made changes on condition of a version, which only that open file shows; NULL: nobody. */
 const struct handle *publish_judged_by(const struct inode *inode);
 
@@ -179,6 +188,8 @@ struct publishes {
     uint64_t last_stage;  /* send.c: names of staged writes */
     /* The ensemble has refused a change of the inode that was made under this lock. Set by parts.c. */
     void (*refused)(struct mount *mount, const struct inode *inode, uint64_t fence);
+    /* A change of the inode is committed. Set by parts.c. */
+    void (*published)(struct mount *mount, struct inode *inode);
 };
 enum err publishes_new(struct mount *mount); /* ERR_MEMORY */
 void publishes_free(struct publishes *publishes);

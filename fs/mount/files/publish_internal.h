@@ -23,6 +23,8 @@ struct judged {
 struct change {
     struct patch patch;
     uint64_t bytes; /* of memory */
+    uint64_t
+        replaces_ns; /* CLOCK_MONOTONIC at which it emptied a file with content; 0: it has not */
     struct judged judged;
     struct rights rights;
     struct refused refused; /* what it lacks: without it, it is not sent, as its writer knows */

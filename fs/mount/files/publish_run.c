@@ -16,7 +16,6 @@
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/send.h"
-#include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/stale.h"
 
 /* Bytes that are sent at once. More would find no place in the client; and what waits its turn here has still all of the
@@ -72,6 +71,7 @@ static struct content *content_after(const struct publish *publish, const Wire__
         /* Nobody else reads it and it stays as long: a few bytes of a large file. */
         patch_apply_part(&publish->sent.patch, base->len, 0, base->data, base->len);
         base->mzxid = answer->attr->mzxid;
+        base->hash = 0;
         return content_ref(base);
     }
     struct buffer after = {0};
@@ -98,10 +98,10 @@ static void take_success(struct publish *publish, const Wire__Answer *answer)
     } else {
         content_unref(content);
     }
-    if (inode->pages) {
-        inode->pages = false;
-        order_inode(mount, inode_newest(mount, inode->ino, FACE_FILE), false /* attr_only */);
+    if (inode->pages || inode->kinode.next != NULL) {
+        kinodes_invalidate_pages(mount, inode);
     }
+    mount->publishes->published(mount, inode);
 }
 
 /* The file was removed meanwhile: as on a local disk, its data lives on for those who have it
@@ -194,8 +194,8 @@ static void take_failure(struct publish *publish, enum err err)
                   (unsigned long long)inode->ino, err_name(err),
                   (unsigned long long)mount->publishes->lost_closes);
     }
-    inode->pages = false;
-    order_inode(mount, inode_newest(mount, inode->ino, FACE_FILE), false /* attr_only */);
+    kinodes_outdate(mount, inode);
+    kinodes_invalidate_pages(mount, inode);
 }
 
 static void tell(struct publish_waiter *waiters, enum err err)
@@ -250,8 +250,8 @@ void publish_forget_pending(struct publish *publish, enum err err, enum err lost
     struct mount *mount = publish->mount;
     struct inode *inode = publish->inode;
     struct publish_waiter *waiters = drop_pending(publish, err, lost);
-    inode->pages = false;
-    order_inode(mount, inode_newest(mount, inode->ino, FACE_FILE), false /* attr_only */);
+    kinodes_outdate(mount, inode);
+    kinodes_invalidate_pages(mount, inode);
     inode_ref(inode);
     publish_free_if_done(publish);
     tell(waiters, err);

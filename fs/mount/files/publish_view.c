@@ -10,6 +10,12 @@
 
 #include "fs/mount/files/publish_internal.h"
 
+#include "common/clock.h"
+#include "fs/mount/files/handle.h"
+
+/* A program that replaces the content of a file needs less time for that. */
+#define REPLACING_NS 500000000u
+
 static const struct patch nothing;
 
 /* The patches that are seen through an open file (NULL: by path). */
@@ -137,6 +143,39 @@ struct content *publish_content_for(struct inode *inode, const struct handle *vi
         publish->view_of = inode->content_number;
     }
     return publish->view != NULL ? content_ref(publish->view) : NULL;
+}
+
+uint64_t publish_replaces_since_ns(const struct inode *inode)
+{
+    const struct publish *publish = inode->publish;
+    bool is_visible = publish != NULL && !publish->pending.judged.is && !publish->wanted;
+    return is_visible ? publish->pending.replaces_ns : 0;
+}
+
+bool publish_is_being_replaced(const struct inode *inode)
+{
+    uint64_t since_ns = publish_replaces_since_ns(inode);
+    return since_ns != 0 && clock_monotonic_ns() - since_ns < REPLACING_NS;
+}
+
+bool publish_is_only_emptied(const struct inode *inode)
+{
+    if (publish_replaces_since_ns(inode) == 0) {
+        return false;
+    }
+    const struct handle *handle = inode->handles;
+    while (handle != NULL && !handle->written) {
+        handle = handle->next;
+    }
+    return handle == NULL;
+}
+
+struct content *publish_replaced_content(struct inode *inode)
+{
+    struct layers layers = layers_of(inode->publish, NULL);
+    layers.pending = &nothing;
+    return patch_is_empty(layers.under_way) ? content_ref(inode->content)
+                                            : make_content(inode->publish, &layers);
 }
 
 void publish_view_drop(struct publish *publish)

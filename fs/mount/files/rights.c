@@ -17,17 +17,16 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish_internal.h"
 
-static uint32_t newest(uint32_t wanted, uint32_t known, uint32_t now)
-{
-    return now == known ? wanted : now;
-}
-
-/* What the node has when they are committed, as far as this host knows. */
+/* The rights that the node has when these are committed, as far as this host knows. */
 static struct rights merge(const struct rights *rights, const Wire__Attr *attr)
 {
-    return (struct rights){.mode = newest(rights->mode, rights->known.mode, attr->mode),
-                           .uid = newest(rights->uid, rights->known.uid, attr->uid),
-                           .gid = newest(rights->gid, rights->known.gid, attr->gid)};
+    unsigned newer = rights->known.none_set ? attr->rights_set : 0;
+    newer |= attr->mode != rights->known.mode ? RIGHTS_SET_MODE : 0;
+    newer |= attr->uid != rights->known.uid ? RIGHTS_SET_UID : 0;
+    newer |= attr->gid != rights->known.gid ? RIGHTS_SET_GID : 0;
+    return (struct rights){.mode = (newer & RIGHTS_SET_MODE) != 0 ? attr->mode : rights->mode,
+                           .uid = (newer & RIGHTS_SET_UID) != 0 ? attr->uid : rights->uid,
+                           .gid = (newer & RIGHTS_SET_GID) != 0 ? attr->gid : rights->gid};
 }
 
 /* They would still change something. */
@@ -68,7 +67,7 @@ bool rights_are_waiting(const struct inode *inode)
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out)
 {
     out->known = *WIRE(Rights, rights, .mode = rights->known.mode, .uid = rights->known.uid,
-                       .gid = rights->known.gid);
+                       .gid = rights->known.gid, .none_set = rights->known.none_set);
     out->setattr = *WIRE(SetattrOp, setattr_op, .at = at, .set_mode = true, .mode = rights->mode,
                          .set_uid = true, .uid = rights->uid, .set_gid = true, .gid = rights->gid,
                          .yields = &out->known);
@@ -93,25 +92,28 @@ void rights_stay_behind(struct inode *inode)
 
 bool rights_take_acl(struct rights *rights, const void *acl, size_t len)
 {
-    static const uint16_t tags[] = {ACL_USER_OBJ, ACL_GROUP_OBJ, ACL_OTHER};
-    struct {
-        struct posix_acl_xattr_header header;
-        struct posix_acl_xattr_entry entries[3];
-    } mode;
+    struct posix_acl_xattr_header header;
+    struct posix_acl_xattr_entry entry;
     uint32_t permissions = 0;
-    if (len != sizeof mode) {
+    unsigned tags = 0;
+    if (len < sizeof header) {
         return false;
     }
-    memcpy(&mode, acl, len);
-    for (size_t i = 0; i < 3; i++) {
-        uint16_t bits = le16toh(mode.entries[i].e_perm);
-        if (le16toh(mode.entries[i].e_tag) != tags[i] || bits > 7) {
-            return false;
+    memcpy(&header, acl, sizeof header);
+    /* The entries are sorted by their tags, so the mask comes behind the group and replaces it. */
+    for (size_t at = sizeof header; at + sizeof entry <= len; at += sizeof entry) {
+        memcpy(&entry, (const char *)acl + at, sizeof entry);
+        unsigned tag = le16toh(entry.e_tag);
+        unsigned shift = tag == ACL_USER_OBJ ? 6 : tag == ACL_OTHER ? 0 : 3;
+        if (tag != ACL_USER && tag != ACL_GROUP) {
+            permissions = (permissions & ~(7u << shift)) | (le16toh(entry.e_perm) & 7u) << shift;
         }
-        permissions = permissions << 3 | bits;
+        tags |= le16toh(entry.e_perm) <= 7 ? tag : 0;
     }
     rights->mode = (rights->mode & ~0777u) | permissions;
-    return le32toh(mode.header.a_version) == POSIX_ACL_XATTR_VERSION;
+    return le32toh(header.a_version) == POSIX_ACL_XATTR_VERSION &&
+           len == sizeof header + 3 * sizeof entry &&
+           tags == (ACL_USER_OBJ | ACL_GROUP_OBJ | ACL_OTHER);
 }
 
 /* ---- which may wait ---- */
@@ -131,7 +133,8 @@ static bool is_new(const struct mount *mount, const struct inode *inode)
 {
     const Wire__Attr *attr = &inode->attr;
     return attr->kind == WIRE__KIND__KIND_FILE && attr->version == 0 && attr->data_bytes == 0 &&
-           !attr->has_xattrs && !inode->gone && inode->promised && !mount->events_missing;
+           attr->rights_set == 0 && !attr->has_xattrs && !inode->gone && inode->promised &&
+           !mount->events_missing;
 }
 
 /* There is a content, which will be published if no host refuses it. */
@@ -182,7 +185,10 @@ bool rights_wait(struct mount *mount, struct inode *inode, pid_t tid, const stru
         .mode = wanted->mode,
         .uid = wanted->uid,
         .gid = wanted->gid,
-        .known = {.mode = inode->attr.mode, .uid = inode->attr.uid, .gid = inode->attr.gid},
+        .known = {.mode = inode->attr.mode,
+                  .uid = inode->attr.uid,
+                  .gid = inode->attr.gid,
+                  .none_set = mount->feature_level >= FEATURE_NEW_FILES},
     };
     publish->changed_ns = clock_realtime_ns();
     return true;

@@ -30,7 +30,8 @@ struct rights {
         uint32_t mode;
         uint32_t uid;
         uint32_t gid;
-    } known; /* of the node when they were set: what others have changed since is newer */
+        bool none_set; /* as in wire.proto */
+    } known;           /* of the node when they were set: what others have changed since is newer */
 };
 
 /* The operation that sets them, where nobody else has. */
@@ -41,6 +42,8 @@ struct rights_op {
 
 /* As this host shows them. */
 struct rights rights_of(const struct inode *inode);
+
+#define ACL_OF_USERS "system.posix_acl_access"
 
 /* The mode becomes that of an ACL for users (acl(5)), as setxattr(2) has it. False: the ACL says more than a mode. */
 bool rights_take_acl(struct rights *rights, const void *acl, size_t len);

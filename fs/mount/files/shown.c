@@ -7,6 +7,7 @@
 
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/rights.h"
+#include "fs/mount/files/version.h"
 
 #define NS_PER_S 1000000000
 
@@ -68,4 +69,24 @@ void shown_stat(const struct mount *mount, const struct inode *inode, enum face 
     }
     out->st_blksize = BLOCK_BYTES;
     out->st_blocks = (blkcnt_t)((uint64_t)out->st_size + 511) / 512;
+}
+
+double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodeid, struct stat *out)
+{
+    double timeout = inode_attr_timeout(mount, inode);
+    struct kinode *kinode = kinode_find(inode, nodeid);
+    shown_stat(mount, inode, (nodeid & 1) != 0 ? FACE_DIR : FACE_FILE, out);
+    if (kinode == NULL) {
+        return timeout;
+    }
+    if (!version_is_growing(mount, kinode) && kinode_is_current(kinode)) {
+        timeout = kinode->readers > 0 && kinode->is_outdated ? 0.0 : timeout;
+        kinode->has_cached_attr = kinode->has_cached_attr || timeout > 0.0;
+        return timeout;
+    }
+    out->st_size = (off_t)kinode->version.bytes;
+    out->st_blocks = (blkcnt_t)((kinode->version.bytes + 511) / 512);
+    out->st_mtim = timespec_of(kinode->version.mtime_ns);
+    out->st_ctim = timespec_of(kinode->version.ctime_ns);
+    return 0.0; /* Each read asks, and so finds out when the version can grow. */
 }

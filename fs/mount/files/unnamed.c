@@ -12,7 +12,6 @@
 #include "common/logging.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish_internal.h"
-#include "fs/mount/nodes/versions.h"
 
 struct unnamed {
     bool is_being_named;
@@ -44,7 +43,7 @@ enum err unnamed_new(struct mount *mount, const Wire__Attr *attr, struct inode *
 {
     Wire__Attr numbered = *attr;
     struct unnamed *unnamed = calloc(1, sizeof *unnamed);
-    numbered.ino = versions_new_nodeid(mount) >> 1;
+    numbered.ino = kinode_temporary_nodeid(mount) >> 1;
     struct inode *inode =
         unnamed != NULL ? inode_take(mount, &numbered, 0 /* no promise */, true /* make */) : NULL;
     if (inode == NULL) {
@@ -64,6 +63,30 @@ enum err unnamed_new(struct mount *mount, const Wire__Attr *attr, struct inode *
     return err;
 }
 
+/* The place of an attribute; xattr_count if there is none of this name. */
+static size_t place_of(const struct unnamed *unnamed, const char *name)
+{
+    size_t at = 0;
+    while (at < unnamed->xattr_count &&
+           (unnamed->xattrs[at]->name.len != strlen(name) ||
+            memcmp(unnamed->xattrs[at]->name.data, name, strlen(name)) != 0)) {
+        at++;
+    }
+    return at;
+}
+
+/* The operation has a field of its own for the ACL. */
+static void set_acl_apart(struct unnamed *unnamed)
+{
+    size_t at = place_of(unnamed, ACL_OF_USERS);
+    if (at < unnamed->xattr_count) {
+        Wire__XattrOp *acl = unnamed->xattrs[at];
+        unnamed->xattrs[at] = unnamed->xattrs[--unnamed->create.n_xattrs];
+        unnamed->xattrs[unnamed->create.n_xattrs] = acl;
+        unnamed->create.posix_acl = acl->value;
+    }
+}
+
 void unnamed_name(const struct inode *inode, uint64_t parent, const char *name, size_t len)
 {
     struct unnamed *unnamed = inode->publish->unnamed;
@@ -77,6 +100,7 @@ void unnamed_name(const struct inode *inode, uint64_t parent, const char *name, 
         .mode = view.kills_suid_sgid ? attr->mode & ~(uint32_t)(S_ISUID | S_ISGID) : attr->mode,
         .uid = attr->uid, .gid = attr->gid, .xattrs = unnamed->xattrs,
         .n_xattrs = unnamed->xattr_count);
+    set_acl_apart(unnamed);
     unnamed->is_being_named = true;
 }
 
@@ -130,7 +154,7 @@ void unnamed_refused(struct publish *publish)
 
 void unnamed_forgotten(struct mount *mount, uint64_t nodeid)
 {
-    struct inode *inode = versions_is_nodeid(nodeid) ? inode_find(mount, nodeid >> 1) : NULL;
+    struct inode *inode = kinode_is_temporary(nodeid) ? inode_find(mount, nodeid >> 1) : NULL;
     if (inode != NULL && unnamed_is(inode) && !inode_is_held(inode) && !inode->publish->under_way) {
         publish_forget_pending(inode->publish, ERR_CANCELED, ERR_OK);
     }
@@ -190,14 +214,9 @@ enum err unnamed_set_xattr(const struct inode *inode, const char *name, const vo
                            size_t len)
 {
     struct unnamed *unnamed = inode->publish->unnamed;
-    size_t at = 0;
+    size_t at = place_of(unnamed, name);
     if (unnamed->is_being_named) {
         return ERR_BUSY; /* They are on their way. */
-    }
-    while (at < unnamed->xattr_count &&
-           (unnamed->xattrs[at]->name.len != strlen(name) ||
-            memcmp(unnamed->xattrs[at]->name.data, name, strlen(name)) != 0)) {
-        at++;
     }
     bool is_there = at < unnamed->xattr_count;
     if (value == NULL && !is_there) {

@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/sysmacros.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -322,7 +323,12 @@ static enum err make_arguments(const struct mount *mount, struct fuse_args *args
         goto out;
     }
     buffer_clear(&text);
-    err = buffer_printf(&text, "%s%s%s%s%s", list,
+    /* Only flags that differ from libfuse's defaults: from 3.15 on it refuses `atime`. */
+    err = buffer_printf(&text, "%s%s%s%s%s%s%s%s%s", list,
+                        (options->kernel_flags & MS_NOSUID) == 0 ? ",suid" : "",
+                        (options->kernel_flags & MS_NODEV) == 0 ? ",dev" : "",
+                        (options->kernel_flags & MS_NOEXEC) != 0 ? ",noexec" : "",
+                        (options->kernel_flags & MS_NOATIME) != 0 ? ",noatime" : "",
                         options->read_only && mount->replay == NULL ? ",ro" : "",
                         options->allow_other ? ",allow_other" : "",
                         options->default_permissions ? ",default_permissions" : "",
@@ -562,6 +568,11 @@ void device_epoch(struct device *device)
     if (!notify(device, NOTIFY_INC_EPOCH) && errno != ENOENT && errno != ENODEV) {
         log_warn("device", "epoch_failed", "error=%d", errno);
     }
+}
+
+void device_forget_attr(struct device *device, uint64_t nodeid)
+{
+    (void)fuse_lowlevel_notify_inval_inode(device->session, nodeid, -1 /* no pages */, 0);
 }
 
 const struct latency *device_latency(const struct device *device)

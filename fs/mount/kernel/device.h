@@ -69,6 +69,9 @@ struct fuse_session *device_session(struct device *device);
 /* Sends FUSE_NOTIFY_INC_EPOCH. */
 void device_epoch(struct device *device);
 
+/* Invalidates the attributes of a kinode. That takes no lock which an operation could hold, so it may be done within one. */
+void device_forget_attr(struct device *device, uint64_t nodeid);
+
 /* The file that is opened by the request handled just now is a stream: reading and writing have no
  * place in it, so that one may wait beside the other. */
 void device_mark_stream(struct device *device);

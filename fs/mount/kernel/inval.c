@@ -60,6 +60,8 @@ struct item {
     unsigned tries;
     uint64_t due_ms; /* of the next attempt */
     bool attr_only;
+    uint8_t last_byte;
+    uint64_t bytes;  /* not 0: the length of the file, see inval_longer */
     size_t name_len; /* 0: an inode */
     struct item_key key;
 };
@@ -171,6 +173,14 @@ static void queue_finish(struct queue *queue, struct item *item, bool found)
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
 }
 
+static int store_last_byte(struct fuse_session *session, const struct item *item)
+{
+    uint8_t byte = item->last_byte;
+    struct fuse_bufvec bytes = FUSE_BUFVEC_INIT(1);
+    bytes.buf[0].mem = &byte;
+    return fuse_lowlevel_notify_store(session, item->key.nodeid, (off_t)item->bytes - 1, &bytes, 0);
+}
+
 /* False: the kernel does not know this inode, or not yet. */
 static bool notify(struct fuse_session *session, const struct item *item)
 {
@@ -184,6 +194,9 @@ static bool notify(struct fuse_session *session, const struct item *item)
                                                   item->attr_only ? -1 : 0, 0);
         if (result == -ENOENT) {
             return false;
+        }
+        if (result == 0 && item->bytes > 0 && item->tries == 0) {
+            result = store_last_byte(session, item);
         }
     }
     /* ENOENT: who looks the name up holds the directory, and has been waited for. ENODEV, EBADF:
@@ -254,6 +267,10 @@ static enum err queue_put(struct queue *queue, const struct item *like, size_t c
     HASH_FIND(hh, queue->items, &like->key, key_len, item);
     if (item != NULL) {
         item->attr_only = item->attr_only && like->attr_only;
+        if (!like->attr_only) {
+            item->bytes = like->bytes;
+            item->last_byte = like->last_byte;
+        }
         goto out;
     }
     if (count_max != 0 && HASH_COUNT(queue->items) >= count_max) {
@@ -361,13 +378,23 @@ void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg)
     uv_close((uv_handle_t *)&inval->async, on_async_closed);
 }
 
-enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
+static enum err put_inode(struct inval *inval, const struct item *like)
 {
-    const struct item like = {.attr_only = attr_only, .key = {.nodeid = nodeid}};
     if (!uv_is_active((uv_handle_t *)&inval->timer)) {
         CHECK(uv_timer_start(&inval->timer, on_timer, LOOK_MS, LOOK_MS) == 0);
     }
-    return queue_put(&inval->inodes, &like, 0 /* bounded by the nodes that the kernel holds */);
+    return queue_put(&inval->inodes, like, 0 /* bounded by the nodes that the kernel holds */);
+}
+
+enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
+{
+    return put_inode(inval, &(struct item){.attr_only = attr_only, .key = {.nodeid = nodeid}});
+}
+
+enum err inval_longer(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
+{
+    return put_inode(
+        inval, &(struct item){.bytes = bytes, .last_byte = last_byte, .key = {.nodeid = nodeid}});
 }
 
 enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len)

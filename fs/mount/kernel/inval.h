@@ -32,6 +32,8 @@ void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg);
 /* Data and attributes, or attributes only, of one nodeid. ERR_MEMORY. */
 enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only);
 
+/* Data and attributes; then the last byte of the file is stored in the kernel, which raises its length. ERR_MEMORY. */
+enum err inval_longer(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
 /* The kernel does not hold this nodeid any more: it is looked for no longer. */
 void inval_inode_forget(struct inval *inval, uint64_t nodeid);
 

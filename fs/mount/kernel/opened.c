@@ -13,6 +13,7 @@
 #include <sys/xattr.h>
 
 #include "common/table.h"
+#include "fs/mount/base/mount.h"
 
 /* Newer than the header of Debian 12. */
 #define OPCODE_TMPFILE 51u
@@ -171,6 +172,11 @@ static bool is_held(const struct opened *opened, const struct handover_file *fil
     return false;
 }
 
+static bool is_same_file(uint64_t nodeid, uint64_t other)
+{
+    return ((nodeid ^ other) & ~NODEID_SLOT_BITS) == 0;
+}
+
 /* All locks of this owner on a node are given back, by whichever open file they were taken. */
 static void locks_freed(struct opened *opened, uint64_t nodeid, uint64_t owner)
 {
@@ -178,7 +184,7 @@ static void locks_freed(struct opened *opened, uint64_t nodeid, uint64_t owner)
     while (holding != NULL) {
         struct holding *next = LIST_NEXT(holding, link);
         struct handover_file *file = holding->file;
-        if (file->nodeid == nodeid && holding->owner == owner) {
+        if (is_same_file(file->nodeid, nodeid) && holding->owner == owner) {
             holding_end(holding);
             file->locked = is_held(opened, file) ? 1 : 0;
         }
@@ -277,6 +283,10 @@ int opened_request(struct opened *opened, void *message, size_t len)
 {
     const struct fuse_in_header *header = message;
     void *body = (char *)message + sizeof *header;
+    /* A newer request may have the number of a file, which a newer libfuse would take for its address. */
+    if (header->opcode > OPCODE_STATX) {
+        return -ENOSYS;
+    }
     if ((header->unique & UNIQUE_RESENT) != 0 &&
         is_once_only(header->opcode, body, len - sizeof *header)) {
         return -ETIMEDOUT;

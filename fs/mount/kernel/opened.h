@@ -23,7 +23,7 @@ enum err opened_new(struct handover *handover, struct opened **out);
 void opened_free(struct opened *opened);
 
 /* A request of the kernel: puts the address in the place of the number. 1: it goes to libfuse; else it is to be
- * answered with this: 0, or -errno (-EIO: the file was lost with an earlier program; -ENFILE; -ETIMEDOUT: that one
+ * answered with this: 0, or -errno (-ENOSYS: it is newer than this program; -EIO: the file was lost with an earlier program; -ENFILE; -ETIMEDOUT: that one
  * may have done it, and it must not be done twice). */
 int opened_request(struct opened *opened, void *message, size_t len);
 

@@ -20,7 +20,6 @@
 
 #include "common/check.h"
 #include "common/logging.h"
-#include "fs/mount/base/process.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/kernel/takeover.h"
@@ -68,11 +67,9 @@ void order_epoch(struct mount *mount)
     mount->order->names_changed = false;
 }
 
-/* An overlay asks for the space of each of its layers when it is mounted. It keeps the names that it has looked up for
- * good: one that an epoch has made old gives ESTALE for ever. What it has by now are its roots, which are not checked. */
-void order_note_statfs(struct mount *mount, pid_t tid)
+void order_stop_caching_names(struct mount *mount)
 {
-    if (mount->names_promised && process_mounts(tid)) {
+    if (mount->names_promised) {
         log_info("order", "overlay", "%s", "names_cached=no");
         order_epoch(mount);
         mount->names_promised = false;
@@ -232,12 +229,33 @@ void order_forgotten(struct mount *mount, uint64_t nodeid)
     }
 }
 
-void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only)
+static void check_queued(enum err err, uint64_t nodeid)
 {
-    if (mount->inval != NULL && inval_inode(mount->inval, nodeid, attr_only) != ERR_OK) {
+    if (err != ERR_OK) {
         /* Old data for ever would be worse than an end with a message. */
         log_error("order", "no_memory", "nodeid=%llu", (unsigned long long)nodeid);
         abort();
+    }
+}
+
+void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only)
+{
+    if (mount->inval != NULL) {
+        check_queued(inval_inode(mount->inval, nodeid, attr_only), nodeid);
+    }
+}
+
+void order_longer(struct mount *mount, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
+{
+    if (mount->inval != NULL) {
+        check_queued(inval_longer(mount->inval, nodeid, bytes, last_byte), nodeid);
+    }
+}
+
+void order_attr_now(struct mount *mount, uint64_t nodeid)
+{
+    if (mount->inval != NULL) {
+        device_forget_attr(mount->device, nodeid);
     }
 }
 

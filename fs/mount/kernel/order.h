@@ -23,7 +23,7 @@
  *                                    its pages (FUSE_NOWRITE)              replica
  *   SETLK, SETLKW                    nothing                               replica, invalidations
  *   GETLK, GETXATTR, LISTXATTR       nothing                               replica
- *   GETATTR                          nothing; the node's lock in lseek(2)  replica
+ *   GETATTR                          nothing; the node's lock in lseek(2)  replica, invalidations
  *   READ of pages                    the pages                             replica
  *   READ, directly                   nothing                               replica, invalidations
  *   READLINK                         the page of the target                replica
@@ -80,13 +80,17 @@ void order_progress(struct mount *mount);
  * within an operation. */
 void order_epoch(struct mount *mount);
 
-/* This thread asks for the space of the file system. If that is for an overlay, the kernel keeps no names from now on,
- * as before Linux 6.16, and gets no epoch any more. */
-void order_note_statfs(struct mount *mount, pid_t tid);
+/* The kernel caches no names from now on, as before Linux 6.16, and gets no epoch after this last one. */
+void order_stop_caching_names(struct mount *mount);
 
 /* A change of a name, of an inode's attributes, of an inode's data, to be pushed to the kernel. */
 void order_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len);
 void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only);
+
+/* The same for data whose last byte is known: afterwards the kernel knows that the file has at least so many bytes. */
+void order_longer(struct mount *mount, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
+/* Invalidates attributes before it returns. May be called within an operation. */
+void order_attr_now(struct mount *mount, uint64_t nodeid);
 
 /* The kernel has not taken in yet what it was told of this inode: its changed pages may still come. */
 bool order_inode_waits(const struct mount *mount, uint64_t nodeid);

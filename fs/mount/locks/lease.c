@@ -77,7 +77,7 @@ static void kill_handle(struct mount *mount, struct handle *handle)
         publish_drop_pending(handle->inode);
     }
     /* The kernel must not answer reads through it from its cache. */
-    order_inode(mount, inode_newest(mount, handle->inode->ino, FACE_FILE), false /* attr_only */);
+    order_inode(mount, handle->nodeid, false /* attr_only */);
     /* If the session lives after all, nothing stays behind. */
     owner_release_handle(handle);
     lifetime_closed(mount, handle);

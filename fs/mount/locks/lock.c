@@ -23,6 +23,8 @@
 
 #include "common/check.h"
 #include "common/logging.h"
+#include "fs/mount/files/unfinished.h"
+#include "fs/mount/files/version.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/locks/release.h"
@@ -524,7 +526,13 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
     if (lock == NULL) {
         return;
     }
-    if (wanted->type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE && lock->task.handle->names_unchecked) {
+    bool is_unlock = wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
+    if (!is_unlock) { /* The holder of a lock must see the changes of the holder before. */
+        lock->task.handle->is_locker = true;
+        version_leave(lock->task.mount, lock->task.handle);
+        unfinished_locked(lock->task.mount, lock->task.handle);
+    }
+    if (!is_unlock && lock->task.handle->names_unchecked) {
         lock->task.patient = wanted->wait;
         task_call(&lock->task, REQUEST_SYNC(), synced);
     } else {

@@ -39,6 +39,7 @@ struct content *content_new(const void *data, size_t len, uint64_t mzxid)
     }
     content->refs = 1;
     content->mzxid = mzxid;
+    content->hash = 0;
     content->len = len;
     if (data != NULL && len > 0) {
         memcpy(content->data, data, len);
@@ -61,6 +62,17 @@ void content_unref(struct content *content)
             free(content);
         }
     }
+}
+
+uint64_t content_hash(struct content *content, size_t len)
+{
+    if (len < content->len) {
+        return XXH3_64bits(content->data, len) | 1u;
+    }
+    if (content->hash == 0) {
+        content->hash = XXH3_64bits(content->data, len) | 1u;
+    }
+    return content->hash;
 }
 
 void content_drop(struct mount *mount, struct inode *inode)

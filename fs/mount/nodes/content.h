@@ -3,7 +3,7 @@
  * Whole file contents: one version each, shared by all who read it.
  *
  * The newest committed version of a file hangs on its inode; the option cache= bounds the sum of
- * these. A handle that reads pins the version it began with (docs/filesystem.md, "Reading").
+ * these. Readers keep the version that they began with (files/version.h).
  */
 #ifndef QUORUMFS_CONTENT_H
 #define QUORUMFS_CONTENT_H
@@ -19,6 +19,7 @@
 struct content {
     uint32_t refs;
     uint64_t mzxid; /* the version: zxid of the change that made it; 0: not committed */
+    uint64_t hash;  /* of all data; 0: not calculated yet */
     size_t len;
     uint8_t data[];
 };
@@ -35,6 +36,9 @@ void contents_free(struct contents *contents);
 struct content *content_new(const void *data, size_t len, uint64_t mzxid);
 struct content *content_ref(struct content *content);
 void content_unref(struct content *content); /* NULL is fine */
+
+/* A hash of its first `len` bytes; never 0. */
+uint64_t content_hash(struct content *content, size_t len);
 
 /* The inode's content, if it is what the tree holds as far as this mount can know; else NULL. */
 struct content *content_current(struct inode *inode);

@@ -12,18 +12,13 @@
 #include <string.h>
 
 #include "common/check.h"
-#include "common/clock.h"
 #include "common/limits.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/stale.h"
-#include "fs/mount/nodes/versions.h"
 
 #define ROOT_NODEID 1u
-
-/* A file that was changed twice within this time is busy for as long. Its first content is no change. */
-#define BUSY_MS 60000u
 
 bool inode_may_be_dir(const Wire__Attr *attr)
 {
@@ -55,52 +50,18 @@ struct inode *inode_find(struct mount *mount, uint64_t ino)
     return inode;
 }
 
-uint64_t inode_newest(struct mount *mount, uint64_t ino, enum face face)
-{
-    uint64_t newest = face == FACE_FILE ? versions_newest(mount, ino) : 0;
-    return newest != 0 ? newest : inode_nodeid(mount, ino, face);
-}
-
 struct inode *inode_of_nodeid(struct mount *mount, uint64_t nodeid, enum face *out_face)
 {
-    struct inode *inode = versions_inode(mount, nodeid);
     *out_face = (nodeid & 1) != 0 ? FACE_DIR : FACE_FILE;
-    if (inode != NULL) {
-        return inode;
+    if (inode_is_own(nodeid)) {
+        return NULL;
     }
-    return inode_find(mount, nodeid == ROOT_NODEID ? mount->root_ino : nodeid >> 1);
+    return inode_find(mount, nodeid == ROOT_NODEID ? mount->root_ino : kinode_ino(mount, nodeid));
 }
 
-/* Of the changes before this look only the time of the last one is known: there may have been two. */
-static void busy_begin(struct inode *inode)
+struct inode *inode_parent(struct mount *mount, const struct inode *inode)
 {
-    int64_t now_ms = (int64_t)clock_monotonic_ms();
-    int64_t age_ms = (clock_realtime_ns() - inode->attr.ctime_ns) / 1000000;
-    if (inode->attr.version > 1) {
-        age_ms = age_ms < 0 ? 0 : age_ms < now_ms ? age_ms : now_ms;
-        inode->changed_ms = (uint64_t)(now_ms - age_ms);
-        inode->busy_ms = inode->changed_ms + BUSY_MS;
-    }
-}
-
-static void busy_note_change(struct inode *inode, uint32_t version)
-{
-    uint64_t now_ms = clock_monotonic_ms();
-    if (version > 1) {
-        bool is_second = inode->changed_ms != 0 && now_ms - inode->changed_ms < BUSY_MS;
-        inode->busy_ms = is_second ? now_ms + BUSY_MS : 0;
-        inode->changed_ms = now_ms;
-    }
-}
-
-bool inode_is_busy(const struct inode *inode)
-{
-    return clock_monotonic_ms() < inode->busy_ms;
-}
-
-void inode_set_busy(struct inode *inode)
-{
-    inode->busy_ms = clock_monotonic_ms() + BUSY_MS;
+    return inode->ino != mount->root_ino ? inode_find(mount, inode->attr.parent) : NULL;
 }
 
 static struct inode *inode_new(struct mount *mount, const Wire__Attr *attr,
@@ -114,7 +75,7 @@ static struct inode *inode_new(struct mount *mount, const Wire__Attr *attr,
     inode->attr = *attr;
     inode->record = record;
     inode->nlookup = record->nlookup;
-    busy_begin(inode);
+    kinodes_init(inode);
     HASH_ADD(hh, mount->inodes, ino, sizeof inode->ino, inode);
     if (inode->hh.tbl == NULL) {
         free(inode);
@@ -138,7 +99,7 @@ static void inode_free(struct mount *mount, struct inode *inode)
     if (inode->promised && mount->client != NULL) {
         client_forget(mount->client, inode->ino, mount->grant_seen);
     }
-    versions_drop(mount, inode);
+    kinodes_done(mount, inode);
     content_drop(mount, inode);
     listing_drop(mount, inode);
     HASH_DEL(mount->inodes, inode);
@@ -181,9 +142,8 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
         return NULL;
     }
     if (is_newer(&inode->attr, attr)) {
-        bool is_first = inode->attr.mzxid == 0; /* that is known of it behind a handover */
-        if (!is_first && inode->attr.mzxid != attr->mzxid) {
-            busy_note_change(inode, attr->version);
+        if (inode->attr.mzxid != attr->mzxid) {
+            kinodes_outdate(mount, inode);
         }
         if (inode_face(&inode->attr) != inode_face(attr) && inode_is_held(inode)) {
             /* Its name now means another nodeid, and its directory lists another type. */
@@ -201,9 +161,6 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
         bool is_linked = attr->links > 1 || inode->attr.links > 1;
         uint64_t parent = inode->attr.parent;
         inode->attr = *attr;
-        if (is_first) {
-            busy_begin(inode);
-        }
         if (is_linked && inode->name != NULL) {
             inode->attr.parent = parent; /* Where the name is that is known here. */
         }
@@ -217,7 +174,8 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
 
 bool inode_become(struct mount *mount, struct inode *inode, const Wire__Attr *attr)
 {
-    if (inode_find(mount, attr->ino) != NULL || versions_keep_nodeid(mount, inode) != ERR_OK) {
+    if (inode_find(mount, attr->ino) != NULL ||
+        kinodes_renumber(mount, inode, attr->ino) != ERR_OK) {
         return false;
     }
     HASH_DEL(mount->inodes, inode);
@@ -227,7 +185,6 @@ bool inode_become(struct mount *mount, struct inode *inode, const Wire__Attr *at
     inode->attr = *attr;
     inode->gone = false;
     inode->record->ino = attr->ino;
-    inode->record->parted = 1;
     return true;
 }
 
@@ -268,9 +225,13 @@ bool inode_is_named(const struct inode *inode, uint64_t parent, const void *name
            memcmp(inode->name, name, name_len) == 0;
 }
 
-void inode_hold(struct inode *inode, enum face face)
+void inode_hold(struct inode *inode, uint64_t nodeid)
 {
-    inode->nlookup[face]++;
+    if ((nodeid & 1) != 0) {
+        inode->nlookup[FACE_DIR]++;
+    } else {
+        kinode_hold(inode, kinode_find(inode, nodeid));
+    }
 }
 
 void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count)
@@ -280,21 +241,22 @@ void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count)
     if (inode == NULL || nodeid == ROOT_NODEID) {
         return;
     }
-    if (versions_forget(mount, nodeid, count)) {
-        free_if_unused(mount, inode);
-        return;
-    }
-    CHECK_OP(inode->nlookup[face], >=, count);
-    inode->nlookup[face] -= count;
-    if (inode->nlookup[face] == 0) {
-        order_forgotten(mount, nodeid);
+    struct kinode *kinode = kinode_find(inode, nodeid);
+    if (kinode != NULL) {
+        kinode_forget(mount, inode, kinode, count);
+    } else if (face == FACE_DIR) {
+        CHECK_OP(inode->nlookup[face], >=, count);
+        inode->nlookup[face] -= count;
+        if (inode->nlookup[face] == 0) {
+            order_forgotten(mount, nodeid);
+        }
     }
     free_if_unused(mount, inode);
 }
 
 bool inode_is_held(const struct inode *inode)
 {
-    return inode->nlookup[FACE_FILE] > 0 || inode->nlookup[FACE_DIR] > 0 || inode->old_versions > 0;
+    return inode->nlookup[FACE_FILE] > 0 || inode->nlookup[FACE_DIR] > 0;
 }
 
 mode_t inode_type(const Wire__Attr *attr, enum face face)

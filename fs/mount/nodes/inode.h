@@ -3,7 +3,7 @@
  * The nodes that this mount knows: those that the kernel holds, and those in use here.
  *
  * A node has two faces, and the kernel sees each as an inode of its own: nodeid = ino << 1 | face.
- * The root of the mount, whatever its ino, is nodeid 1.
+ * The root of the mount, whatever its ino, is nodeid 1. The file face may have further nodeids (kinode.h).
  */
 #ifndef QUORUMFS_INODE_H
 #define QUORUMFS_INODE_H
@@ -17,6 +17,7 @@
 #include "common/wire.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/mount.h"
+#include "fs/mount/nodes/kinode.h"
 
 enum face {
     FACE_FILE = 0, /* and symlinks, fifos, sockets, devices */
@@ -30,7 +31,6 @@ struct listing;
 struct mapped;
 struct owned;
 struct publish;
-struct version;
 
 /* Lives while a face is held by the kernel or `refs` is not zero. */
 struct inode {
@@ -39,21 +39,25 @@ struct inode {
     Wire__Attr attr; /* as committed, newest known; holds no pointers */
     char *name; /* under which it was last seen in attr.parent, NUL-terminated; NULL: unknown */
     struct handover_node *record;
-    uint64_t *nlookup;     /* by face, in `record`: how often the kernel holds it */
-    uint32_t old_versions; /* versions.c: further inodes of its file face that the kernel holds */
-    uint32_t refs;         /* handles, tasks, publishes, fetches */
-    bool promised;         /* changes are pushed */
-    bool gone;             /* removed from the tree */
-    bool is_removed;       /* removed.c: its data may have to be copied */
-    bool pages;            /* the kernel may hold pages of the data */
-    bool has_range_locks;  /* lock.c: programs of this host have asked for some */
+    uint64_t *nlookup;       /* by face, in `record`: how often the kernel holds it */
+    struct kinode kinode;    /* of slot 0, the first of the file face's */
+    uint64_t named;          /* nodeid of the kinode that cached names lead to; 0: none */
+    uint64_t written_nodeid; /* of the kinode that was last opened for writing, or truncated */
+    uint32_t refs;           /* handles, tasks, publishes, fetches */
+    bool promised;           /* changes are pushed */
+    bool gone;               /* removed from the tree */
+    bool is_removed;         /* removed.c: its data may have to be copied */
+    bool pages;              /* a kinode without a version may have pages */
+    bool has_range_locks;    /* lock.c: programs of this host have asked for some */
     uint64_t
         moved_ms; /* moved.c: loop time of the last name that another host took away; 0: none */
     uint64_t moved_mark;   /* mount->change_count then */
-    uint64_t changed_ms;   /* CLOCK_MONOTONIC of the last change of the data; 0: none */
-    uint64_t busy_ms;      /* until then more changes are to be expected */
     uint64_t names_mark;   /* mount->change_count at the last change of names in it */
     uint64_t names_number; /* names.c: under which its names are known; 0: none is */
+
+    uint64_t missed_ms; /* prefetch.c: loop time of the last lookup in it that asked the replica */
+    uint32_t misses;    /* in a row */
+    bool is_prefetched;
 
     struct content *content; /* newest committed data known, or NULL (content.c) */
     uint32_t content_number; /* of its changes */
@@ -62,7 +66,6 @@ struct inode {
     struct fetch *fetch;     /* the data is being read, or NULL (content.c) */
     struct handle *handles;  /* open files (handle.c) */
     struct publish *publish; /* unpublished changes, or NULL (publish.c) */
-    struct version *version; /* what its name means to the kernel, or NULL (versions.c) */
     struct mapped *mapped;   /* an open file can be mapped for writing; or NULL (mapped.c) */
     struct owned *owned;     /* it goes with somebody, or NULL (lifetime.c) */
     uint64_t moved_from;     /* replay_resync.c: ino of the directory that it has left; 0: none */
@@ -95,15 +98,14 @@ bool inode_may_be_dir(const Wire__Attr *attr);
 /* The face under which a node is shown now. */
 enum face inode_face(const Wire__Attr *attr);
 
+/* Also its st_ino. */
 uint64_t inode_nodeid(const struct mount *mount, uint64_t ino, enum face face);
-
-/* The nodeid that a name of it means now: another one while the kernel has old versions of the file
- * (versions.h). What stat(2) shows stays the one above. */
-uint64_t inode_newest(struct mount *mount, uint64_t ino, enum face face);
 
 /* NULL: not known. */
 struct inode *inode_find(struct mount *mount, uint64_t ino);
 struct inode *inode_of_nodeid(struct mount *mount, uint64_t nodeid, enum face *out_face);
+/* The directory in which it was last seen; NULL for the root, or if that is not known. */
+struct inode *inode_parent(struct mount *mount, const struct inode *inode);
 
 /* Takes the attributes of an answer or event: the inode if it is known or `make` is set, else NULL
  * (or no memory). `grant` not 0: the answer's promise covers it; for a node that is not kept the
@@ -129,17 +131,11 @@ void inode_lose_name(struct inode *inode, uint64_t parent, const void *name, siz
 /* It is known to have this name in this directory. Of a file with several names one is known. */
 bool inode_is_named(const struct inode *inode, uint64_t parent, const void *name, size_t name_len);
 
-/* The kernel holds one more / `count` fewer of this face. */
-void inode_hold(struct inode *inode, enum face face);
+/* The kernel holds one more / `count` fewer of this nodeid, which is a directory's or that of a kinode. */
+void inode_hold(struct inode *inode, uint64_t nodeid);
 void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
 
 bool inode_is_held(const struct inode *inode);
-
-/* Its data is being changed again and again: at least twice within a minute. */
-bool inode_is_busy(const struct inode *inode);
-
-/* It counts as busy from now on. */
-void inode_set_busy(struct inode *inode);
 
 /* This face is the data of what is shown as a directory: the file DATA_NAME in it. Its mode and
  * owner are those of the directory, and cannot be set. */

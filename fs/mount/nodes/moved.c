@@ -23,12 +23,6 @@ void moved_note(const struct mount *mount, struct inode *inode)
     inode->moved_mark = mount->change_count;
 }
 
-/* The next one on the way to the root, or NULL. */
-static struct inode *above(struct mount *mount, const struct inode *inode)
-{
-    return inode->ino != mount->root_ino ? inode_find(mount, inode->attr.parent) : NULL;
-}
-
 bool moved_lately(struct mount *mount, struct inode *inode)
 {
     uint64_t now_ms = uv_now(mount->loop);
@@ -36,7 +30,7 @@ bool moved_lately(struct mount *mount, struct inode *inode)
         if (inode->gone || (inode->moved_ms != 0 && now_ms - inode->moved_ms < LATELY_MS)) {
             return true;
         }
-        inode = above(mount, inode);
+        inode = inode_parent(mount, inode);
     }
     return false;
 }
@@ -49,7 +43,7 @@ bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened
             (inode->gone || inode->moved_ms - opened_ms < LATE_NEWS_MS)) {
             return true;
         }
-        inode = above(mount, inode);
+        inode = inode_parent(mount, inode);
     }
     return false;
 }

@@ -55,7 +55,7 @@ static void copied(struct fetch_waiter *waiter, enum err err)
 
 static bool is_held(const struct inode *inode)
 {
-    return inode->nlookup[FACE_FILE] > 0 || inode->old_versions > 0;
+    return inode->nlookup[FACE_FILE] > 0;
 }
 
 /* The kernel has forgotten it, or its data is here, or nowhere any more. */

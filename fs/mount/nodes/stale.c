@@ -8,18 +8,17 @@
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
-#include "fs/mount/nodes/versions.h"
 
 void stale_inode(struct mount *mount, struct inode *inode, bool attr_only)
 {
-    for (int face = FACE_FILE; face <= FACE_DIR; face++) {
-        if (inode->nlookup[face] > 0) {
-            order_inode(mount, inode_newest(mount, inode->ino, (enum face)face), attr_only);
-        }
+    if (inode->nlookup[FACE_DIR] > 0) {
+        order_inode(mount, inode_nodeid(mount, inode->ino, FACE_DIR), attr_only);
     }
-    versions_push(mount, inode, attr_only);
-    if (!attr_only) {
-        inode->pages = false;
+    if (attr_only) {
+        kinodes_invalidate_attr(mount, inode);
+    } else {
+        kinodes_outdate(mount, inode);
+        kinodes_invalidate_pages(mount, inode);
     }
 }
 
@@ -62,13 +61,10 @@ void stale_data_name(struct mount *mount, struct inode *inode)
 
 void stale_other_face(struct mount *mount, struct inode *inode, enum face face, bool had_data)
 {
-    enum face other = face == FACE_DIR ? FACE_FILE : FACE_DIR;
-    if (inode->nlookup[other] > 0) {
-        order_inode(mount, inode_newest(mount, inode->ino, other), true /* attr_only */);
-    }
-    if (face == FACE_FILE && inode->version != NULL) {
-        order_inode(mount, inode_newest(mount, inode->ino, face), false /* attr_only */);
-        versions_push(mount, inode, false /* attr_only */);
+    if (face == FACE_DIR) {
+        kinodes_invalidate_attr(mount, inode);
+    } else if (inode->nlookup[FACE_DIR] > 0) {
+        order_inode(mount, inode_nodeid(mount, inode->ino, FACE_DIR), true /* attr_only */);
     }
     if (had_data != (inode->attr.data_bytes > 0)) {
         stale_data_name(mount, inode);

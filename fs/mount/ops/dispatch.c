@@ -4,7 +4,6 @@
  *
  *   ops_replayer   a replay worker asks (ops_replay.c)
  *   own_files      it is about the mount's own files (own/own.c)
- *   ops_versions   it is about a file that has old versions (ops_version.c)
  *   ops_unnamed    it is about a file that has no name yet (ops_unnamed.c)
  *   ops_tree       all other requests
  *
@@ -21,7 +20,6 @@
 #include "common/logging.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/device.h"
-#include "fs/mount/nodes/versions.h"
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/own/own.h"
 #include "fs/mount/replay/replay.h"
@@ -58,15 +56,10 @@ static bool is_worker(fuse_req_t req)
     return replay_is_worker(task_mount(req), fuse_req_ctx(req)->pid);
 }
 
-static bool has_versions(fuse_req_t req, fuse_ino_t nodeid)
-{
-    return versions_inode(task_mount(req), nodeid) != NULL;
-}
-
 static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 {
     const struct inode *inode =
-        versions_is_nodeid(nodeid) ? inode_find(task_mount(req), nodeid >> 1) : NULL;
+        kinode_is_temporary(nodeid) ? inode_find(task_mount(req), nodeid >> 1) : NULL;
     return inode != NULL && unnamed_is(inode);
 }
 
@@ -75,12 +68,11 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 #define OF_OWN(op) (own_operations(nodeid)->op != NULL ? own_operations(nodeid)->op : own_files.op)
 
 /* An operation on `nodeid`. */
-#define BY_NODE(op)                                                           \
-    (inode_is_own(nodeid)                                   ? OF_OWN(op)      \
-     : IS_FOR_WORKER(op)                                    ? ops_replayer.op \
-     : ops_versions.op != NULL && has_versions(req, nodeid) ? ops_versions.op \
-     : ops_unnamed.op != NULL && is_unnamed(req, nodeid)    ? ops_unnamed.op  \
-                                                            : ops_tree.op)
+#define BY_NODE(op)                                                        \
+    (inode_is_own(nodeid)                                ? OF_OWN(op)      \
+     : IS_FOR_WORKER(op)                                 ? ops_replayer.op \
+     : ops_unnamed.op != NULL && is_unnamed(req, nodeid) ? ops_unnamed.op  \
+                                                         : ops_tree.op)
 
 /* An operation on a name in `parent`. Workers use names in the folder of our own files, too. */
 #define BY_NAME(op) \

@@ -10,8 +10,8 @@
 #include "common/limits.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/nodes/names.h"
-#include "fs/mount/nodes/versions.h"
 #include "fs/mount/replay/replay.h"
+#include "fs/mount/tasks/retry.h"
 
 const struct fuse_lowlevel_ops ops_tree = {
     .getattr = ops_getattr,
@@ -109,7 +109,34 @@ void *ops_name_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, 
     return named;
 }
 
-enum face ops_fill_entry(struct named_task *named, struct fuse_entry_param *out)
+uint64_t ops_nodeid_of_name(struct mount *mount, struct inode *inode, enum face face,
+                            enum purpose purpose)
+{
+    return face == FACE_DIR ? inode_nodeid(mount, inode->ino, face)
+                            : kinode_choose(mount, inode, purpose)->nodeid;
+}
+
+bool ops_hold_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
+                    struct fuse_entry_param *out)
+{
+    const struct kinode *kinode = kinode_find(inode, nodeid);
+    inode_hold(inode, nodeid);
+    out->ino = nodeid;
+    out->attr_timeout = shown_attr(mount, inode, nodeid, &out->attr);
+    return kinode == NULL || kinode_take_name(mount, inode, kinode);
+}
+
+void ops_tell_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
+                            uint64_t nodeid)
+{
+    if (inode->kinode.next != NULL) {
+        kinodes_invalidate_attr(mount, inode);
+        replay_on_other_kinodes(mount, inode, kind, nodeid);
+    }
+}
+
+/* Remembers the meaning of the name. Returns how long the kernel may cache it, in seconds. */
+static double learn_name(struct named_task *named)
 {
     struct mount *mount = named->task.mount;
     struct inode *inode = named->task.inode;
@@ -120,58 +147,52 @@ enum face ops_fill_entry(struct named_task *named, struct fuse_entry_param *out)
         names_learn(mount, named->parent, named->name, named->name_len,
                     named->no_node ? NAMES_NO_NODE : inode->ino);
     }
+    if (fresh && !named->is_data && !named->no_node) {
+        inode_set_name(inode, parent->ino, named->name, named->name_len);
+    }
     /* Whether data is there may change with each write of this host. */
     bool is_kept = fresh && mount->names_promised && !(named->is_data && parent->publish != NULL) &&
                    !replay_is_pending(mount, parent->ino, named->name, named->name_len);
-    *out = (struct fuse_entry_param){0};
-    out->entry_timeout = mount_timeout(mount, is_kept);
-    if (named->no_node) {
-        (void)ops_open_is_again(&named->task); /* That open found nothing. */
-        return FACE_FILE;
-    }
-    if (fresh && !named->is_data) {
-        inode_set_name(inode, parent->ino, named->name, named->name_len);
-    }
-    enum face face = named->is_data ? FACE_FILE : inode_face(&inode->attr);
-    out->ino = inode_newest(mount, inode->ino, face);
-    out->attr_timeout = inode_attr_timeout(mount, inode);
-    shown_stat(mount, inode, face, &out->attr);
-    if (inode->gone) {
-        out->entry_timeout = 0.0;
-    }
-    return face;
+    return mount_timeout(mount, is_kept);
 }
 
-/* The kernel holds what the entry names. A replay comes to the oldest version, on which a watch is. */
-static void hold_entry(struct task *task, enum face face, struct fuse_entry_param *entry)
+void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry_param *out)
 {
-    struct mount *mount = task->mount;
-    uint64_t old = face == FACE_FILE && replay_is_worker(mount, fuse_req_ctx(task->req)->pid)
-                       ? versions_hold_oldest(mount, task->inode)
-                       : 0;
-    if (old == 0) {
-        inode_hold(task->inode, face);
+    struct inode *inode = named->task.inode;
+    *out = (struct fuse_entry_param){.entry_timeout = learn_name(named)};
+    if (!ops_hold_entry(named->task.mount, inode, nodeid, out) || inode->gone) {
+        out->entry_timeout = 0.0;
+    }
+}
+
+static void reply_no_entry(struct named_task *named)
+{
+    struct task *task = &named->task;
+    const struct fuse_entry_param entry = {.entry_timeout = learn_name(named)};
+    (void)retry_take(task->mount, fuse_req_ctx(task->req)->pid); /* It ends here. */
+    if (entry.entry_timeout <= 0.0) {
+        task_fail(task, ERR_NO_NODE);
         return;
     }
-    versions_stat(mount, old, &entry->attr);
-    entry->ino = old;
-    entry->entry_timeout = 0.0;
-    entry->attr_timeout = 0.0;
+    (void)fuse_reply_entry(task->req, &entry);
+    task_end(task);
 }
 
 void ops_reply_entry(struct task *task)
 {
     struct named_task *named = (void *)task;
-    struct fuse_entry_param entry;
-    enum face face = ops_fill_entry(named, &entry);
-    if (named->no_node && entry.entry_timeout <= 0.0) {
-        task_fail(task, ERR_NO_NODE);
+    if (named->no_node) {
+        reply_no_entry(named);
         return;
     }
-    if (!named->no_node) {
-        hold_entry(task, face, &entry);
-    }
-    if (fuse_reply_entry(task->req, &entry) != 0 && !named->no_node) {
+    struct inode *inode = task->inode;
+    enum face face = named->is_data ? FACE_FILE : inode_face(&inode->attr);
+    enum purpose purpose = inode_type(&inode->attr, face) == S_IFREG
+                               ? retry_look_up(task->mount, fuse_req_ctx(task->req)->pid)
+                               : FOR_ANYTHING;
+    struct fuse_entry_param entry;
+    ops_fill_entry(named, ops_nodeid_of_name(task->mount, inode, face, purpose), &entry);
+    if (fuse_reply_entry(task->req, &entry) != 0) {
         /* The caller has been killed: the kernel does not hold it. */
         inode_forget(task->mount, entry.ino, 1);
     }

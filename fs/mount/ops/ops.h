@@ -3,8 +3,8 @@
  * The operations of the kernel, by file: dispatch.c decides who answers; ops_lookup.c lookup, forget and
  * listing; ops_make.c, ops_name.c and ops_link.c what changes names, ops_unnamed.c files without one; ops_open.c,
  * ops_file.c, ops_allocate.c, ops_copy.c and ops_close.c open files; ops_attr.c attributes; ops_statfs.c statfs;
- * ops_data.c the name `.znode-data`; ops_xattr.c extended attributes; ops_lock.c locks; ops_version.c files with
- * old versions; ops_replay.c the workers that replay changes.
+ * ops_data.c the name `.znode-data`; ops_xattr.c extended attributes; ops_lock.c locks; ops_version.c the versions
+ * of readers; ops_replay.c the workers that replay changes.
  *
  * Every function here is called by libfuse on the thread of the loop and answers its request
  * exactly once, now or later. userdata is the struct mount.
@@ -16,11 +16,11 @@
 #include <fuse_lowlevel.h>
 
 #include "fs/mount/files/rights.h"
+#include "fs/mount/replay/replayer.h"
 #include "fs/mount/tasks/task.h"
 
 /* The targets of dispatch.c. All but `ops_tree` have only the operations that differ. */
 extern const struct fuse_lowlevel_ops ops_tree;
-extern const struct fuse_lowlevel_ops ops_versions;
 extern const struct fuse_lowlevel_ops ops_unnamed;
 extern const struct fuse_lowlevel_ops ops_replayer;
 
@@ -35,6 +35,14 @@ struct named_task {
     void (*known)(struct named_task *named); /* ops_data.c: the attributes of the directory are */
 };
 
+struct rename_task {
+    struct named_task from;
+    struct inode *to_parent; /* one reference */
+    size_t to_name_len;
+    char to_name[NAME_BYTES_SHOWN + 1];
+    unsigned flags;
+};
+
 /* The inode of a request; NULL: it has been answered with ESTALE (unknown) or EPERM (one of the
  * mount's own files). */
 struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face);
@@ -43,8 +51,20 @@ struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face);
  * MKDIR, MKNOD, SYMLINK. Ends the task, a struct named_task. */
 void ops_reply_entry(struct task *task);
 
-/* Returns the face that the entry shows. */
-enum face ops_fill_entry(struct named_task *named, struct fuse_entry_param *out);
+/* The entry of task.inode for this nodeid, which counts as held once more. */
+void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry_param *out);
+
+/* The nodeid that a name of this face leads to. */
+uint64_t ops_nodeid_of_name(struct mount *mount, struct inode *inode, enum face face,
+                            enum purpose purpose);
+/* Fills in nodeid and attributes of an entry, which counts as held once more. False: the name must not be cached. */
+bool ops_hold_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
+                    struct fuse_entry_param *out);
+
+/* An operation of this host has changed the file through one kinode. The others show that and report it to their
+ * watchers. */
+void ops_tell_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
+                            uint64_t nodeid);
 
 /* The name is not too long. Else answered with ENAMETOOLONG. */
 bool ops_name_fits(fuse_req_t req, const char *name);
@@ -63,6 +83,8 @@ void ops_name_ended(struct task *task);
 
 /* Answers CREATE, a struct named_task, with a handle on task->inode, which is new. */
 void ops_create_open(struct task *task);
+/* Answers CREATE so that the kernel looks up the name again and opens the file that it finds. */
+void ops_create_again(struct task *task);
 
 /* ops_lookup.c */
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
@@ -103,6 +125,8 @@ bool ops_data_is_name(const char *name);
 void ops_data_lookup(fuse_req_t req, fuse_ino_t parent);
 void ops_data_create(fuse_req_t req, fuse_ino_t parent, struct fuse_file_info *fi);
 void ops_data_unlink(fuse_req_t req, fuse_ino_t parent);
+/* A rename from or to DATA_NAME. */
+void ops_data_rename(struct rename_task *rename);
 
 /* ops_file.c */
 void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
@@ -131,11 +155,14 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_f
 /* ops_open.c: fetches what the program that opens task->inode with task->fi is to see. */
 void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err err));
 
-/* Whether the kernel tries an open once more, after ESTALE; forgets it. */
-bool ops_open_is_again(const struct task *task);
-
+enum purpose ops_open_purpose(const struct task *task);
 /* Makes the open file, whose handle is in task->fi then. Errors: ERR_MEMORY and those of a truncate. */
 enum err ops_file_open(struct task *task, bool created);
+
+/* ops_version.c: GETATTR of a kinode whose version is not current, and READ of a version. */
+void ops_version_getattr(fuse_req_t req, struct inode *inode, uint64_t nodeid,
+                         const struct fuse_file_info *fi);
+void ops_version_read(fuse_req_t req, size_t size, off_t offset, const struct fuse_file_info *fi);
 
 /* ops_lock.c */
 void ops_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int operation);
@@ -167,7 +194,8 @@ void figures_free(struct figures *figures);
 /* ops_attr.c: the caller sets these rights; true: they go with the content of the file (rights.h). */
 bool ops_rights_wait(struct task *task, const struct rights *wanted);
 
-/* ops_unnamed.c: asks for the feature level of the ensemble, at most once a minute. */
-void ops_learn_level(struct mount *mount);
+/* ops_unnamed.c: true if the ensemble is known to have this feature level. Else it is asked again, at most once a second: its
+ * replicas may have been upgraded. */
+bool ops_has_level(struct mount *mount, uint32_t level);
 
 #endif

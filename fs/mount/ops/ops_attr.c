@@ -14,19 +14,23 @@
 #include "fs/mount/files/rights.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/files/unnamed.h"
+#include "fs/mount/files/version.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/tasks/retry.h"
 #include "fs/mount/tasks/room.h"
 
 struct attr_task {
     struct task task;
+    uint64_t nodeid;
     enum face face;
     struct stat stat; /* SETATTR */
     int valid;        /* SETATTR: FUSE_SET_ATTR_* */
+    bool is_touch;    /* SETATTR: see note_touch */
 };
 
 /* ---- getattr ---- */
@@ -41,18 +45,22 @@ static void show_length(const struct inode *inode, pid_t tid, struct stat *stat)
     }
 }
 
-static void reply(fuse_req_t req, const struct inode *inode, enum face face, double timeout)
+static void reply(fuse_req_t req, struct inode *inode, uint64_t nodeid, bool may_cache)
 {
     struct stat stat;
-    shown_stat(task_mount(req), inode, face, &stat);
-    show_length(inode, fuse_req_ctx(req)->pid, &stat);
-    (void)fuse_reply_attr(req, &stat, timeout);
+    const struct kinode *kinode = kinode_find(inode, nodeid);
+    double timeout = shown_attr(task_mount(req), inode, nodeid, &stat);
+    if (kinode != NULL && kinode->version.state == VERSION_NONE) {
+        show_length(inode, fuse_req_ctx(req)->pid, &stat);
+    }
+    /* The kernel asks before each read then, and a descriptor that has lost its lock gets EIO. */
+    may_cache = may_cache && !lease_spoils_pages(inode);
+    (void)fuse_reply_attr(req, &stat, may_cache ? timeout : 0.0);
 }
 
 static void getattr_reply(struct task *task)
 {
-    reply(task->req, task->inode, ((struct attr_task *)(void *)task)->face,
-          inode_attr_timeout(task->mount, task->inode));
+    reply(task->req, task->inode, ((struct attr_task *)(void *)task)->nodeid, true /* may_cache */);
     task_end(task);
 }
 
@@ -60,7 +68,8 @@ static void getattr_reply(struct task *task)
  * meanwhile. So it is to ask before it uses that. */
 static void attr_reply(struct task *task)
 {
-    reply(task->req, task->inode, ((struct attr_task *)(void *)task)->face, 0.0 /* timeout */);
+    reply(task->req, task->inode, ((struct attr_task *)(void *)task)->nodeid,
+          false /* may_cache */);
     task_end(task);
 }
 
@@ -84,20 +93,31 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
     enum face face = FACE_FILE;
-    (void)fi;
+    if (fi != NULL && task_is_refused(req, task_handle(fi))) {
+        return;
+    }
     struct inode *inode = ops_inode(req, nodeid, &face);
     if (inode == NULL) {
+        return;
+    }
+    struct kinode *kinode = kinode_find(inode, nodeid);
+    if (kinode != NULL) {
+        version_note_getattr(inode, kinode, fi != NULL ? task_handle(fi) : NULL,
+                             fuse_req_ctx(req)->pid);
+    }
+    if (kinode != NULL && !kinode_is_current(kinode)) {
+        ops_version_getattr(req, inode, nodeid, fi);
         return;
     }
     /* The root from memory in any case: `df` must not wait. */
     bool root_in_outage = inode->ino == mount->root_ino && mount->events_missing;
     if (inode->promised || inode->gone || root_in_outage) {
-        reply(req, inode, face, inode_attr_timeout(mount, inode));
+        reply(req, inode, nodeid, true /* may_cache */);
         return;
     }
     struct attr_task *get = task_new(req, inode, sizeof *get);
     if (get != NULL) {
-        get->face = face;
+        get->nodeid = nodeid;
         task_look_up(&get->task, inode->ino, "", 0, getattr_done);
     }
 }
@@ -167,6 +187,11 @@ static void setattr_size(struct task *task)
         err = writer_begin(mount, inode, task->handle, fuse_req_ctx(task->req)->pid);
     }
     if (err == ERR_OK) {
+        struct kinode *kinode = kinode_find(inode, set->nodeid);
+        if (kinode != NULL) {
+            version_end(mount, inode, kinode); /* The kernel cuts its pages. */
+        }
+        inode->written_nodeid = set->nodeid;
         err = publish_set_length(mount, inode, (uint64_t)set->stat.st_size);
     }
     if (err != ERR_OK) {
@@ -248,6 +273,8 @@ static void setattr_done(struct task *task, enum err err, const Wire__Answer *an
         return;
     }
     stale_other_face(task->mount, task->inode, set->face, task->inode->attr.data_bytes > 0);
+    ops_tell_other_kinodes(task->mount, task->inode, set->is_touch ? REPLAY_TOUCH : REPLAY_ATTR,
+                           set->nodeid);
     if (sets(set, FUSE_SET_ATTR_MODE)) {
         publish_keep_suid_sgid(task->inode);
     }
@@ -292,11 +319,25 @@ static void call_behind_rights(struct task *task, Wire__SetattrOp *setattr)
     task_call(task, REQUEST_MULTI(parts, 2), setattr_done);
 }
 
+/* touch(1) opens a file for writing, sets its times and closes it. Watchers on other hosts are to hear all of that. */
+static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
+{
+    const struct task *task = &set->task;
+    struct handle *handle = handle_find_unwritten(task->inode, fuse_req_ctx(task->req)->pid);
+    set->is_touch = handle != NULL && sets(set, TIMES);
+    if (set->is_touch && ops_has_level(task->mount, FEATURE_NEW_FILES)) {
+        setattr->finishes = true;
+        setattr->closes = true;
+        handle->owes_finish = false;
+        handle->owes_close = false;
+    }
+}
+
 /* Behind what is on its way, which sets the times too, and may take longer: a large file goes in parts.
  * Of its failure the writer hears. */
 static void setattr_call(struct task *task, enum err published)
 {
-    const struct attr_task *set = (void *)task;
+    struct attr_task *set = (void *)task;
     (void)published;
     task->publish.deaf = false; /* A length may follow. */
     if (is_lock_lost(task)) {
@@ -318,6 +359,7 @@ static void setattr_call(struct task *task, enum err published)
     if (!setattr->set_mode && (setattr->set_uid || setattr->set_gid || task->kills_privilege)) {
         chown_mode(set, setattr);
     }
+    note_touch(set, setattr);
     if (sets(set, OWNER_AND_MODE) && rights_are_waiting(task->inode)) {
         call_behind_rights(task, setattr);
     } else {
@@ -327,10 +369,8 @@ static void setattr_call(struct task *task, enum err published)
 
 bool ops_rights_wait(struct task *task, const struct rights *wanted)
 {
-    if (task->mount->feature_level < FEATURE_RIGHTS) {
-        ops_learn_level(task->mount); /* The replicas may have been upgraded. */
-    }
-    return rights_wait(task->mount, task->inode, fuse_req_ctx(task->req)->pid, wanted);
+    return ops_has_level(task->mount, FEATURE_RIGHTS) &&
+           rights_wait(task->mount, task->inode, fuse_req_ctx(task->req)->pid, wanted);
 }
 
 /* Owner and mode of a new file go with its content, if they may. */
@@ -433,6 +473,17 @@ static void setattr_begin(struct task *task)
     }
 }
 
+/* truncate(2) must not cut the kinode of readers. True: the task has ended, and the kernel tries another kinode. */
+static bool avoids_readers(struct attr_task *set)
+{
+    struct task *task = &set->task;
+    const struct kinode *kinode = kinode_find(task->inode, set->nodeid);
+    return sets(set, FUSE_SET_ATTR_SIZE) && task->handle == NULL &&
+           retry_take(task->mount, fuse_req_ctx(task->req)->pid) == ATTEMPT_FIRST &&
+           kinode != NULL && kinode->readers > 0 &&
+           !process_serves_nfs(fuse_req_ctx(task->req)->pid) && retry_ask(task, FOR_WRITING);
+}
+
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                  struct fuse_file_info *fi)
 {
@@ -447,11 +498,15 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
         return;
     }
     struct task *task = &set->task;
+    set->nodeid = nodeid;
     set->face = face;
     set->stat = *attr;
     set->valid = valid;
     task->holds_pages = sets(set, FUSE_SET_ATTR_SIZE);
     task->handle = fi != NULL ? task_handle(fi) : NULL;
+    if (avoids_readers(set)) {
+        return;
+    }
     if (inode_is_data(inode, face)) {
         /* Accepted, so that cp -a and tar go on, and without effect. */
         set->valid &= ~OWNER_AND_MODE;

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <poll.h>
 
+#include "fs/mount/files/unfinished.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
@@ -132,6 +133,7 @@ void ops_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         publish_is_whole(handle);
         (void)publish_now(handle->inode, NULL);
     }
+    unfinished_closed(mount, handle);
     owner_release_handle(handle);
     lifetime_closed(mount, handle);
     if (handle->failed != ERR_OK) {

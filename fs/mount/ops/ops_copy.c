@@ -10,6 +10,7 @@
 
 #include "common/limits.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/replay/replay.h"
 
 /* Below, the data costs less than the entry that is needed besides: a new file is published at its close. */
 #define COPY_BYTES_MIN (64u * KIB)
@@ -23,25 +24,31 @@ static bool is_published(const struct inode *inode)
 static bool is_whole_copy(const struct handle *from, off_t offset_from, const struct handle *to,
                           off_t offset_to, size_t len)
 {
-    return offset_from == 0 && offset_to == 0 && len >= FILE_BYTES_LIMIT &&
-           from->inode != to->inode && is_published(from->inode) && is_published(to->inode) &&
+    return offset_from == 0 && offset_to == 0 && len >= from->inode->attr.data_bytes &&
+           kinode_is_current(kinode_find(from->inode, from->nodeid)) &&
+           to->inode->attr.kind == WIRE__KIND__KIND_FILE && from->inode != to->inode &&
+           is_published(from->inode) && is_published(to->inode) &&
            from->inode->attr.data_bytes >= COPY_BYTES_MIN && to->inode->attr.data_bytes == 0 &&
            to->lost == ERR_OK && to->locks == NULL;
 }
 
 static void copied(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    if (err == ERR_OK && (answer == NULL || answer->attr == NULL)) {
+    if (err == ERR_OK && (answer->n_parts != 2 || answer->parts[1]->attr == NULL)) {
         err = ERR_MALFORMED;
     }
     if (err != ERR_OK) {
-        /* Older replicas cannot do it; and if somebody else has written to the file, nobody knows what it would be. */
-        task_fail(task, err == ERR_BAD_VERSION ? ERR_UNSUPPORTED : err);
+        /* The kernel copies by itself if somebody has written one of the files meanwhile, or if the replicas cannot do it. */
+        bool is_for_kernel =
+            err == ERR_BAD_VERSION || err == ERR_STALE || err == ERR_NO_NODE || err == ERR_ACCESS;
+        task_fail(task, is_for_kernel ? ERR_UNSUPPORTED : err);
         return;
     }
     (void)task_take_answer(task->mount, answer, false /* make */);
     stale_other_face(task->mount, task->inode, FACE_FILE, false /* had_data */);
-    (void)fuse_reply_write(task->req, answer->attr->data_bytes);
+    kinodes_invalidate_pages(task->mount, task->inode);
+    replay_published(task->mount, task->inode);
+    (void)fuse_reply_write(task->req, answer->parts[1]->attr->data_bytes);
     task_end(task);
 }
 
@@ -65,11 +72,18 @@ void ops_copy_file_range(fuse_req_t req, fuse_ino_t nodeid_from, off_t offset_fr
         return;
     }
     struct task *task = task_new_for_file(req, fi_to, sizeof *task);
-    if (task != NULL) {
-        task_call(task,
-                  REQUEST_WRITE(AT_INO(to->inode->ino), .from = AT_INO(from->inode->ino),
-                                .if_version = true, .version = to->inode->attr.version,
-                                .kill_suid_sgid = fuse_req_ctx(req)->uid != 0),
-                  copied);
+    if (task == NULL) {
+        return;
     }
+    Wire__Part *parts[] = {
+        WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK,
+             .check = WIRE(CheckOp, check_op, .at = AT_INO(from->inode->ino), .if_version = true,
+                           .version = from->inode->attr.version)),
+        WIRE(Part, part, .body_case = WIRE__PART__BODY_WRITE,
+             .write = WIRE(WriteOp, write_op, .at = AT_INO(to->inode->ino),
+                           .from = AT_INO(from->inode->ino), .if_version = true,
+                           .version = to->inode->attr.version,
+                           .kill_suid_sgid = fuse_req_ctx(req)->uid != 0)),
+    };
+    task_call(task, REQUEST_MULTI(parts, 2), copied);
 }

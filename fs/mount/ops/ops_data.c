@@ -9,11 +9,16 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 
+#include "common/version.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/kernel/order.h"
+#include "fs/mount/locks/lifetime.h"
+#include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/stale.h"
 
 bool ops_data_is_name(const char *name)
 {
@@ -88,12 +93,13 @@ void ops_data_lookup(fuse_req_t req, fuse_ino_t parent)
 static void create_known(struct named_task *named)
 {
     struct task *task = &named->task;
-    if (has_data(named)) {
-        /* Without O_EXCL the kernel looks up again and opens what it finds. */
-        task_fail_in_order(task, (task->fi.flags & O_EXCL) != 0 ? ERR_EXISTS : ERR_STALE);
-        return;
+    if (!has_data(named)) {
+        ops_create_open(task);
+    } else if ((task->fi.flags & O_EXCL) != 0) {
+        task_fail_in_order(task, ERR_EXISTS);
+    } else {
+        task_reply(task, ops_create_again);
     }
-    ops_create_open(task);
 }
 
 void ops_data_create(fuse_req_t req, fuse_ino_t parent, struct fuse_file_info *fi)
@@ -136,4 +142,117 @@ static void unlink_known(struct named_task *named)
 void ops_data_unlink(fuse_req_t req, fuse_ino_t parent)
 {
     data_start(req, parent, NULL, unlink_known);
+}
+
+/* ---- renames within the directory, by which editors replace a file or make a backup of it ----
+ *
+ * The data is part of the directory, so one transaction copies it and removes the source. */
+
+/* The node that a name in the directory is known to mean, or NULL. */
+static struct inode *child_of(const struct named_task *named, const char *name)
+{
+    uint64_t ino = NAMES_NO_NODE;
+    (void)names_know(named->task.mount, named->parent, name, strlen(name), &ino);
+    return ino != NAMES_NO_NODE ? inode_find(named->task.mount, ino) : NULL;
+}
+
+static void moved(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    const struct rename_task *rename = (void *)task;
+    const struct named_task *from = &rename->from;
+    struct mount *mount = task->mount;
+    struct inode *dir = from->parent;
+    const char *name = ops_data_is_name(from->name) ? rename->to_name : from->name;
+    if (err != ERR_OK) {
+        task_fail_in_order(task, err == ERR_BAD_VERSION ? ERR_EXISTS : err);
+        return;
+    }
+    const struct inode *removed = child_of(from, name);
+    lifetime_removed(mount, removed != NULL ? removed->ino : 0);
+    (void)task_take_answer(mount, answer, false /* make */);
+    ops_name_changed(mount, dir, name, strlen(name));
+    /* The kernel takes the inode of the source along to the new name, where it does not belong. */
+    order_name(mount, inode_nodeid(mount, dir->ino, FACE_DIR), name, strlen(name));
+    stale_data_name(mount, dir);
+    stale_inode(mount, dir, false /* attr_only */);
+    task_reply(task, task_reply_ok);
+}
+
+#define WRITE_PART(...)                                   \
+    WIRE(Part, part, .body_case = WIRE__PART__BODY_WRITE, \
+         .write = WIRE(WriteOp, write_op, .truncate = true, __VA_ARGS__))
+#define REMOVE_PART(address)                                  \
+    WIRE(Part, part, .body_case = WIRE__PART__BODY_REMOVE,    \
+         .remove = WIRE(RemoveOp, remove_op, .at = (address), \
+                        .what = WIRE__REMOVE_WHAT__REMOVE_NOT_DIR))
+
+static void move_to_data(struct rename_task *rename, bool may_replace)
+{
+    struct named_task *from = &rename->from;
+    const struct inode *dir = from->parent;
+    Wire__Address *file = AT_NAME(dir->ino, from->name, from->name_len);
+    /* The last part changes nothing: its answer has the new attributes of the directory. */
+    Wire__Part *parts[] = {
+        WRITE_PART(.at = AT_INO(dir->ino), .from = file, .if_version = !may_replace,
+                   .version = dir->attr.version),
+        REMOVE_PART(file),
+        WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR,
+             .setattr = WIRE(SetattrOp, setattr_op, .at = AT_INO(dir->ino))),
+    };
+    task_call(&from->task, REQUEST_MULTI(parts, 3), moved);
+}
+
+static void move_from_data(struct rename_task *rename, bool may_replace)
+{
+    struct task *task = &rename->from.task;
+    const struct inode *dir = rename->from.parent;
+    Wire__Address *file = AT_NAME(dir->ino, rename->to_name, rename->to_name_len);
+    Wire__Part *parts[] = {
+        REMOVE_PART(file),
+        WIRE(Part, part, .body_case = WIRE__PART__BODY_CREATE,
+             .create =
+                 WIRE(CreateOp, create_op, .at = file, .kind = WIRE__KIND__KIND_FILE,
+                      .mode = dir->attr.mode & 0666u, .uid = dir->attr.uid, .gid = dir->attr.gid)),
+        WRITE_PART(.at = file, .from = AT_INO(dir->ino), .set_mtime = true,
+                   .mtime_ns = dir->attr.mtime_ns),
+        WRITE_PART(.at = AT_INO(dir->ino)),
+    };
+    size_t first = may_replace && child_of(&rename->from, rename->to_name) != NULL ? 0 : 1;
+    task_call(task, REQUEST_MULTI(parts + first, 4 - first), moved);
+}
+
+static bool is_being_written(const struct inode *inode)
+{
+    const struct handle *handle = inode->handles;
+    while (handle != NULL && !handle_is_writer(handle)) {
+        handle = handle->next;
+    }
+    return handle != NULL || inode->publish != NULL;
+}
+
+/* A copy will do for a regular file that nobody writes through a descriptor afterwards. */
+static bool can_move(struct rename_task *rename)
+{
+    const struct named_task *from = &rename->from;
+    const struct inode *dir = from->parent;
+    const struct inode *source = ops_data_is_name(from->name) ? dir : child_of(from, from->name);
+    return source != NULL &&
+           (source == dir || inode_type(&source->attr, inode_face(&source->attr)) == S_IFREG) &&
+           !is_being_written(source) && dir->publish == NULL && rename->to_parent == dir &&
+           dir->attr.lifetime == WIRE__LIFETIME__LIFETIME_PERSISTENT &&
+           (rename->flags & ~(unsigned)RENAME_NOREPLACE) == 0 &&
+           ops_has_level(from->task.mount, FEATURE_POSIX);
+}
+
+void ops_data_rename(struct rename_task *rename)
+{
+    bool may_replace = (rename->flags & RENAME_NOREPLACE) == 0;
+    if (!can_move(rename)) {
+        (void)fuse_reply_err(rename->from.task.req, EXDEV); /* mv(1) and rsync(1) copy then. */
+        task_end(&rename->from.task);
+    } else if (ops_data_is_name(rename->to_name)) {
+        move_to_data(rename, may_replace);
+    } else {
+        move_from_data(rename, may_replace);
+    }
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * READ and WRITE. What is written goes into the inode's patch
- * (publish.c), what is read comes from a whole version (content.c) or from the local view.
+ * (publish.c), reads of programs that follow the file come from its content (content.c) or from the local view.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -27,92 +27,65 @@ struct io_task {
 
 /* ---- read ---- */
 
-/* `pages`: the inode whose pages the kernel fills with them, or NULL. */
-static void reply_bytes(fuse_req_t req, const struct content *content, uint64_t offset, size_t size,
-                        struct inode *pages)
-{
-    size_t rest = offset < content->len ? content->len - (size_t)offset : 0;
-    const uint8_t *bytes = rest > 0 ? content->data + offset : NULL;
-    if (pages != NULL) {
-        mapped_read(pages, offset, bytes, rest < size ? rest : size, size);
-    }
-    (void)fuse_reply_buf(req, (const char *)bytes, rest < size ? rest : size);
-}
-
-/* The newest that this host knows must be fetched first. */
+/* The newest content that this host knows must be fetched first. */
 static bool needs_fetch(struct inode *inode, const struct handle *viewer)
 {
     return publish_needs_base_for(inode, viewer) && content_current(inode) == NULL;
 }
 
-/* The newest that this host knows, with a reference; NULL: it has to be fetched, or no memory. */
-static struct content *newest(const struct handle *viewer)
+/* Reads through the page cache are told by having no lock owner. */
+static bool is_for_pages(const struct fuse_file_info *fi)
 {
-    struct inode *inode = viewer->inode;
-    return needs_fetch(inode, viewer) ? NULL : publish_content_for(inode, viewer);
+    return fi->lock_owner == 0;
 }
 
-/* Answers from local changes, of which the whole is not made for each read. */
-static void read_local(fuse_req_t req, const struct handle *handle, uint64_t offset, size_t size,
-                       bool for_pages)
+static void reply_bytes(fuse_req_t req, const struct fuse_file_info *fi, const struct buffer *bytes,
+                        uint64_t offset, size_t size)
 {
+    struct handle *handle = task_handle(fi);
+    if (is_for_pages(fi)) {
+        handle->inode->pages = true;
+    }
+    if (is_for_pages(fi) && kinode_find(handle->inode, handle->nodeid)->writers > 0) {
+        mapped_read(handle->inode, offset, bytes->data, bytes->len, size);
+    }
+    (void)fuse_reply_buf(req, (const char *)bytes->data, bytes->len);
+}
+
+/* Answers from the newest content, of which the committed part is there. */
+static void read_newest(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offset,
+                        size_t size)
+{
+    const struct handle *handle = task_handle(fi);
+    struct content *content = handle->inode->content;
     struct buffer bytes = {0};
+    if (handle->inode->publish == NULL) {
+        size_t from = offset < content->len ? (size_t)offset : content->len;
+        bytes.data = content->data + from;
+        bytes.len = content->len - from < size ? content->len - from : size;
+        reply_bytes(req, fi, &bytes, offset, size);
+        return;
+    }
     if (publish_read(handle->inode, handle, offset, size, &bytes) == ERR_OK) {
-        if (for_pages) {
-            mapped_read(handle->inode, offset, bytes.data, bytes.len, size);
-        }
-        (void)fuse_reply_buf(req, (const char *)bytes.data, bytes.len);
+        reply_bytes(req, fi, &bytes, offset, size);
     } else {
         (void)fuse_reply_err(req, ENOMEM);
     }
     buffer_done(&bytes);
 }
 
-/* Reads that see one version from start to end: not those through the page cache, which are
- * told by having no lock owner, and not those of a descriptor that also writes. */
-static bool is_pinned_read(const struct handle *handle, const struct fuse_file_info *fi)
-{
-    return fi->lock_owner != 0 && !handle_is_writer(handle);
-}
-
-/* Answers from the pin, which is there. */
-static void read_pinned(fuse_req_t req, struct handle *handle, uint64_t offset, size_t size)
-{
-    bool at_end = offset >= handle->pin->len;
-    reply_bytes(req, handle->pin, offset, size, NULL);
-    if (at_end && !handle->inode->gone) {
-        handle_pin(handle, NULL); /* `tail -f` goes on with the newest. */
-    }
-}
-
-/* The content has been fetched. */
 static void read_fetched(struct task *task, enum err err)
 {
     const struct io_task *io = (void *)task;
-    struct handle *handle = task->handle;
-    struct content *content = NULL;
     if (err == ERR_OK) {
-        content = publish_content_for(task->inode, handle);
-        err = content == NULL ? ERR_MEMORY : ERR_OK;
-    }
-    if (err == ERR_STALE && io->offset >= task->inode->attr.data_bytes) {
+        read_newest(task->req, &task->fi, io->offset, io->size);
+        task_end(task);
+    } else if (err == ERR_STALE && io->offset >= task->inode->attr.data_bytes) {
         (void)fuse_reply_buf(task->req, NULL, 0); /* the end, at which the reader was before */
         task_end(task);
-        return;
-    }
-    if (err != ERR_OK) {
-        task_fail(task, err);
-        return;
-    }
-    if (is_pinned_read(handle, &task->fi)) {
-        handle_pin(handle, content);
-        read_pinned(task->req, handle, io->offset, io->size);
     } else {
-        reply_bytes(task->req, content, io->offset, io->size,
-                    task->fi.lock_owner == 0 ? task->inode : NULL);
-        content_unref(content);
+        task_fail(task, err);
     }
-    task_end(task);
 }
 
 /* NULL: it has been answered. */
@@ -128,69 +101,24 @@ static struct task *io_task(fuse_req_t req, const struct fuse_file_info *fi, siz
     return &io->task;
 }
 
-/* The pages of mappings are in the local view now. */
-static void read_view(struct task *task)
-{
-    if (needs_fetch(task->inode, task->handle)) {
-        task_fetch(task, read_fetched);
-    } else {
-        read_fetched(task, ERR_OK);
-    }
-}
-
-/* Answers from the newest version. */
-static void read_newest(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offset,
-                        size_t size)
-{
-    struct handle *handle = task_handle(fi);
-    struct inode *inode = handle->inode;
-    struct content *content = newest(handle);
-    if (content == NULL && inode->gone && handle->pin != NULL) {
-        content = content_ref(handle->pin); /* Nothing newer will ever be. */
-    }
-    if (content == NULL) {
-        struct task *task = io_task(req, fi, size, offset);
-        if (task != NULL) {
-            task_fetch(task, read_fetched);
-        }
-        return;
-    }
-    if (is_pinned_read(handle, fi)) {
-        handle_pin(handle, content);
-        read_pinned(req, handle, offset, size);
-        return;
-    }
-    reply_bytes(req, content, offset, size, fi->lock_owner == 0 ? inode : NULL);
-    content_unref(content);
-}
-
 void ops_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
               struct fuse_file_info *fi)
 {
     struct handle *handle = task_handle(fi);
-    struct inode *inode = handle->inode;
-    (void)nodeid;
     if (task_is_refused(req, handle)) {
         return;
     }
-    bool pinned = is_pinned_read(handle, fi);
-    if (pinned && handle->pin != NULL && offset != 0) {
-        read_pinned(req, handle, (uint64_t)offset, size);
-        return;
-    }
-    if (!pinned && inode->publish != NULL && !needs_fetch(inode, handle)) {
-        read_local(req, handle, (uint64_t)offset, size, fi->lock_owner == 0);
-        return;
-    }
-    if (pinned && mapped_write_back_of(task_mount(req), inode)) {
-        /* The version that is chosen now has what was written through mappings. */
+    const struct kinode *kinode = kinode_find(handle->inode, nodeid);
+    if (handle->keeps_version || (is_for_pages(fi) && kinode->version.state != VERSION_NONE)) {
+        ops_version_read(req, size, offset, fi);
+    } else if (!needs_fetch(handle->inode, handle)) {
+        read_newest(req, fi, (uint64_t)offset, size);
+    } else {
         struct task *task = io_task(req, fi, size, (uint64_t)offset);
         if (task != NULL) {
-            task_reply(task, read_view);
+            task_fetch(task, read_fetched);
         }
-        return;
     }
-    read_newest(req, fi, (uint64_t)offset, size);
 }
 
 /* ---- write ---- */

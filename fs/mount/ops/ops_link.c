@@ -28,6 +28,7 @@ static void linked(struct task *task, enum err err, const Wire__Answer *answer)
         task_fail_in_order(task, told(err));
         return;
     }
+    ops_tell_other_kinodes(task->mount, task->inode, REPLAY_ATTR, task->inode->named);
     ops_name_changed(task->mount, named->parent, named->name, named->name_len);
     task_reply(task, ops_reply_entry);
 }

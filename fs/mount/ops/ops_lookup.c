@@ -18,6 +18,7 @@
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/replay/replay.h"
 
 /* What one page of a listing asks of the replica, in bytes. */
@@ -50,6 +51,7 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
         task_fail_in_order(task, err);
         return;
     }
+    prefetch_note_miss(task->mount, ((struct named_task *)(void *)task)->parent);
     task_reply(task, ops_reply_entry);
 }
 
@@ -86,7 +88,7 @@ static void lookup_send(struct task *task)
 
 struct number_task {
     struct task task;
-    enum face face;
+    uint64_t nodeid; /* that of the handle; 0: that of the directory which is found */
     bool wants_parent;
 };
 
@@ -94,15 +96,15 @@ static void number_reply(struct task *task)
 {
     struct mount *mount = task->mount;
     struct inode *inode = task->inode;
-    enum face face = ((struct number_task *)(void *)task)->face;
-    struct fuse_entry_param entry = {.ino = inode_nodeid(mount, inode->ino, face),
-                                     .attr_timeout = inode_attr_timeout(mount, inode)};
-    if (inode->gone || inode_newest(mount, inode->ino, face) != entry.ino) {
-        task_fail(task, ERR_STALE);
+    uint64_t nodeid = ((struct number_task *)(void *)task)->nodeid;
+    struct fuse_entry_param entry = {
+        .ino = nodeid != 0 ? nodeid : inode_nodeid(mount, inode->ino, FACE_DIR)};
+    if (inode->gone || ((entry.ino & 1) == 0 && kinode_add(mount, inode, entry.ino) == NULL)) {
+        task_fail(task, inode->gone ? ERR_STALE : ERR_MEMORY);
         return;
     }
-    shown_stat(mount, inode, face, &entry.attr);
-    inode_hold(inode, face);
+    inode_hold(inode, entry.ino);
+    entry.attr_timeout = shown_attr(mount, inode, entry.ino, &entry.attr);
     if (fuse_reply_entry(task->req, &entry) != 0) {
         inode_forget(mount, entry.ino, 1);
     }
@@ -114,7 +116,6 @@ static void number_found(struct task *task, enum err err, const Wire__Answer *an
     struct number_task *number = (void *)task;
     if (err == ERR_OK && number->wants_parent) {
         number->wants_parent = false;
-        number->face = FACE_DIR;
         task_look_up(task, answer->attr->parent, "", 0, number_found);
         return;
     }
@@ -133,8 +134,9 @@ static void look_up_number(fuse_req_t req, fuse_ino_t nodeid, bool wants_parent)
     if (number == NULL) {
         return;
     }
-    uint64_t ino = nodeid == FUSE_ROOT_ID ? number->task.mount->root_ino : nodeid >> 1;
-    number->face = (nodeid & 1) != 0 ? FACE_DIR : FACE_FILE;
+    const struct mount *mount = number->task.mount;
+    uint64_t ino = nodeid == FUSE_ROOT_ID ? mount->root_ino : kinode_ino(mount, nodeid);
+    number->nodeid = (nodeid & 1) == 0 && !wants_parent ? nodeid : 0;
     number->wants_parent = wants_parent;
     task_look_up(&number->task, ino, "", 0, number_found);
 }
@@ -283,16 +285,13 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
         fill->full = true;
         return;
     }
-    face = inode_face(&inode->attr);
-    entry.ino = inode_newest(mount, inode->ino, face);
-    bool pending = replay_is_pending(mount, task->inode->ino, child->name, strlen(child->name));
-    entry.entry_timeout =
-        mount_timeout(mount, listing->grant != 0 && mount->names_promised && !pending);
-    entry.attr_timeout = inode_attr_timeout(mount, inode);
-    shown_stat(mount, inode, face, &entry.attr);
-    fill_add(fill, child->name, &entry, cookie);
-    inode_hold(inode, face);
     inode_set_name(inode, task->inode->ino, child->name, strlen(child->name));
+    uint64_t nodeid = ops_nodeid_of_name(mount, inode, inode_face(&inode->attr), FOR_ANYTHING);
+    bool is_kept = ops_hold_entry(mount, inode, nodeid, &entry) && listing->grant != 0 &&
+                   mount->names_promised &&
+                   !replay_is_pending(mount, task->inode->ino, child->name, strlen(child->name));
+    entry.entry_timeout = mount_timeout(mount, is_kept);
+    fill_add(fill, child->name, &entry, cookie);
     if (listing->grant != 0 && task->inode->promised) {
         names_learn(mount, task->inode, child->name, strlen(child->name), inode->ino);
     }
@@ -305,9 +304,10 @@ static void unhold(struct mount *mount, struct inode *parent, size_t from, size_
     struct listing *listing = parent->listing;
     parent->listing = NULL;
     for (size_t i = from; i < to; i++) {
-        const struct inode *inode = inode_find(mount, listing->entries[i].attr.ino);
+        struct inode *inode = inode_find(mount, listing->entries[i].attr.ino);
         if (inode != NULL) {
-            inode_forget(mount, inode_newest(mount, inode->ino, inode_face(&inode->attr)), 1);
+            inode_forget(
+                mount, ops_nodeid_of_name(mount, inode, inode_face(&inode->attr), FOR_ANYTHING), 1);
         }
     }
     parent->listing = listing;

@@ -11,8 +11,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/version.h"
 #include "fs/mount/files/shown.h"
+#include "fs/mount/files/unfinished.h"
 #include "fs/mount/locks/lifetime.h"
+#include "fs/mount/tasks/retry.h"
 
 struct make_task {
     struct named_task at;
@@ -98,6 +101,8 @@ static void make_in(struct make_task *make)
                                             .ephemeral = choice.ephemeral);
     Wire__CreateOp *create = request->op->create;
     fill_create(make, create);
+    create->unfinished = make->opens && (task->fi.flags & O_ACCMODE) != O_RDONLY &&
+                         ops_has_level(task->mount, FEATURE_NEW_FILES);
     if (create->kind == WIRE__KIND__KIND_DIR || create->ephemeral) {
         /* Scripts lock with mkdir: who holds it is told on request. */
         process_describe(choice.holder, task->mount->options->name, holder, sizeof holder);
@@ -153,9 +158,9 @@ static enum err take_made(struct make_task *make, enum err err, const Wire__Answ
 static void create_reply(struct task *task)
 {
     struct fuse_entry_param entry;
-    enum face face = ops_fill_entry((void *)task, &entry);
-    inode_hold(task->inode, face);
+    ops_fill_entry((void *)task, task_handle(&task->fi)->nodeid, &entry);
     if (fuse_reply_create(task->req, &entry, &task->fi) != 0) {
+        unfinished_closed(task->mount, task_handle(&task->fi));
         lifetime_closed(task->mount, task_handle(&task->fi));
         handle_close(task->mount, task_handle(&task->fi));
         inode_forget(task->mount, entry.ino, 1);
@@ -179,6 +184,7 @@ void ops_create_open(struct task *task)
         task_fail_in_order(task, err);
         return;
     }
+    unfinished_made(task->mount, task_handle(&task->fi));
     task_reply(task, create_reply);
 }
 
@@ -211,6 +217,13 @@ static void found_opened(struct task *task, enum err err)
     }
 }
 
+void ops_create_again(struct task *task)
+{
+    if (!retry_ask(task, ops_open_purpose(task))) {
+        task_fail(task, ERR_STALE);
+    }
+}
+
 static void found_made(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct make_task *make = (void *)task;
@@ -224,8 +237,10 @@ static void found_made(struct task *task, enum err err, const Wire__Answer *answ
         task->inode = inode;
         inode_ref(inode);
         ops_open_fetch(task, found_opened);
+    } else if (err != ERR_OK && err != ERR_NO_NODE) {
+        task_fail_in_order(task, err);
     } else {
-        task_fail_in_order(task, err == ERR_OK || err == ERR_NO_NODE ? ERR_STALE : err);
+        task_reply(task, ops_create_again);
     }
 }
 
@@ -306,7 +321,7 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
     if (make != NULL) {
         make->at.task.fi = *fi;
         make->opens = true;
-        (void)ops_open_is_again(&make->at.task); /* This is what became of that open. */
+        (void)retry_take(make->at.task.mount, fuse_req_ctx(req)->pid); /* It ends here. */
         make_node(make);
     }
 }

@@ -6,6 +6,7 @@
 #include "fs/mount/ops/ops.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "fs/mount/locks/lifetime.h"
@@ -13,17 +14,20 @@
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/replay/replay.h"
 
-/* Of renameat2(2), in the flags of RENAME. */
-#define FLAG_NOREPLACE (1u << 0)
-#define FLAG_EXCHANGE  (1u << 1)
-#define FLAG_WHITEOUT  (1u << 2)
-
 /* ---- removing ---- */
 
 void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len)
 {
     stale_name(mount, parent, name, len);
     replay_touch(mount, parent->ino, name, len);
+}
+
+/* The kernel has done the operation to the kinode that the name led to. NULL is fine. */
+static void tell_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind)
+{
+    if (inode != NULL) {
+        ops_tell_other_kinodes(mount, inode, kind, inode->named);
+    }
 }
 
 static void removed(struct task *task, enum err err, const Wire__Answer *answer)
@@ -36,7 +40,10 @@ static void removed(struct task *task, enum err err, const Wire__Answer *answer)
         task_fail_in_order(task, err);
         return;
     }
-    lifetime_removed(task->mount, answer != NULL ? answer->removed_ino : 0);
+    uint64_t removed_ino = answer != NULL ? answer->removed_ino : 0;
+    lifetime_removed(task->mount, removed_ino);
+    tell_other_kinodes(task->mount, left != NULL ? left : inode_find(task->mount, removed_ino),
+                       REPLAY_UNLINK);
     if (left != NULL) {
         inode_lose_name(left, named->parent->ino, named->name, named->name_len);
     }
@@ -79,14 +86,6 @@ void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 /* ---- renaming ---- */
 
-struct rename_task {
-    struct named_task from;
-    struct inode *to_parent; /* one reference */
-    size_t to_name_len;
-    char to_name[NAME_BYTES_SHOWN + 1];
-    unsigned flags;
-};
-
 static void rename_ended(struct task *task)
 {
     inode_unref(task->mount, ((struct rename_task *)(void *)task)->to_parent);
@@ -101,6 +100,7 @@ static void exchanged(struct task *task, enum err err, const Wire__Answer *answe
         struct inode *other = task_take_answer(task->mount, answer, false /* make */);
         if (other != NULL) {
             inode_set_name(other, from->parent->ino, from->name, from->name_len);
+            tell_other_kinodes(task->mount, other, REPLAY_RENAME);
         }
     }
     task_reply(task, task_reply_ok);
@@ -116,6 +116,7 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
         struct inode *left = inode_take(mount, answer->replaced_attr, 0, false /* make */);
         if (left != NULL) {
             inode_lose_name(left, dir->ino, rename->to_name, rename->to_name_len);
+            tell_other_kinodes(mount, left, REPLAY_UNLINK);
         }
         return;
     }
@@ -128,6 +129,7 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
         } else {
             lifetime_removed(mount, ino);
         }
+        tell_other_kinodes(mount, inode_find(mount, ino), REPLAY_UNLINK);
     }
     /* Names are as before the rename here: only what was replaced is called so. */
     handle_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
@@ -144,7 +146,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
         task_fail_in_order(task, err);
         return;
     }
-    bool exchange = (rename->flags & FLAG_EXCHANGE) != 0;
+    bool exchange = (rename->flags & RENAME_EXCHANGE) != 0;
     if (!exchange) {
         note_replaced(rename, answer);
     }
@@ -153,6 +155,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     if (inode != NULL) {
         inode_set_name(inode, rename->to_parent->ino, rename->to_name, rename->to_name_len);
         inode->gone = false;
+        tell_other_kinodes(mount, inode, REPLAY_RENAME);
     }
     if (exchange) {
         /* The answer of a rename tells of one node only. */
@@ -175,9 +178,9 @@ static void rename_call(struct task *task, enum err err)
         task,
         REQUEST_RENAME(AT_NAME(from->parent->ino, from->name, from->name_len),
                        .to = AT_NAME(rename->to_parent->ino, rename->to_name, rename->to_name_len),
-                       .no_replace = (rename->flags & FLAG_NOREPLACE) != 0,
-                       .exchange = (rename->flags & FLAG_EXCHANGE) != 0,
-                       .whiteout = (rename->flags & FLAG_WHITEOUT) != 0, .uid = caller->uid,
+                       .no_replace = (rename->flags & RENAME_NOREPLACE) != 0,
+                       .exchange = (rename->flags & RENAME_EXCHANGE) != 0,
+                       .whiteout = (rename->flags & RENAME_WHITEOUT) != 0, .uid = caller->uid,
                        .gid = caller->gid),
         renamed);
 }
@@ -212,7 +215,7 @@ static void publish_before(struct task *task, struct inode *inode,
 static void first_published(struct task *task, enum err err)
 {
     const struct rename_task *rename = (void *)task;
-    if (err == ERR_OK && (rename->flags & FLAG_EXCHANGE) != 0) {
+    if (err == ERR_OK && (rename->flags & RENAME_EXCHANGE) != 0) {
         publish_before(
             task,
             find_changed(task->mount, rename->to_parent, rename->to_name, rename->to_name_len),
@@ -234,20 +237,16 @@ static void rename_start(struct task *task)
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent_nodeid,
                 const char *to_name, unsigned int flags)
 {
-    if (ops_data_is_name(name) || ops_data_is_name(to_name)) {
-        (void)fuse_reply_err(req, EXDEV); /* mv(1) and rsync(1) copy then. */
-        return;
-    }
     if (strcmp(name, OWN_NAME) == 0) {
         (void)fuse_reply_err(req, EPERM);
         return;
     }
     struct inode *to_parent =
         ops_name_fits(req, to_name) ? ops_inode(req, to_parent_nodeid, NULL) : NULL;
-    if (to_parent == NULL || !ops_name_is_free(req, to_name)) {
+    if (to_parent == NULL || (!ops_data_is_name(to_name) && !ops_name_is_free(req, to_name))) {
         return;
     }
-    if ((flags & ~(FLAG_NOREPLACE | FLAG_EXCHANGE | FLAG_WHITEOUT)) != 0) {
+    if ((flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE | RENAME_WHITEOUT)) != 0) {
         (void)fuse_reply_err(req, EINVAL);
         return;
     }
@@ -261,5 +260,9 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     rename->to_name_len = strlen(to_name);
     memcpy(rename->to_name, to_name, rename->to_name_len + 1);
     rename->from.task.ended = rename_ended;
-    rename_start(&rename->from.task);
+    if (ops_data_is_name(name) || ops_data_is_name(to_name)) {
+        ops_data_rename(rename);
+    } else {
+        rename_start(&rename->from.task);
+    }
 }

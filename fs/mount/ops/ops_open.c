@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * OPEN: which content a descriptor begins with, and whether it is read through the page cache. A file
- * that another host has replaced or removed meanwhile is opened for reading as it was (removed.h).
+ * OPEN. An open goes through these steps:
  *
- * The kernel opens what it knows by a name, and another host may just have removed or renamed that. What is written to
- * it then would be lost, or in the wrong file, and a lock on it would exclude nobody. So the open of a file for writing,
- * or of an empty one, as lock files are, is a read barrier. ESTALE makes the kernel look up the name again, once for
- * each open(2). If that file is gone too, its removal came within the call: it is opened as it was. So is a file without
- * a name that is opened through /proc or a bind mount.
+ * 1. The kernel opens the file that it knows by a name, which another host may just have removed or renamed. Data written
+ *    to that file would be lost, and a lock on it would exclude nobody. So opening a file for writing, or an empty one as
+ *    lock files are, is a read barrier. If the name has changed, the kernel tries again (retry.h). If that file is gone
+ *    too, it was removed within the call, and is opened as it was (removed.h).
+ * 2. A reader waits a moment for content that is just being written.
+ * 3. The content is fetched.
+ * 4. If the kinode does not suit the program, the kernel tries again and gets another one. That fails for a path which
+ *    ends in a bind mount. Then the open waits a moment for the other programs to leave, and else shares their kinode.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -15,46 +17,61 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "fs/mount/files/mapped.h"
+#include "fs/mount/files/unfinished.h"
+#include "fs/mount/files/version.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/moved.h"
-#include "fs/mount/nodes/versions.h"
-
-/* Files up to one page are read through the page cache, as long as no change is to be expected: one read(2) sees all
- * of them, and so one version. */
-#define CACHED_BYTES_MAX 4096u
-
-/* For the second try of the kernel, and for it to hear of a changed name: both take a moment, but the machine may be
- * busy. */
-#define AGAIN_MS 1000u
+#include "fs/mount/nodes/overlay.h"
+#include "fs/mount/replay/replay.h"
+#include "fs/mount/tasks/retry.h"
 
 /* An empty file that is only read is opened as it is known if the leader says nothing for so long. */
 #define LOCK_FILE_MS 1000u
 
-static bool is_read_cached(const struct mount *mount, const struct inode *inode, int flags)
-{
-    return (flags & O_ACCMODE) == O_RDONLY && !mount->options->read_pinned &&
-           !mount->options->linearizable && inode->promised && inode->publish == NULL &&
-           inode->attr.data_bytes <= CACHED_BYTES_MAX && !inode_is_busy(inode) &&
-           !lease_spoils_pages(inode);
-}
+/* An open waits at most so long for other programs. */
+#define WAIT_NS_MAX 2000000000u
 
-/* Before Linux 6.6 only what is read and written through the page cache can be mapped as shared. Each reader
- * sees one version all the same (versions.h). What is written on condition of a version stays out of it: other
- * programs see neither that nor its length before it is committed. */
+struct open_task {
+    struct task task;
+    uint64_t nodeid;
+    enum attempt attempt;
+    uint64_t began_ns; /* CLOCK_MONOTONIC */
+    bool is_checked;   /* behind a read barrier, so that its name meant this file */
+};
+
+/* ---- the open file ---- */
+
+/* Writers pass the page cache by, unless they may map the file and the kernel cannot map it then (before Linux 6.6). A
+ * change on condition of a version stays out of it too: other programs must not see it before it is committed. */
 static bool is_direct(const struct mount *mount, const struct inode *inode, int flags)
 {
-    if (mount->direct_maps) {
-        return !is_read_cached(mount, inode, flags);
+    if (lease_spoils_pages(inode) || (flags & O_ACCMODE) == O_WRONLY) {
+        return true;
     }
-    return (flags & O_ACCMODE) == O_WRONLY || publish_judged_by(inode) != NULL ||
-           lease_spoils_pages(inode);
+    return handle_may_change(flags) && (mount->direct_maps || publish_judged_by(inode) != NULL);
 }
 
-enum err ops_file_open(struct task *task, bool created)
+static enum err empty_file(struct task *task, struct handle *handle)
+{
+    const struct fuse_ctx *caller = fuse_req_ctx(task->req);
+    enum err err = writer_opens_empty(task->mount, handle);
+    if (err != ERR_OK || !handle->truncated) { /* Then the pending change is that of others. */
+        return err;
+    }
+    owner_guard(handle);
+    publish_made_by(task->inode, handle->caller, caller->pid, caller->uid);
+    if (task->kills_privilege) {
+        publish_kill_suid_sgid(task->inode);
+    }
+    return ERR_OK;
+}
+
+static enum err open_file(struct task *task, struct kinode *kinode, bool created, uint64_t began_ns)
 {
     struct mount *mount = task->mount;
     struct inode *inode = task->inode;
@@ -64,31 +81,32 @@ enum err ops_file_open(struct task *task, bool created)
         return ERR_MEMORY;
     }
     handle->caller = caller_ref(task->caller);
-    if ((flags & O_TRUNC) != 0 && !created) {
-        enum err err = writer_opens_empty(mount, handle);
-        if (err != ERR_OK) {
-            handle_close(mount, handle);
-            return err;
-        }
-        if (handle->truncated) { /* Else what is pending is the change of others. */
-            owner_guard(handle);
-            publish_made_by(inode, handle->caller, fuse_req_ctx(task->req)->pid,
-                            fuse_req_ctx(task->req)->uid);
-        }
-        if (handle->truncated && task->kills_privilege) {
-            publish_kill_suid_sgid(inode);
-        }
-    } else if (!handle_is_writer(handle) &&
-               (!publish_needs_base(inode) || inode->content != NULL)) {
-        handle_pin(handle, publish_content(inode));
+    enum err err = version_open(mount, handle, kinode, began_ns);
+    if (err == ERR_OK && (flags & O_TRUNC) != 0 && !created) {
+        err = empty_file(task, handle);
+    }
+    if (err != ERR_OK) {
+        handle_close(mount, handle);
+        return err;
     }
     task->fi.fh = (uint64_t)(uintptr_t)handle;
-    task->fi.keep_cache = inode->promised; /* changes.c tells the kernel to forget old pages. */
+    task->fi.keep_cache = inode->promised || handle->keeps_version; /* Changes invalidate pages. */
     task->fi.direct_io = is_direct(mount, inode, flags);
     handle->direct = task->fi.direct_io;
-    inode->pages = inode->pages || !task->fi.direct_io;
+    inode->pages = inode->pages || (!handle->direct && !handle->keeps_version);
     task->fi.noflush = !handle->flushes;
     return ERR_OK;
+}
+
+enum purpose ops_open_purpose(const struct task *task)
+{
+    return handle_may_change(task->fi.flags) ? FOR_WRITING : FOR_READING;
+}
+
+enum err ops_file_open(struct task *task, bool created)
+{
+    struct kinode *kinode = kinode_choose(task->mount, task->inode, ops_open_purpose(task));
+    return open_file(task, kinode, created, clock_monotonic_ns());
 }
 
 /* Pages that programs have changed before O_TRUNC must not come behind it: the file would be longer again. */
@@ -97,30 +115,40 @@ static void pages_are_back(struct task *task)
     task->done(task, ERR_OK);
 }
 
+static bool needs_content(const struct inode *inode, int flags)
+{
+    if (!handle_may_change(flags)) {
+        return publish_needs_base(inode) || publish_replaces_since_ns(inode) != 0;
+    }
+    /* Only this host knows the data that is appended to a removed file, so it needs the content. */
+    bool appends = (flags & O_APPEND) != 0 && (flags & O_ACCMODE) == O_WRONLY && !inode->gone;
+    return (flags & O_TRUNC) == 0 && !appends && publish_needs_base(inode);
+}
+
+static void fetch_content(struct task *task)
+{
+    if (needs_content(task->inode, task->fi.flags) && content_current(task->inode) == NULL) {
+        task_fetch(task, task->done);
+    } else {
+        task->done(task, ERR_OK);
+    }
+}
+
 void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err err))
 {
     int flags = task->fi.flags;
-    const struct inode *inode = task->inode;
-    /* Only this host knows what is appended to a removed file, so it needs the content. */
-    bool appends = (flags & O_APPEND) != 0 && (flags & O_ACCMODE) == O_WRONLY && !inode->gone;
-    bool blind = (flags & O_TRUNC) != 0 || appends;
+    task->done = done;
     if ((flags & O_TRUNC) != 0 && mapped_write_back_of(task->mount, task->inode)) {
-        task->done = done;
         task_reply(task, pages_are_back);
-    } else if (!blind && publish_needs_base(inode) && content_current(task->inode) == NULL) {
-        task_fetch(task, done);
+    } else if (!handle_may_change(flags) && mapped_write_back_of(task->mount, task->inode)) {
+        task_reply(task,
+                   fetch_content); /* The version has all that was written through mappings. */
     } else {
-        done(task, ERR_OK);
+        fetch_content(task);
     }
 }
 
 /* ---- open ---- */
-
-struct open_task {
-    struct task task;
-    uint64_t nodeid; /* by which the file is opened */
-    bool is_checked; /* behind a read barrier, so that its name meant this file */
-};
 
 static void open_reply(struct task *task)
 {
@@ -130,69 +158,99 @@ static void open_reply(struct task *task)
             (void)publish_now(task->inode, NULL);
         }
         handle_close(task->mount, handle);
-        versions_closed(task->mount, ((struct open_task *)(void *)task)->nodeid);
     }
     task_end(task);
 }
 
-static void open_ready(struct task *task, enum err err)
+static void open_start(struct task *task);
+
+static bool may_wait(const struct open_task *open)
 {
-    err = err == ERR_OK ? ops_file_open(task, false /* created */) : err;
+    return clock_monotonic_ns() - open->began_ns < WAIT_NS_MAX;
+}
+
+/* The kinode does not suit the program. True: the task has ended or waits. */
+static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
+{
+    struct task *task = &open->task;
+    enum purpose purpose = ops_open_purpose(task);
+    pid_t tid = fuse_req_ctx(task->req)->pid;
+    if (process_serves_nfs(tid)) {
+        version_end(task->mount, task->inode, kinode);
+        return false;
+    }
+    if (open->attempt == ATTEMPT_FIRST && retry_ask(task, purpose)) {
+        return true;
+    }
+    /* A version that was current at the lookup is new enough. */
+    bool is_new_enough =
+        purpose == FOR_READING && open->attempt == ATTEMPT_LOOKED_UP && kinode->writers == 0;
+    if (is_new_enough || !may_wait(open) ||
+        !handle_users_may_leave(task->mount, task->inode, kinode, tid)) {
+        return false;
+    }
+    task_pause(task, open_start);
+    return true;
+}
+
+static void open_fetched(struct task *task, enum err err)
+{
+    struct open_task *open = (void *)task;
+    struct mount *mount = task->mount;
+    struct kinode *kinode = kinode_find(task->inode, open->nodeid);
+    if (err != ERR_OK || kinode == NULL) {
+        task_fail_in_order(task, err != ERR_OK ? err : ERR_STALE);
+        return;
+    }
+    enum purpose purpose = ops_open_purpose(task);
+    if (purpose == FOR_READING) {
+        version_check(mount, task->inode, kinode);
+    }
+    bool has_choice = !kinode_is_temporary(open->nodeid) && !overlay_has(mount, task->inode);
+    if (has_choice && !kinode_suits(mount, kinode, purpose) && avoid_kinode(open, kinode)) {
+        return;
+    }
+    err = open_file(task, kinode, false /* created */, open->began_ns);
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
         return;
     }
-    const struct open_task *open = (void *)task;
     task_handle(&task->fi)->names_unchecked = !open->is_checked;
-    versions_opened(task->mount, open->nodeid);
     task_reply(task, open_reply);
 }
 
-/* The place of this thread; tid 0: a free one. NULL: there is none. */
-static struct open_again *open_again_of(struct mount *mount, pid_t tid)
+/* Another program of this host had begun to write a new content when the open began. */
+static bool is_half_written(const struct open_task *open)
 {
-    uint64_t now_ms = uv_now(mount->loop);
-    for (size_t i = 0; i < sizeof mount->opens_again / sizeof *mount->opens_again; i++) {
-        struct open_again *again = &mount->opens_again[i];
-        if (tid == 0 ? again->until_ms <= now_ms : again->tid == tid && again->until_ms > now_ms) {
-            return again;
-        }
-    }
-    return NULL;
+    const struct inode *inode = open->task.inode;
+    return publish_is_being_replaced(inode) && !publish_is_only_emptied(inode) &&
+           publish_replaces_since_ns(inode) <= open->began_ns &&
+           !handle_is_written_by(inode, fuse_req_ctx(open->task.req)->pid);
 }
 
-bool ops_open_is_again(const struct task *task)
+static bool must_wait(const struct open_task *open)
 {
-    pid_t tid = fuse_req_ctx(task->req)->pid;
-    struct open_again *again = tid != 0 ? open_again_of(task->mount, tid) : NULL;
-    if (again != NULL) {
-        again->until_ms = 0;
+    const struct task *task = &open->task;
+    if (handle_may_change(task->fi.flags)) {
+        return false;
     }
-    return again != NULL;
-}
-
-/* The kernel is to look up the name and try once more. False: the next try could not be told from a first one, and the
- * program would get ESTALE. */
-static bool try_again(struct task *task)
-{
-    pid_t tid = fuse_req_ctx(task->req)->pid;
-    struct open_again *again = tid != 0 ? open_again_of(task->mount, 0) : NULL;
-    if (again != NULL) {
-        *again = (struct open_again){.tid = tid, .until_ms = uv_now(task->mount->loop) + AGAIN_MS};
-        task_fail(task, ERR_STALE);
-    }
-    return again != NULL;
-}
-
-static bool must_be_there(const struct task *task)
-{
-    return handle_may_change(task->fi.flags) || task->inode->attr.data_bytes == 0;
+    /* A replay opens the file for writing, and execve(2) would fail with ETXTBSY meanwhile. */
+    bool is_busy = handle_executes(task->fi.flags) && replay_will_open(task->mount, task->inode);
+    return (is_busy || is_half_written(open) || unfinished_is_awaited(task->mount, task->inode)) &&
+           may_wait(open);
 }
 
 static void open_start(struct task *task)
 {
-    if (ops_open_is_again(task) || !moved_lately(task->mount, task->inode) || !try_again(task)) {
-        ops_open_fetch(task, open_ready);
+    const struct open_task *open = (void *)task;
+    if (open->attempt == ATTEMPT_FIRST && moved_lately(task->mount, task->inode) &&
+        retry_ask(task, ops_open_purpose(task))) {
+        return;
+    }
+    if (must_wait(open)) {
+        task_pause(task, open_start);
+    } else {
+        ops_open_fetch(task, open_fetched);
     }
 }
 
@@ -203,8 +261,8 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
         task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* It has changed nothing. */
     } else {
         ((struct open_task *)(void *)task)->is_checked = err == ERR_OK;
-        /* What is only read can be opened without a leader, too. After a reconnect its turn comes when the mount
-         * knows what has been removed since. */
+        /* A reader can open the file without a leader, too. After a reconnect its turn comes when the mount knows which
+         * files have been removed since. */
         task_reply(task, open_start);
     }
 }
@@ -220,6 +278,7 @@ static bool is_up_to_date(const struct mount *mount)
 void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
+    enum attempt attempt = retry_take(mount, fuse_req_ctx(req)->pid);
     bool may_change = handle_may_change(fi->flags);
     enum face face = FACE_FILE;
     if (may_change && !ops_may_change(req)) {
@@ -243,6 +302,8 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     open->task.fi = *fi;
     open->nodeid = nodeid;
+    open->attempt = attempt;
+    open->began_ns = clock_monotonic_ns();
     if (caller_is_shut_out(open->task.caller, &inode->attr, (fi->flags & O_ACCMODE) != O_WRONLY,
                            may_change)) {
         task_fail(&open->task, ERR_ACCESS);
@@ -250,7 +311,7 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     if (mount->options->linearizable && !may_change) {
         task_barrier(&open->task, open_start);
-    } else if (may_change || (must_be_there(&open->task) && is_up_to_date(mount))) {
+    } else if (may_change || (inode->attr.data_bytes == 0 && is_up_to_date(mount))) {
         open->task.call_ms = may_change ? 0 : LOCK_FILE_MS;
         task_call(&open->task, REQUEST_SYNC(), sync_answered);
     } else {

@@ -11,7 +11,6 @@
 #include <string.h>
 
 #include "fs/mount/files/shown.h"
-#include "fs/mount/nodes/versions.h"
 #include "fs/mount/own/own.h"
 #include "fs/mount/replay/replay.h"
 
@@ -34,43 +33,45 @@ static bool is_place(const struct replay_place *place, fuse_ino_t nodeid, const 
 }
 
 /* The attributes of a node that may be gone, as if it were there. */
-static void fill_stat(struct mount *mount, uint64_t nodeid, const struct inode *inode,
-                      enum face face, struct stat *out)
+static void fill_stat(struct mount *mount, struct inode *inode, uint64_t nodeid, struct stat *out)
 {
-    shown_stat(mount, inode, face, out);
-    versions_stat(mount, nodeid, out);
+    (void)shown_attr(mount, inode, nodeid, out);
     if (out->st_nlink == 0) {
-        out->st_nlink = face == FACE_DIR ? 2 : 1;
+        out->st_nlink = S_ISDIR(out->st_mode) ? 2 : 1;
     }
 }
 
-static void fill_entry(fuse_req_t req, struct inode *inode, enum face face,
+static void fill_entry(fuse_req_t req, struct inode *inode, uint64_t nodeid,
                        struct fuse_entry_param *out)
 {
     struct mount *mount = task_mount(req);
-    *out = (struct fuse_entry_param){.ino = 0};
-    if (face == FACE_FILE) {
-        out->ino = versions_hold_oldest(mount, inode);
+    *out = (struct fuse_entry_param){.ino = nodeid};
+    inode_hold(inode, nodeid);
+    fill_stat(mount, inode, nodeid, &out->attr);
+    struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
+    if (op == NULL) {
+        return;
     }
-    if (out->ino == 0) {
-        out->ino = inode_newest(mount, inode->ino, face);
-        inode_hold(inode, face);
-    }
-    fill_stat(mount, out->ino, inode, face, &out->attr);
-    const struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
-    if (op != NULL && op->what.kind == REPLAY_UNLINK && !inode->gone) {
+    if (op->what.kind == REPLAY_UNLINK && !inode->gone) {
         out->attr.st_nlink++; /* The kernel takes one away, and watches end with the last. */
+    }
+    op->reached = inode == op->node ? nodeid : op->reached;
+    op->other_reached = inode == op->other ? nodeid : op->other_reached;
+}
+
+static void reply_nodeid(fuse_req_t req, struct inode *inode, uint64_t nodeid)
+{
+    struct fuse_entry_param entry;
+    struct mount *mount = task_mount(req);
+    fill_entry(req, inode, nodeid, &entry);
+    if (fuse_reply_entry(req, &entry) != 0) {
+        inode_forget(mount, entry.ino, 1);
     }
 }
 
 static void reply_entry(fuse_req_t req, struct inode *inode, enum face face)
 {
-    struct fuse_entry_param entry;
-    struct mount *mount = task_mount(req);
-    fill_entry(req, inode, face, &entry);
-    if (fuse_reply_entry(req, &entry) != 0) {
-        inode_forget(mount, entry.ino, 1);
-    }
+    reply_nodeid(req, inode, ops_nodeid_of_name(task_mount(req), inode, face, FOR_ANYTHING));
 }
 
 static void reply_stand_in(fuse_req_t req, const struct replay_op *op)
@@ -107,6 +108,8 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
     if (node == NULL) {
         (void)fuse_reply_err(req, ENOENT); /* really, so that the kernel keeps nothing */
+    } else if (op != NULL && op->kinode != 0 && kinode_find(node, op->kinode) != NULL) {
+        reply_nodeid(req, node, op->kinode);
     } else {
         reply_entry(req, node, face);
     }
@@ -187,7 +190,7 @@ static void replay_create(fuse_req_t req, fuse_ino_t parent, const char *name, m
         refuse(req);
         return;
     }
-    fill_entry(req, op->node, FACE_FILE, &entry);
+    fill_entry(req, op->node, ops_nodeid_of_name(mount, op->node, FACE_FILE, FOR_ANYTHING), &entry);
     if (fuse_reply_create(req, &entry, fi) != 0) {
         handle_close(mount, handle);
         inode_forget(mount, entry.ino, 1);
@@ -235,6 +238,7 @@ static struct replay_op *announced_node(fuse_req_t req, fuse_ino_t nodeid)
         refuse(req);
         return NULL;
     }
+    op->reached = nodeid;
     return op;
 }
 
@@ -244,15 +248,13 @@ static void replay_open_node(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file
     if (op == NULL) {
         return;
     }
-    struct handle *handle = op->what.kind == REPLAY_WRITE ? quiet_handle(req, op->node, fi) : NULL;
+    struct handle *handle = replay_opens(op->what.kind) ? quiet_handle(req, op->node, fi) : NULL;
     if (handle == NULL) {
         refuse(req);
         return;
     }
-    versions_opened(task_mount(req), nodeid);
     if (fuse_reply_open(req, fi) != 0) {
         handle_close(task_mount(req), handle);
-        versions_closed(task_mount(req), nodeid);
     }
 }
 
@@ -265,24 +267,21 @@ static void replay_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr,
     if (op == NULL) {
         return;
     }
-    if (op->what.kind != REPLAY_WRITE && op->what.kind != REPLAY_ATTR &&
-        op->what.kind != REPLAY_CREATE) {
+    if (op->what.kind != REPLAY_ATTR && !replay_opens(op->what.kind)) {
         refuse(req);
         return;
     }
-    enum face face = (nodeid & 1) != 0 ? FACE_DIR : FACE_FILE;
-    fill_stat(task_mount(req), nodeid, op->node, face, &stat_buffer);
+    fill_stat(task_mount(req), op->node, nodeid, &stat_buffer);
     (void)fuse_reply_attr(req, &stat_buffer, 0.0);
 }
 
 static void replay_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct stat stat_buffer;
-    enum face face = FACE_FILE;
-    const struct inode *inode = ops_inode(req, nodeid, &face);
+    struct inode *inode = ops_inode(req, nodeid, NULL);
     (void)fi;
     if (inode != NULL) {
-        fill_stat(task_mount(req), nodeid, inode, face, &stat_buffer);
+        fill_stat(task_mount(req), inode, nodeid, &stat_buffer);
         (void)fuse_reply_attr(req, &stat_buffer, 0.0);
     }
 }

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <sys/statvfs.h>
 
-#include "fs/mount/kernel/order.h"
+#include "fs/mount/nodes/overlay.h"
 
 #define STATFS_BLOCK  4096u
 #define STATFS_AGE_MS 1000u
@@ -90,8 +90,12 @@ void ops_refresh_statfs(struct mount *mount)
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid)
 {
     struct mount *mount = task_mount(req);
-    (void)nodeid;
-    order_note_statfs(mount, fuse_req_ctx(req)->pid);
+    enum face face = FACE_FILE;
+    struct inode *dir = inode_of_nodeid(mount, nodeid, &face);
+    /* An overlay asks for the space of each of its layers when it is mounted. */
+    if (dir != NULL && face == FACE_DIR && process_mounts(fuse_req_ctx(req)->pid)) {
+        overlay_add_layer(mount, dir);
+    }
     (void)fuse_reply_statfs(req, &mount->figures->known);
     if (uv_now(mount->loop) - mount->figures->asked_ms > STATFS_AGE_MS) {
         ops_refresh_statfs(mount);

@@ -14,10 +14,11 @@
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/files/unnamed.h"
+#include "fs/mount/kernel/device.h"
 #include "fs/mount/nodes/virtual.h"
 
 /* The replicas are upgraded while the mount lasts. */
-#define LEVEL_MS 60000u
+#define LEVEL_MS 1000u
 
 /* ---- open ---- */
 
@@ -68,7 +69,7 @@ static void tmpfile_open(struct tmpfile_task *tmpfile)
         return;
     }
     shown_stat(task->mount, task->inode, FACE_FILE, &entry.attr);
-    inode_hold(task->inode, FACE_FILE);
+    inode_hold(task->inode, entry.ino);
     if (fuse_reply_create(task->req, &entry, &task->fi) != 0) {
         handle_close(task->mount, task_handle(&task->fi));
         inode_forget(task->mount, entry.ino, 1);
@@ -77,7 +78,6 @@ static void tmpfile_open(struct tmpfile_task *tmpfile)
     task_end(task);
 }
 
-/* The level never falls. */
 static void take_level(struct mount *mount, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_OK && answer->status != NULL) {
@@ -90,17 +90,18 @@ static void level_learned(void *arg, enum err err, const Wire__Answer *answer)
     take_level(arg, err, answer);
 }
 
-void ops_learn_level(struct mount *mount)
+bool ops_has_level(struct mount *mount, uint32_t level)
 {
     uint64_t now_ms = uv_now(mount->loop);
-    if (mount->level_due_ms > now_ms) {
-        return;
+    if (mount->feature_level >= level || mount->level_due_ms > now_ms) {
+        return mount->feature_level >= level;
     }
     mount->level_due_ms = now_ms + LEVEL_MS;
     struct call_options options = {
         .timeout_ms = mount->options->timeo_ms, .done = level_learned, .arg = mount};
     enum err err = ERR_OK;
     (void)client_call(mount->client, REQUEST_STATUS(), &options, &err);
+    return false;
 }
 
 /* Older replicas could not give it a name. */
@@ -123,6 +124,12 @@ void ops_tmpfile(fuse_req_t req, fuse_ino_t parent_nodeid, mode_t mode, struct f
     }
     if (parent->gone) {
         (void)fuse_reply_err(req, EPERM); /* as ext4 */
+        return;
+    }
+    /* An overlay tries this when it is mounted. It would copy files up by such files, and keep their first names, which
+     * lead nowhere. Without them it copies by rename. */
+    if (process_mounts(fuse_req_ctx(req)->pid)) {
+        (void)fuse_reply_err(req, EOPNOTSUPP);
         return;
     }
     struct tmpfile_task *tmpfile = task_new(req, NULL, sizeof *tmpfile);
@@ -236,22 +243,37 @@ static void unnamed_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
     buffer_done(&names);
 }
 
-/* ACLs come with the name. */
 static bool is_stored(const char *name)
 {
     return (strncmp(name, "user.", 5) == 0 && !virtual_is_name(name)) ||
            strncmp(name, "trusted.", 8) == 0 || strncmp(name, "security.", 9) == 0;
 }
 
+/* The mode becomes that of the ACL, and an ACL that says no more is not kept. */
+static enum err set_acl(fuse_req_t req, struct inode *inode, const char *acl, size_t len)
+{
+    struct rights rights = rights_of(inode);
+    bool is_mode = rights_take_acl(&rights, acl, len);
+    enum err err = unnamed_set_xattr(inode, ACL_OF_USERS, is_mode ? NULL : acl, len);
+    if (err != ERR_OK && err != ERR_XATTR_NONE) {
+        return err;
+    }
+    inode->attr.mode =
+        rights.mode & ~(device_kills_privilege(task_mount(req)->device) ? (uint32_t)S_ISGID : 0);
+    return ERR_OK;
+}
+
 static void unnamed_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const char *value,
                              size_t size, int flags)
 {
-    const struct inode *inode = ops_inode(req, nodeid, NULL);
+    struct inode *inode = ops_inode(req, nodeid, NULL);
     enum err err = ERR_OK;
     if (!ops_name_fits(req, name)) {
         return;
     }
-    if (!is_stored(name)) {
+    if (strcmp(name, ACL_OF_USERS) == 0 && ops_has_level(task_mount(req), FEATURE_NEW_FILES)) {
+        err = set_acl(req, inode, value, size);
+    } else if (!is_stored(name)) {
         err = ERR_UNSUPPORTED;
     } else if ((flags & XATTR_CREATE) != 0 && find(inode, name) != NULL) {
         err = ERR_EXISTS;
@@ -266,7 +288,10 @@ static void unnamed_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name
 static void unnamed_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 {
     const struct inode *inode = ops_inode(req, nodeid, NULL);
-    (void)fuse_reply_err(req, task_errno(unnamed_set_xattr(inode, name, NULL, 0)));
+    enum err err = unnamed_set_xattr(inode, name, NULL, 0);
+    bool is_fine =
+        err == ERR_XATTR_NONE && strcmp(name, ACL_OF_USERS) == 0; /* as on a local disk */
+    (void)fuse_reply_err(req, is_fine ? 0 : task_errno(err));
 }
 
 /* ---- what needs a node ---- */

@@ -1,77 +1,201 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests about files that have old versions (versions.h). What is not about the versions goes on to the
- * operations on the tree.
+ * Requests about the version that readers keep (files/version.h).
+ *
+ * The kernel caches no attributes of a version that is not current, and asks for them before each read. So GETATTR is the
+ * moment to compare the version with the file, and no content is fetched for a file that nobody looks at.
  */
 #include "fs/mount/ops/ops.h"
 
+#include <errno.h>
+
+#include <utlist.h>
+
 #include "fs/mount/files/shown.h"
-#include "fs/mount/nodes/versions.h"
+#include "fs/mount/files/version.h"
 
-static void version_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
-                         struct fuse_file_info *fi)
-{
-    /* Direct reads have a lock owner and a version of their own. */
-    const struct content *old =
-        fi->lock_owner == 0 ? versions_content(task_mount(req), nodeid) : NULL;
-    if (old == NULL) {
-        ops_read(req, nodeid, size, offset, fi);
-        return;
-    }
-    size_t from = (uint64_t)offset < old->len ? (size_t)offset : old->len;
-    size_t rest = old->len - from;
-    (void)fuse_reply_buf(req, (const char *)old->data + from, rest < size ? rest : size);
-}
-
-static void version_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
-{
-    struct mount *mount = task_mount(req);
-    enum face face = FACE_FILE;
-    versions_looked_at(mount, nodeid);
-    if (versions_content(mount, nodeid) == NULL) {
-        ops_getattr(req, nodeid, fi);
-        return;
-    }
-    struct stat stat;
-    shown_stat(mount, inode_of_nodeid(mount, nodeid, &face), FACE_FILE, &stat);
-    versions_stat(mount, nodeid, &stat);
-    (void)fuse_reply_attr(req, &stat, 0.0);
-}
-
-/* What is changed or locked is the file as it is now. */
-static void version_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
-                            struct fuse_file_info *fi)
-{
-    versions_follow(task_mount(req), nodeid);
-    ops_setattr(req, nodeid, attr, valid, fi);
-}
-
-static void version_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-                          int operation)
-{
-    versions_follow(task_mount(req), nodeid);
-    ops_flock(req, nodeid, fi, operation);
-}
-
-static void version_setlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-                          struct flock *lock, int sleep)
-{
-    versions_follow(task_mount(req), nodeid);
-    ops_setlk(req, nodeid, fi, lock, sleep);
-}
-
-static void version_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
-{
-    struct mount *mount = task_mount(req);
-    ops_release(req, nodeid, fi);
-    versions_closed(mount, nodeid);
-}
-
-const struct fuse_lowlevel_ops ops_versions = {
-    .read = version_read,
-    .getattr = version_getattr,
-    .setattr = version_setattr,
-    .flock = version_flock,
-    .setlk = version_setlk,
-    .release = version_release,
+struct version_task {
+    struct task task;
+    uint64_t nodeid;
+    uint64_t offset; /* READ */
+    size_t size;
 };
+
+static struct kinode *kinode_of(struct task *task)
+{
+    return kinode_find(task->inode, ((struct version_task *)(void *)task)->nodeid);
+}
+
+/* ---- getattr ---- */
+
+static void reply_attr(struct task *task)
+{
+    struct stat stat;
+    double timeout = shown_attr(task->mount, task->inode, kinode_of(task)->nodeid, &stat);
+    (void)fuse_reply_attr(task->req, &stat, timeout);
+    task_end(task);
+}
+
+static void fetch(struct task *task, void (*done)(struct task *task, enum err err))
+{
+    if (publish_needs_base(task->inode) && content_current(task->inode) == NULL) {
+        task_fetch(task, done);
+    } else {
+        done(task, ERR_OK);
+    }
+}
+
+static void replace(struct task *task, enum err err)
+{
+    if (err != ERR_OK) {
+        task_fail(task, err);
+        return;
+    }
+    version_replace(task->mount, task->inode, kinode_of(task));
+    task_reply(task, reply_attr);
+}
+
+/* `tail -f` has read all of its version and would wait for ever. The version stays as long as others read it. */
+static void follow_for_tail(struct task *task)
+{
+    const struct kinode *kinode = kinode_of(task);
+    pid_t tid = fuse_req_ctx(task->req)->pid;
+    struct handle *handle =
+        task->handle == NULL ? handle_find_reader(task->inode, kinode->nodeid, tid) : NULL;
+    if (handle == NULL || task->mount->events_missing ||
+        !process_polls_end(tid, inode_nodeid(task->mount, task->inode->ino, FACE_FILE),
+                           kinode->version.bytes)) {
+        reply_attr(task);
+    } else if (kinode->readers > 1) {
+        version_leave(task->mount, handle);
+        reply_attr(task);
+    } else {
+        fetch(task, replace);
+    }
+}
+
+/* Without the content the version stays as it is. */
+static void check(struct task *task, enum err err)
+{
+    struct kinode *kinode = kinode_of(task);
+    if (err == ERR_OK) {
+        version_check(task->mount, task->inode, kinode);
+    }
+    if (version_is_growing(task->mount, kinode)) {
+        task_reply(task, reply_attr);
+    } else if (kinode_is_current(kinode)) {
+        reply_attr(task);
+    } else {
+        follow_for_tail(task);
+    }
+}
+
+/* True if the caller has asked for a lock through this kinode. fstat(2) names no open file, so every thread counts that
+ * is not known as a reader. */
+static bool is_asked_by_locker(struct task *task, const struct kinode *kinode)
+{
+    const struct handle *handle = NULL;
+    bool is_reader = false;
+    bool has_locker = false;
+    if (task->handle != NULL || kinode->opens == kinode->readers) {
+        return task->handle != NULL && task->handle->is_locker;
+    }
+    DL_FOREACH2(task->inode->handles, handle, next)
+    {
+        bool is_callers = handle->opener_tid == fuse_req_ctx(task->req)->pid;
+        if (handle->nodeid != kinode->nodeid) {
+            continue;
+        }
+        if (is_callers && handle->is_locker) {
+            return true;
+        }
+        has_locker = has_locker || handle->is_locker;
+        is_reader = is_reader || is_callers;
+    }
+    return has_locker && !is_reader;
+}
+
+static bool is_asked_by_nfs(struct task *task, struct kinode *kinode)
+{
+    pid_t tid = fuse_req_ctx(task->req)->pid;
+    if (tid != kinode->version.reader_tid && process_serves_nfs(tid)) {
+        return true;
+    }
+    kinode->version.reader_tid = tid;
+    return false;
+}
+
+/* A locker must see the newest content, and so must an NFS server, which keeps a file open for clients that come and go.
+ * Readers that share their kinode get a moment to finish, and then lose their version. */
+static void getattr_start(struct task *task)
+{
+    struct kinode *kinode = kinode_of(task);
+    pid_t tid = fuse_req_ctx(task->req)->pid;
+    bool is_old = kinode->readers > 0 && kinode->version.state != VERSION_CURRENT;
+    if (is_old && (is_asked_by_locker(task, kinode) || is_asked_by_nfs(task, kinode))) {
+        if (handle_users_may_leave(task->mount, task->inode, kinode, tid)) {
+            task_pause(task, getattr_start);
+        } else {
+            fetch(task, replace);
+        }
+    } else if (version_may_grow(task->inode, kinode) && !task->mount->events_missing) {
+        fetch(task, check);
+    } else if (kinode->readers > 0) {
+        check(task, ERR_STALE);
+    } else {
+        task_reply(task, reply_attr); /* The readers have left meanwhile. */
+    }
+}
+
+void ops_version_getattr(fuse_req_t req, struct inode *inode, uint64_t nodeid,
+                         const struct fuse_file_info *fi)
+{
+    struct version_task *get =
+        fi != NULL ? task_new_for_file(req, fi, sizeof *get) : task_new(req, inode, sizeof *get);
+    if (get != NULL) {
+        get->nodeid = nodeid;
+        getattr_start(&get->task);
+    }
+}
+
+/* ---- read ---- */
+
+static void reply_bytes(fuse_req_t req, const struct content *content, uint64_t offset, size_t size)
+{
+    size_t from = offset < content->len ? (size_t)offset : content->len;
+    size_t rest = content->len - from;
+    (void)fuse_reply_buf(req, (const char *)content->data + from, rest < size ? rest : size);
+}
+
+/* An earlier program had the version. It is lost if the file does not begin with it any more. */
+static void read_recovered(struct task *task, enum err err)
+{
+    const struct version_task *read = (void *)task;
+    struct kinode *kinode = kinode_of(task);
+    if (err == ERR_OK) {
+        version_check(task->mount, task->inode, kinode);
+    }
+    if (kinode->version.content == NULL) {
+        task_fail(task, ERR_IO);
+        return;
+    }
+    reply_bytes(task->req, kinode->version.content, read->offset, read->size);
+    task_end(task);
+}
+
+void ops_version_read(fuse_req_t req, size_t size, off_t offset, const struct fuse_file_info *fi)
+{
+    const struct handle *handle = task_handle(fi);
+    const struct content *content = kinode_find(handle->inode, handle->nodeid)->version.content;
+    if (content != NULL) {
+        reply_bytes(req, content, (uint64_t)offset, size);
+        return;
+    }
+    struct version_task *read = task_new_for_file(req, fi, sizeof *read);
+    if (read != NULL) {
+        read->nodeid = handle->nodeid;
+        read->offset = (uint64_t)offset;
+        read->size = size;
+        fetch(&read->task, read_recovered);
+    }
+}

@@ -31,7 +31,6 @@
 #define SPACE_USER    "user."
 #define SPACE_TRUSTED "trusted."
 #define CAPABILITY    "security.capability"
-#define ACL_OF_USERS  "system.posix_acl_access"
 
 /* Of one node, which are kept. */
 #define KEPT_XATTRS_BYTES_MAX 8192u
@@ -57,6 +56,7 @@ static bool is_beyond_user(const char *name)
 
 struct xattr_task {
     struct task task;
+    uint64_t nodeid;
     enum face face;
     size_t size; /* room for the value; or its length */
     int flags;
@@ -254,6 +254,7 @@ static struct task *xattr_task(fuse_req_t req, fuse_ino_t nodeid, const char *na
     if (xattr == NULL) {
         return NULL;
     }
+    xattr->nodeid = nodeid;
     xattr->face = face;
     xattr->size = size;
     xattr->name_len = strlen(name);
@@ -336,6 +337,7 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     }
     stale_other_face(task->mount, task->inode, xattr_of(task)->face,
                      task->inode->attr.data_bytes > 0);
+    ops_tell_other_kinodes(task->mount, task->inode, REPLAY_ATTR, xattr_of(task)->nodeid);
     task_reply(task, task_reply_ok);
 }
 
@@ -389,11 +391,6 @@ static void set_if_version(struct task *task, const struct new_value *value)
     }
     if (err == ERR_OK) {
         err = condition_set(task->mount, inode, tid, (uint32_t)version);
-    }
-    if (err == ERR_OK) {
-        /* The kernel has one length for all who read through its pages, and O_TRUNC makes it 0 before anything is
-         * committed: who opens the file from now on reads past them. */
-        inode_set_busy(inode);
     }
     task_fail(task, err);
 }

@@ -18,7 +18,6 @@
 #include <utlist.h>
 
 #include "common/check.h"
-#include "common/logging.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/kernel/order.h"
 
@@ -86,7 +85,8 @@ static void pending_remove(struct replay *replay, uint64_t parent, const char *n
 /* Whether the operation is about the name itself, not what is behind it. */
 static bool changes_names(enum replay_kind kind)
 {
-    return kind != REPLAY_WRITE && kind != REPLAY_ATTR;
+    return kind != REPLAY_WRITE && kind != REPLAY_ATTR && kind != REPLAY_TOUCH &&
+           kind != REPLAY_CLOSE;
 }
 
 static bool is_at(const struct replay_op *op, uint64_t parent, const char *name)
@@ -125,9 +125,21 @@ static void op_end(struct replay *replay, struct replay_op *op)
     replay_op_free(replay, op);
 }
 
-void replay_op_drop(struct replay *replay, struct replay_op *op)
+static void note_lost(struct replay *replay, const struct replay_op *op, const char *reason)
 {
     replay->figures.dropped++;
+    if (op->is_catch_up) {
+        return;
+    }
+    replay_note_lost(replay, &op->at, op->node, reason);
+    if (replay_has_two_places(op->what.kind)) {
+        replay_note_lost(replay, &op->to, op->node, reason);
+    }
+}
+
+void replay_op_drop(struct replay *replay, struct replay_op *op, const char *reason)
+{
+    note_lost(replay, op, reason);
     op_end(replay, op);
 }
 
@@ -170,17 +182,35 @@ struct replay_op *replay_next(const struct replay *replay)
     return NULL;
 }
 
+/* Repeats an operation on the kinodes that it has not reached. */
+static void repeat_on_other_kinodes(struct mount *mount, const struct replay_op *op)
+{
+    enum replay_kind kind = op->what.kind;
+    if (op->kinode != 0 || replay_face(op) == FACE_DIR || replay_makes_node(kind)) {
+        return;
+    }
+    replay_on_other_kinodes(mount, op->node, kind == REPLAY_EXCHANGE ? REPLAY_RENAME : kind,
+                            op->reached);
+    if (op->other != NULL) {
+        replay_on_other_kinodes(mount, op->other,
+                                kind == REPLAY_EXCHANGE ? REPLAY_RENAME : REPLAY_UNLINK,
+                                op->other_reached);
+    }
+}
+
 void replay_answered(struct replay *replay, struct replay_op *op, int error)
 {
     replay_order_ended(replay, op->order);
+    if (error == 0 || op->touched || op->failures + 1 >= REPLAY_TRIES) {
+        repeat_on_other_kinodes(replay->mount,
+                                op); /* It still counts as started, so no worker takes it. */
+    }
     op->order = NULL;
     if (error == 0 && !op->touched) {
         replay->figures.done++;
         op_end(replay, op);
     } else if (op->touched || ++op->failures >= REPLAY_TRIES) {
-        log_debug("replay", "dropped", "kind=%d name_bytes=%zu error=%d", (int)op->what.kind,
-                  strlen(op->at.name), error);
-        replay_op_drop(replay, op);
+        replay_op_drop(replay, op, op->touched ? "changed_here" : strerrorname_np(error));
     } else {
         op->is_moved = false;
     }
@@ -190,14 +220,16 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error)
 
 void replay_queue(struct replay *replay, struct replay_op *op)
 {
-    bool noted = !changes_names(op->what.kind) || pending_add(replay, op->at.parent, op->at.name);
+    bool has_room = replay->figures.waiting < REPLAY_QUEUE_MAX;
+    bool noted = has_room &&
+                 (!changes_names(op->what.kind) || pending_add(replay, op->at.parent, op->at.name));
     if (noted && replay_has_two_places(op->what.kind) &&
         !pending_add(replay, op->to.parent, op->to.name)) {
         pending_remove(replay, op->at.parent, op->at.name);
         noted = false;
     }
     if (!noted) {
-        replay->figures.dropped++;
+        note_lost(replay, op, has_room ? "no_memory" : "too_many");
         replay_op_free(replay, op);
         return;
     }
@@ -244,7 +276,7 @@ void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t
         if (same && op->order != NULL) {
             op->touched = true;
         } else if (same) {
-            replay_op_drop(replay, op);
+            replay_op_drop(replay, op, "changed_here");
         }
     }
 }
@@ -252,6 +284,15 @@ void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t
 bool replay_is_pending(const struct mount *mount, uint64_t parent, const char *name, size_t len)
 {
     return mount->replay != NULL && pending_find(mount->replay, parent, name, len) != NULL;
+}
+
+bool replay_will_open(const struct mount *mount, const struct inode *file)
+{
+    const struct replay_op *op = mount->replay != NULL ? mount->replay->queue : NULL;
+    while (op != NULL && (op->node != file || !replay_opens(op->what.kind))) {
+        op = op->next;
+    }
+    return op != NULL;
 }
 
 enum face replay_face(const struct replay_op *op)
@@ -331,8 +372,9 @@ void replay_close(struct mount *mount, void (*closed)(void *arg), void *arg)
     replay_workers_close(replay);
     DL_FOREACH_SAFE(replay->queue, op, next)
     {
-        replay_op_drop(replay, op);
+        replay_op_drop(replay, op, "closing");
     }
+    replay_catch_up(replay);
     replay_resync_done(replay);
     mount->replay = NULL;
 }

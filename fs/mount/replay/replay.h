@@ -37,14 +37,20 @@ struct replay_op {
     struct replay_name to; /* RENAME, EXCHANGE */
     struct inode *node;
     struct inode *other; /* RENAME: what was replaced, or NULL; EXCHANGE: the other node */
-    uint64_t ticket;     /* starts when these invalidations have taken effect */
+    /* A watch is on one kinode of a file. An operation reaches the one that the name leads to, and one more operation
+     * follows for each other kinode. */
+    uint64_t kinode;  /* the nodeid of such an other one; else 0 */
+    uint64_t reached; /* the nodeids of `node` and `other` that the worker has used */
+    uint64_t other_reached;
+    uint64_t ticket; /* starts when these invalidations have taken effect */
     /* Not 0: the worker moves an empty directory of this number (own_folder) in the place of `node`, which the kernel
      * did not hold. While a directory that it knows is moved, whoever looks it up by the new name gets ESTALE. */
     uint64_t stand_in;
     const struct replay_order *order; /* as a worker has got it; NULL: it waits */
     unsigned failures;
-    bool is_moved; /* the kernel has done the rename */
-    bool touched;  /* an operation of this host has changed the name since: it will fail */
+    bool is_catch_up; /* for lost events; if it is lost too, no other follows */
+    bool is_moved;    /* the kernel has done the rename */
+    bool touched;     /* an operation of this host has changed the name since: it will fail */
 };
 
 /* Begins, with the control descriptor of replayer_start (owned from here on). ERR_MEMORY. */
@@ -77,6 +83,15 @@ void replay_reclaimed(struct mount *mount);
 /* A node that is another than it was when changes were last pushed (or gone): `old` are its attributes
  * of then. */
 void replay_resync(struct mount *mount, struct inode *node, const Wire__Attr *old);
+
+/* The watchers of the kinode with this nodeid have heard of a change. Tells those of the file's other kinodes. */
+void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum replay_kind kind,
+                             uint64_t nodeid);
+/* The same for data that this host has published. */
+void replay_published(struct mount *mount, struct inode *file);
+
+/* True if a worker is about to open the file for writing, or has it open. */
+bool replay_will_open(const struct mount *mount, const struct inode *file);
 
 /* Invalidations have taken effect. */
 void replay_progress(struct mount *mount);

@@ -54,16 +54,14 @@ static void set_name(struct replay_name *name, const struct replay_subject *subj
 static struct replay_op *op_new(struct replay *replay, enum replay_kind kind, struct inode *node,
                                 enum face face)
 {
-    struct replay_op *op = NULL;
-    if (node != NULL && replay->figures.waiting < REPLAY_QUEUE_MAX) {
-        op = calloc(1, sizeof *op);
-    }
+    struct replay_op *op = calloc(1, sizeof *op);
     if (op == NULL) {
         replay->figures.dropped++;
         return NULL;
     }
     inode_ref(node);
     op->node = node;
+    op->reached = node->named;
     op->what = what_of(replay, kind, node, face);
     return op;
 }
@@ -71,10 +69,8 @@ static struct replay_op *op_new(struct replay *replay, enum replay_kind kind, st
 void replay_queue_one(struct replay *replay, enum replay_kind kind,
                       const struct replay_subject *subject)
 {
-    bool is_made = kind == REPLAY_CREATE || kind == REPLAY_NODE || kind == REPLAY_DIR ||
-                   kind == REPLAY_SYMLINK;
-    if (is_made ? !replay_is_held_dir(replay->mount, subject->parent)
-                : !can_be_heard(replay->mount, subject->parent, subject->node)) {
+    if (replay_makes_node(kind) ? !replay_is_held_dir(replay->mount, subject->parent)
+                                : !can_be_heard(replay->mount, subject->parent, subject->node)) {
         return;
     }
     struct replay_op *op = op_new(replay, kind, subject->node, subject->face);
@@ -93,6 +89,7 @@ static bool join(struct replay *replay, enum replay_kind kind, const struct repl
     DL_FOREACH(replay->queue, op)
     {
         if (op->what.kind != kind || op->node != subject->node || op->order != NULL ||
+            op->kinode != 0 ||
             (op->at.parent != subject->parent && is_held &&
              replay_is_held_dir(replay->mount, op->at.parent))) {
             continue;
@@ -112,6 +109,54 @@ void replay_queue_change(struct replay *replay, enum replay_kind kind,
 {
     if (!join(replay, kind, subject)) {
         replay_queue_one(replay, kind, subject);
+    }
+}
+
+static bool waits_for_kinode(const struct replay *replay, enum replay_kind kind, uint64_t nodeid)
+{
+    const struct replay_op *op = replay->queue;
+    while (op != NULL && (op->kinode != nodeid || op->what.kind != kind || op->order != NULL)) {
+        op = op->next;
+    }
+    return op != NULL;
+}
+
+void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum replay_kind kind,
+                             uint64_t nodeid)
+{
+    struct replay *replay = mount->replay;
+    if (replay == NULL || replay->device == 0 || replay->is_closing || file->kinode.next == NULL) {
+        return;
+    }
+    for (const struct kinode *kinode = &file->kinode; kinode != NULL; kinode = kinode->next) {
+        if (kinode->nodeid == nodeid || !kinode_is_held(file, kinode) ||
+            waits_for_kinode(replay, kind, kinode->nodeid)) {
+            continue;
+        }
+        struct replay_op *op = op_new(replay, kind, file, FACE_FILE);
+        if (op != NULL) {
+            op->kinode = kinode->nodeid;
+            op->at.parent = REPLAY_NOWHERE;
+            op->to.parent = REPLAY_NOWHERE;
+            replay_queue(replay, op);
+        }
+    }
+}
+
+void replay_published(struct mount *mount, struct inode *file)
+{
+    replay_on_other_kinodes(mount, file, REPLAY_WRITE, file->written_nodeid);
+}
+
+void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face face)
+{
+    const struct replay_subject subject = {
+        .parent = face == FACE_DIR ? node->ino : REPLAY_NOWHERE, .name = ".", .name_len = 1};
+    struct replay_op *op = inode_is_held(node) ? op_new(replay, REPLAY_ATTR, node, face) : NULL;
+    if (op != NULL) {
+        op->is_catch_up = true;
+        set_name(&op->at, &subject);
+        replay_queue(replay, op);
     }
 }
 
@@ -236,7 +281,11 @@ static void replay_attr(struct replay *replay, const Wire__Event *event, struct 
         subject.name = ".";
         subject.name_len = 1;
     }
-    replay_queue_change(replay, REPLAY_ATTR, &subject);
+    if (event->closed && subject.face == FACE_FILE) {
+        replay_queue_change(replay, event->only_finished ? REPLAY_CLOSE : REPLAY_TOUCH, &subject);
+    } else if (!event->only_finished) {
+        replay_queue_change(replay, REPLAY_ATTR, &subject);
+    }
 }
 
 /* The node on the other side of a rename, with a reference, or NULL. */
@@ -299,6 +348,7 @@ static void replay_renamed(struct replay *replay, const Wire__Event *event, stru
                                   inode_face(&node->attr));
     if (op != NULL) {
         op->other = other_of(replay->mount, event);
+        op->other_reached = op->other != NULL ? op->other->named : 0;
         queue_move(replay, op, &from, &to);
     }
 }

@@ -15,6 +15,7 @@
 #define REPLAY_GIVEN_UP_MAX 64u   /* workers that were killed and have not gone yet */
 #define REPLAY_TRIES        3u    /* of one operation */
 
+struct lost;
 struct pending;
 
 /* A worker process and the socket to it; freed when the poll handle is closed.
@@ -47,6 +48,7 @@ struct replay {
     size_t given_up_count;
     struct replay_op *queue;
     struct pending *pending; /* names of the queue */
+    struct lost *lost;       /* replay_lost.c: inodes whose watchers have missed events */
     uint64_t last_moved;     /* of stand-ins: names, and directories */
     size_t moves;            /* renames of directories in the queue */
     struct inode **kept;     /* replay_resync.c: with a reference each, or NULL */
@@ -70,13 +72,19 @@ struct replay_op *replay_next(const struct replay *replay);
 void replay_answered(struct replay *replay, struct replay_op *op, int error);
 void replay_op_free(struct replay *replay, struct replay_op *op);
 /* It waits in the queue, and nobody will be told. */
-void replay_op_drop(struct replay *replay, struct replay_op *op);
+void replay_op_drop(struct replay *replay, struct replay_op *op, const char *reason);
 /* A handle of libuv is closed: the last one ends the closing. */
 void replay_handle_closed(struct replay *replay);
 
 static inline bool replay_has_two_places(enum replay_kind kind)
 {
     return kind == REPLAY_RENAME || kind == REPLAY_EXCHANGE;
+}
+
+static inline bool replay_makes_node(enum replay_kind kind)
+{
+    return kind == REPLAY_CREATE || kind == REPLAY_NODE || kind == REPLAY_DIR ||
+           kind == REPLAY_SYMLINK;
 }
 
 /* Whether it moves a directory: that changes all paths through it. */
@@ -87,6 +95,8 @@ static inline bool replay_moves_dir(const struct replay_op *op)
 
 /* ---- replay_place.c ---- */
 
+/* The path of a directory below the mount point, as far as it is known. */
+void replay_path(const struct replay *replay, uint64_t ino, char *path, size_t path_bytes);
 /* The order for an operation that starts now. */
 void replay_order_fill(struct replay *replay, const struct replay_op *op,
                        struct replay_order *order);
@@ -117,6 +127,17 @@ void replay_queue_move(struct replay *replay, const struct replay_subject *from,
 void replay_face_change(struct replay *replay, uint64_t ino, enum face was);
 /* How a node of this kind is made. */
 enum replay_kind replay_making_of(const struct inode *inode);
+
+/* Queues ATTRIB for the node itself. */
+void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face face);
+
+/* ---- replay_lost.c ---- */
+
+/* An event about this name of the node is lost, for a reason of one word. */
+void replay_note_lost(struct replay *replay, const struct replay_name *name, struct inode *node,
+                      const char *reason);
+/* Queues the events that make up for lost ones; when the replay is closing, only frees them. */
+void replay_catch_up(struct replay *replay);
 
 /* ---- replay_resync.c ---- */
 

@@ -15,6 +15,7 @@
 #include <utlist.h>
 
 #include "common/parse.h"
+#include "fs/mount/files/handle.h"
 #include "fs/mount/kernel/inval.h"
 
 #define NODE_NAME       "node-"
@@ -89,6 +90,11 @@ static void set_path(const struct replay *replay, uint64_t ino, bool by_node, ch
     memmove(path, path + at, path_bytes - at);
 }
 
+void replay_path(const struct replay *replay, uint64_t ino, char *path, size_t path_bytes)
+{
+    set_path(replay, ino, false /* by_node */, path, path_bytes);
+}
+
 /* `node`: what has the name, or NULL. */
 static void set_place(struct replay *replay, const struct replay_name *name, uint64_t nodeid,
                       bool by_node, struct replay_place *out)
@@ -110,6 +116,21 @@ static void set_place(struct replay *replay, const struct replay_name *name, uin
     }
 }
 
+/* True if a program runs from the kinode that the worker will reach, or is just being started. */
+static bool is_running(const struct replay_op *op)
+{
+    const struct handle *handle = NULL;
+    DL_FOREACH2(op->node->handles, handle, next)
+    {
+        if (handle_executes(handle->flags) &&
+            (op->kinode != 0 ? handle->nodeid == op->kinode
+                             : kinode_is_current(kinode_find(op->node, handle->nodeid)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void replay_order_fill(struct replay *replay, const struct replay_op *op,
                        struct replay_order *order)
 {
@@ -117,7 +138,8 @@ void replay_order_fill(struct replay *replay, const struct replay_op *op,
     memset(order, 0, sizeof *order);
     order->what = op->what;
     order->device = replay->device;
-    set_place(replay, &op->at, op->what.nodeid, by_node, &order->at);
+    order->is_running = is_running(op);
+    set_place(replay, &op->at, op->kinode != 0 ? op->kinode : op->what.nodeid, by_node, &order->at);
     if (replay_has_two_places(op->what.kind)) {
         uint64_t other =
             op->what.kind == REPLAY_EXCHANGE && op->other != NULL

@@ -163,6 +163,7 @@ static void on_timer(uv_timer_t *timer)
 {
     struct replay *replay = timer->data;
     uint64_t now_ms = uv_now(replay->mount->loop);
+    replay_catch_up(replay);
     for (size_t i = 0; i < REPLAY_WORKERS; i++) {
         struct worker *worker = replay->worker[i];
         bool is_busy = worker != NULL && (worker->op != NULL || worker->greets);
@@ -207,7 +208,7 @@ static void give_up_all(struct replay *replay)
 {
     struct replay_op *op = NULL;
     while ((op = replay_next(replay)) != NULL) {
-        replay_op_drop(replay, op);
+        replay_op_drop(replay, op, "no_worker");
     }
 }
 

@@ -152,17 +152,19 @@ static int modify(int fd)
     return fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1);
 }
 
+/* Makes the events of a program that opens the file for writing. Of a running program it makes those that need no open. */
 static int do_write(int dir, const struct replay_order *order)
 {
-    /* What can be executed must not be busy for those who do. */
-    int fd = (order->what.mode & 0111u) != 0
+    enum replay_kind kind = order->what.kind;
+    int fd = order->is_running
                  ? -1
                  : checked(open_beneath(dir, order->at.name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK),
                            order->device, order->what.nodeid);
     if (fd < 0) {
-        return touch(dir, order, false /* both */);
+        return touch(dir, order, kind != REPLAY_WRITE /* both */);
     }
-    int result = modify(fd);
+    const struct timespec times[2] = {time_of(order->what.atime_ns), time_of(order->what.mtime_ns)};
+    int result = kind == REPLAY_WRITE ? modify(fd) : kind == REPLAY_TOUCH ? futimens(fd, times) : 0;
     int error = errno;
     (void)close(fd);
     errno = error;
@@ -221,6 +223,8 @@ static int do_in(int root, int dir, const struct replay_order *order)
     const char *name = order->at.name;
     switch (order->what.kind) {
     case REPLAY_WRITE:
+    case REPLAY_TOUCH:
+    case REPLAY_CLOSE:
         return do_write(dir, order);
     case REPLAY_ATTR:
         return touch(dir, order, true /* both */);

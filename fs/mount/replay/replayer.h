@@ -19,6 +19,8 @@ enum replay_kind {
     REPLAY_GREETING, /* looks up a name in the mount's own folder, by which the daemon knows who asks */
     REPLAY_WRITE,  /* MODIFY; with an open and a close where that is possible */
     REPLAY_ATTR,   /* ATTRIB */
+    REPLAY_TOUCH,  /* ATTRIB, between an open for writing and its close */
+    REPLAY_CLOSE,  /* such an open and close alone */
     REPLAY_CREATE, /* a regular file */
     REPLAY_NODE,   /* fifo, socket, device */
     REPLAY_DIR,
@@ -28,6 +30,13 @@ enum replay_kind {
     REPLAY_RENAME,
     REPLAY_EXCHANGE,
 };
+
+/* Whether the worker opens the file for writing. */
+static inline bool replay_opens(enum replay_kind kind)
+{
+    return kind == REPLAY_WRITE || kind == REPLAY_TOUCH || kind == REPLAY_CLOSE ||
+           kind == REPLAY_CREATE;
+}
 
 /* A place: a directory below the mount point, without a slash at either end, and a name in it. */
 struct replay_place {
@@ -50,7 +59,8 @@ struct replay_what {
 /* One operation, as it goes to a worker. */
 struct replay_order {
     struct replay_what what;
-    dev_t device; /* of the mount: what is found must lie on it */
+    dev_t device;    /* of the mount: what is found must lie on it */
+    bool is_running; /* the file must not be opened for writing: execve(2) would fail */
     struct replay_place at;
     struct replay_place to; /* RENAME, EXCHANGE */
 };

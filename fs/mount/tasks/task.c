@@ -26,6 +26,8 @@
  * the time that the client needs to take a write back. */
 #define DEADLINE_SLACK_MS 2500u
 
+#define PAUSE_MS 1u
+
 static void timer_wake(const struct mount *mount)
 {
     timer_start(mount->tasks->timer, INTERRUPT_GRACE_MS);
@@ -106,9 +108,18 @@ bool task_is_refused(fuse_req_t req, struct handle *handle)
     return is_dead;
 }
 
+static void end_pause(struct task *task)
+{
+    if (task->paused_previous != NULL) {
+        DL_DELETE2(task->mount->tasks->paused, task, paused_previous, paused_next);
+        task->paused_previous = NULL;
+    }
+}
+
 void task_end(struct task *task)
 {
     struct mount *mount = task->mount;
+    end_pause(task);
     CHECK(task->call == NULL && task->turn.list == NULL);
     CHECK(task->fetch.fetch == NULL && task->publish.publish == NULL);
     DL_DELETE2(mount->tasks->first, task, previous, next);
@@ -349,6 +360,30 @@ void task_barrier(struct task *task, void (*then)(struct task *task))
     task_call(task, REQUEST_SYNC(), barrier_answered);
 }
 
+/* ---- pauses ---- */
+
+void task_pause(struct task *task, void (*then)(struct task *task))
+{
+    task->then = then;
+    DL_APPEND2(task->mount->tasks->paused, task, paused_previous, paused_next);
+    timer_start(task->mount->tasks->pause_timer, PAUSE_MS);
+}
+
+static void on_pause_timer(void *arg)
+{
+    struct tasks *tasks = arg;
+    struct task *task = NULL;
+    size_t count = 0;
+    DL_COUNT2(tasks->paused, task, count, paused_next);
+    for (; count > 0 && (task = tasks->paused) != NULL; count--) { /* Each may pause again. */
+        end_pause(task);
+        task->then(task);
+    }
+    if (tasks->paused == NULL) {
+        timer_stop(tasks->pause_timer);
+    }
+}
+
 /* ---- fetch and publish ---- */
 
 static void fetch_done(struct fetch_waiter *waiter, enum err err)
@@ -539,12 +574,19 @@ void task_fail_all(struct mount *mount)
 enum err tasks_new(struct mount *mount)
 {
     mount->tasks = calloc(1, sizeof *mount->tasks);
-    return mount->tasks != NULL ? timer_new(mount->loop, on_timer, mount, &mount->tasks->timer)
-                                : ERR_MEMORY;
+    if (mount->tasks == NULL) {
+        return ERR_MEMORY;
+    }
+    enum err err = timer_new(mount->loop, on_timer, mount, &mount->tasks->timer);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return timer_new(mount->loop, on_pause_timer, mount->tasks, &mount->tasks->pause_timer);
 }
 
 void tasks_free(struct tasks *tasks)
 {
     timer_free(tasks->timer);
+    timer_free(tasks->pause_timer);
     free(tasks);
 }

@@ -58,8 +58,10 @@ struct task {
     void (*done)(struct task *task, enum err err); /* a fetch or publish */
     struct order_waiter turn;
     void (*reply)(struct task *task); /* its turn in the order of answers */
-    void (*then)(struct task *task);  /* a barrier, room.c, lock.c */
+    void (*then)(struct task *task);  /* a barrier, a pause, room.c, lock.c */
 
+    struct task *paused_previous; /* in mount->tasks->paused; NULL: it is not */
+    struct task *paused_next;
     uint64_t deadline_ms;    /* of a wait for a publish, or for a cancel of a ticket; 0: none */
     uint64_t signalled_ms;   /* when a signal came to the caller; 0: none */
     uint64_t interrupted_ms; /* when that is looked at next; 0: not at all */
@@ -85,6 +87,8 @@ struct task {
 struct tasks {
     struct task *first; /* requests of the kernel that wait */
     struct timer *timer;
+    struct task *paused;
+    struct timer *pause_timer;
     /* What this open file had of the session is lost (lease.h). Set by parts.c. */
     bool (*is_dead)(struct mount *mount, struct handle *handle);
 };
@@ -151,6 +155,9 @@ void task_look_up(struct task *task, uint64_t ino, const char *name, size_t name
 /* A read barrier: `then` comes when this replica has applied all that was committed when it was
  * asked; on errors the task fails. */
 void task_barrier(struct task *task, void (*then)(struct task *task));
+
+/* Calls `then` after a millisecond, for a task that waits a moment for other programs of this host. */
+void task_pause(struct task *task, void (*then)(struct task *task));
 
 /* Fetches the data of task->inode / waits for the publish of what it has now. */
 void task_fetch(struct task *task, void (*done)(struct task *task, enum err err));

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tells the tree that a new file stays empty for now. No program waits for that entry, and its failure harms nobody: readers
+ * give up by themselves.
+ */
+#include "fs/mount/files/unfinished.h"
+
+#include <utlist.h>
+
+#include "common/clock.h"
+#include "fs/mount/base/timer.h"
+
+#define FINISH_MS 1000u
+#define TICK_MS   100u
+
+/* The host that made an older file has died, or cannot reach the ensemble. This allows for clocks that differ. */
+#define ABANDONED_NS INT64_C(10000000000)
+
+static void finished(void *arg, enum err err, const Wire__Answer *answer)
+{
+    if (err == ERR_OK && answer->attr != NULL) {
+        (void)inode_take(arg, answer->attr, answer->grant, false /* make */);
+    }
+}
+
+static void finish(struct mount *mount, const struct handle *handle, bool closes)
+{
+    const struct inode *inode = handle->inode;
+    const struct call_options options = {.done = finished, .arg = mount};
+    enum err err = ERR_OK;
+    if (mount->client == NULL || inode->gone || inode->attr.mzxid != handle->opened_mzxid) {
+        return;
+    }
+    Wire__Request *request =
+        REQUEST_SETATTR(AT_INO(inode->ino), .finishes = true, .closes = closes);
+    request->identity = handle->caller != NULL ? &handle->caller->identity : NULL;
+    (void)client_call(mount->client, request, &options, &err);
+}
+
+static void on_timer(void *arg)
+{
+    struct mount *mount = arg;
+    struct handle *handle = NULL;
+    bool is_any_left = false;
+    DL_FOREACH2(mount->handles, handle, all_next)
+    {
+        if (handle->owes_finish && uv_now(mount->loop) - handle->opened_ms >= FINISH_MS) {
+            handle->owes_finish = false;
+            finish(mount, handle, false /* closes */);
+        }
+        is_any_left = is_any_left || handle->owes_finish;
+    }
+    if (!is_any_left) {
+        timer_stop(mount->finish_timer);
+    }
+}
+
+void unfinished_made(struct mount *mount, struct handle *handle)
+{
+    if (handle->inode->attr.unfinished) {
+        handle->owes_finish = true;
+        handle->owes_close = true;
+        timer_start(mount->finish_timer, TICK_MS);
+    }
+}
+
+void unfinished_locked(struct mount *mount, struct handle *handle)
+{
+    if (handle->owes_finish) {
+        finish(mount, handle, false /* closes */);
+    }
+    handle->owes_finish = false;
+    handle->owes_close = false; /* It is a lock file, which is not worth another entry. */
+}
+
+void unfinished_closed(struct mount *mount, struct handle *handle)
+{
+    if (handle->owes_close && handle->inode->publish == NULL && handle->owned == NULL) {
+        finish(mount, handle, true /* closes */);
+    }
+}
+
+bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode)
+{
+    if (!inode->attr.unfinished || !inode->promised || inode->gone || mount->events_missing ||
+        clock_realtime_ns() - inode->attr.birth_ns > ABANDONED_NS) {
+        return false;
+    }
+    const struct handle *handle = inode->handles;
+    while (handle != NULL && !handle_may_change(handle->flags)) {
+        handle = handle->next;
+    }
+    return handle == NULL && inode->publish == NULL;
+}
+
+enum err unfinished_new(struct mount *mount)
+{
+    return timer_new(mount->loop, on_timer, mount, &mount->finish_timer);
+}
+
+void unfinished_free(struct mount *mount)
+{
+    timer_free(mount->finish_timer);
+}

@@ -1,0 +1,273 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Fixes, extends and ends the versions of kinodes.
+ *
+ * Invariant 1: a kinode has a version exactly while it has readers, and then it has no writers.
+ * Invariant 2: the handover has length and hash of each version, so that the next program can tell whether the file
+ * still begins with it.
+ * Invariant 3: the kernel may cache the attributes of a version only when it surely has its length. It ignores attributes
+ * that an invalidation overtakes, and then reads with the length that it had. Attributes that are not cached need no
+ * invalidation. The kernel has the length when a reader has asked for it, and then comes again or closes the file.
+ */
+#include "fs/mount/files/version.h"
+
+#include <string.h>
+
+#include <utlist.h>
+
+#include "common/check.h"
+#include "fs/mount/files/publish.h"
+#include "fs/mount/kernel/order.h"
+#include "fs/mount/nodes/content.h"
+#include "fs/mount/nodes/overlay.h"
+
+/* Takes the reference. `is_newest`: the content has all changes of this host. */
+static void set_content(struct mount *mount, const struct inode *inode, struct kinode *kinode,
+                        struct content *content, bool is_newest)
+{
+    struct publish_view view = {.mtime_ns = inode->attr.mtime_ns, .ctime_ns = inode->attr.ctime_ns};
+    if (is_newest) {
+        publish_view(inode, &view);
+    }
+    content_unref(kinode->version.content);
+    kinode->version.content = content;
+    kinode->contents++;
+    kinode->version.state = is_newest ? VERSION_CURRENT : VERSION_OLD;
+    kinode->version.mtime_ns = view.mtime_ns;
+    kinode->version.ctime_ns = view.ctime_ns;
+    *handover_version_of(mount->handover, kinode->record) = (struct handover_version){
+        .bytes = content->len, .hash = content_hash(content, content->len)};
+}
+
+static void invalidate(struct mount *mount, const struct inode *inode, const struct kinode *kinode)
+{
+    if (kinode_is_held(inode, kinode)) {
+        order_inode(mount, kinode->nodeid, false /* attr_only */);
+    }
+}
+
+static enum err begin(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                      uint64_t began_ns)
+{
+    bool is_newest =
+        !publish_is_only_emptied(inode) && publish_replaces_since_ns(inode) <= began_ns;
+    struct content *content = is_newest ? publish_content(inode) : publish_replaced_content(inode);
+    if (content == NULL) {
+        return ERR_MEMORY;
+    }
+    set_content(mount, inode, kinode, content, is_newest);
+    kinode->version.bytes = content->len;
+    if (kinode->is_outdated || !is_newest) {
+        kinode->is_outdated = true;
+        kinode->has_cached_attr = false;
+        invalidate(mount, inode, kinode);
+    }
+    if (!is_newest && inode->named == kinode->nodeid) {
+        kinode_drop_other_names(mount, inode, NULL);
+    }
+    return ERR_OK;
+}
+
+static void finish(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    if (kinode_is_current(kinode)) {
+        inode->pages = true;
+    } else {
+        kinode->is_outdated = true;
+        invalidate(mount, inode, kinode);
+    }
+    content_unref(kinode->version.content);
+    kinode->version = (struct version){.state = VERSION_NONE};
+    *handover_version_of(mount->handover, kinode->record) = (struct handover_version){0};
+}
+
+static void count(struct handle *handle, struct kinode *kinode, bool keeps_version)
+{
+    handle->nodeid = kinode->nodeid;
+    handle->keeps_version = keeps_version;
+    kinode->opens++;
+    kinode->readers += keeps_version ? 1 : 0;
+    kinode->writers += handle_may_change(handle->flags) ? 1 : 0;
+    kinode->reserved_until_ms = 0;
+}
+
+enum err version_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
+                      uint64_t began_ns)
+{
+    struct inode *inode = handle->inode;
+    bool is_writer = handle_may_change(handle->flags);
+    bool keeps_version = !is_writer && kinode->writers == 0 &&
+                         !kinode_is_temporary(kinode->nodeid) && !overlay_has(mount, inode);
+    if (!keeps_version) {
+        version_end(mount, inode, kinode);
+    } else if (kinode->version.state == VERSION_NONE) {
+        enum err err = begin(mount, inode, kinode, began_ns);
+        if (err != ERR_OK) {
+            return err;
+        }
+    }
+    if (is_writer) {
+        kinode_drop_other_names(mount, inode, kinode);
+        inode->written_nodeid = kinode->nodeid;
+    }
+    count(handle, kinode, keeps_version);
+    return ERR_OK;
+}
+
+void version_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode)
+{
+    const struct handover_version *record = handover_version_of(mount->handover, kinode->record);
+    bool keeps_version = record->hash != 0 && !handle_may_change(handle->flags);
+    if (keeps_version) {
+        kinode->version = (struct version){.state = VERSION_UNCHECKED,
+                                           .bytes = record->bytes,
+                                           .mtime_ns = handle->inode->attr.mtime_ns,
+                                           .ctime_ns = handle->inode->attr.ctime_ns};
+    }
+    count(handle, kinode, keeps_version);
+}
+
+static void note_reader_came_again(struct kinode *kinode, const struct handle *handle)
+{
+    if (handle->keeps_version && handle->contents_asked == kinode->contents) {
+        kinode->is_outdated = false;
+    }
+}
+
+void version_close(struct mount *mount, struct handle *handle)
+{
+    struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
+    if (kinode != NULL) {
+        note_reader_came_again(kinode, handle);
+        version_leave(mount, handle);
+        kinode->opens--;
+        kinode->writers -= handle_may_change(handle->flags) ? 1 : 0;
+        kinode_free_if_unused(mount, handle->inode, kinode);
+    }
+}
+
+void version_leave(struct mount *mount, struct handle *handle)
+{
+    if (!handle->keeps_version) {
+        return;
+    }
+    struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
+    CHECK(kinode != NULL && kinode->readers > 0);
+    handle->keeps_version = false;
+    if (--kinode->readers == 0) {
+        finish(mount, handle->inode, kinode);
+    }
+}
+
+void version_end(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    for (struct handle *handle = inode->handles; handle != NULL && kinode->readers > 0;
+         handle = handle->next) {
+        if (handle->nodeid == kinode->nodeid) {
+            version_leave(mount, handle);
+        }
+    }
+}
+
+bool version_may_grow(const struct inode *inode, const struct kinode *kinode)
+{
+    const struct version *version = &kinode->version;
+    if (version->state != VERSION_UNCHECKED || publish_is_being_replaced(inode)) {
+        return false;
+    }
+    return version->content == NULL ? publish_length(inode) >= version->bytes
+                                    : publish_length(inode) > version->content->len;
+}
+
+static bool continues(const struct mount *mount, const struct kinode *kinode,
+                      struct content *newest)
+{
+    const struct content *content = kinode->version.content;
+    if (content == NULL) {
+        const struct handover_version *record =
+            handover_version_of(mount->handover, kinode->record);
+        return newest->len >= record->bytes && content_hash(newest, record->bytes) == record->hash;
+    }
+    return newest == content ||
+           (newest->len >= content->len && memcmp(newest->data, content->data, content->len) == 0);
+}
+
+/* Takes the reference. */
+static void take_newest(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                        struct content *newest, bool is_other)
+{
+    set_content(mount, inode, kinode, newest, true /* is_newest */);
+    if (newest->len > kinode->version.bytes) {
+        /* The last page ends with zeros, which a reader would get if it saw the new length first. */
+        order_longer(mount, kinode->nodeid, newest->len, newest->data[newest->len - 1]);
+    } else if (is_other) {
+        kinode->version.bytes = newest->len;
+        kinode->is_outdated = true;
+        invalidate(mount, inode, kinode);
+    }
+}
+
+void version_check(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    if (kinode->version.state != VERSION_UNCHECKED || publish_is_being_replaced(inode)) {
+        return;
+    }
+    struct content *newest = publish_content(inode);
+    if (newest == NULL) {
+        return; /* The next look tries again. */
+    }
+    if (continues(mount, kinode, newest)) {
+        take_newest(mount, inode, kinode, newest, false /* is_other */);
+    } else {
+        kinode->version.state = VERSION_OLD;
+        content_unref(newest);
+    }
+}
+
+void version_replace(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    struct content *newest = kinode->readers > 0 ? publish_content(inode) : NULL;
+    if (newest != NULL) {
+        take_newest(mount, inode, kinode, newest, true /* is_other */);
+    }
+}
+
+bool version_is_growing(const struct mount *mount, struct kinode *kinode)
+{
+    struct version *version = &kinode->version;
+    if (version->content == NULL || version->bytes == version->content->len) {
+        return false;
+    }
+    if (order_inode_waits(mount, kinode->nodeid)) {
+        return true;
+    }
+    version->bytes = version->content->len;
+    return false;
+}
+
+void version_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
+                          pid_t tid)
+{
+    if (!kinode->is_outdated || kinode->readers == 0) {
+        return;
+    }
+    handle = handle != NULL ? handle : handle_find_reader(inode, kinode->nodeid, tid);
+    if (handle != NULL) {
+        note_reader_came_again(kinode, handle);
+        handle->contents_asked = kinode->contents;
+    }
+}
+
+bool version_is_any_old(const struct mount *mount)
+{
+    const struct handle *handle = NULL;
+    DL_FOREACH2(mount->handles, handle, all_next)
+    {
+        const struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
+        if (handle->keeps_version && kinode->version.content != NULL &&
+            kinode->version.state != VERSION_CURRENT) {
+            return true;
+        }
+    }
+    return false;
+}

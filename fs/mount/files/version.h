@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The versions that readers keep (docs/filesystem.md, "Reading").
+ *
+ * The first reader of a kinode fixes its content, and it stays until the last reader has left. A version only grows,
+ * if the file has become a longer one with the same beginning: then `tail -f` goes on, and nobody sees a mixture.
+ *
+ * Open files that write or have asked for a lock follow the file instead: they see every change. So does `tail -f` once it
+ * has read all of a version that has ended.
+ */
+#ifndef QUORUMFS_FILES_VERSION_H
+#define QUORUMFS_FILES_VERSION_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "fs/mount/files/handle.h"
+#include "fs/mount/nodes/kinode.h"
+
+/* Counts a new open file at its kinode. A reader joins the version of the kinode or begins one, for which the committed
+ * content must be there. It does not see new content that was begun after `began_ns` (CLOCK_MONOTONIC), nor a file that
+ * was only emptied. A reader follows the file if a writer has the kinode open. ERR_MEMORY. */
+enum err version_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
+                      uint64_t began_ns);
+/* The same for an open file of an earlier program. Its version has no content until version_check finds it. */
+void version_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode);
+void version_close(struct mount *mount, struct handle *handle);
+
+/* This open file follows the file from now on. Other readers of its kinode keep their version. */
+void version_leave(struct mount *mount, struct handle *handle);
+/* All readers of the kinode follow the file from now on. */
+void version_end(struct mount *mount, struct inode *inode, struct kinode *kinode);
+
+/* True if the content of the file could continue the version, so that version_check is worth fetching it. */
+bool version_may_grow(const struct inode *inode, const struct kinode *kinode);
+/* Compares an unchecked version with the file, of which the committed content must be there. If the version grows, the
+ * kernel is told to drop its pages. */
+void version_check(struct mount *mount, struct inode *inode, struct kinode *kinode);
+/* The version becomes the content of the file, whatever that is. The committed content must be there. */
+void version_replace(struct mount *mount, struct inode *inode, struct kinode *kinode);
+/* True while the version has more bytes than it may show, as the kernel has not dropped its pages yet. */
+bool version_is_growing(const struct mount *mount, struct kinode *kinode);
+
+/* This thread asks for the attributes of the kinode, through this open file or none (NULL). */
+void version_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
+                          pid_t tid);
+
+/* True if a program reads a version that the next mount program could not find in the tree. */
+bool version_is_any_old(const struct mount *mount);
+
+#endif

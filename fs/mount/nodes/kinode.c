@@ -1,0 +1,415 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Counts the kinodes of each file, chooses the one that a name leads to, and invalidates them.
+ *
+ * Invariant 1: inode->nlookup[FACE_FILE] counts the lookups of all kinodes. Each further kinode counts its own too, so
+ * the rest belongs to slot 0.
+ * Invariant 2: names that the kernel has cached lead to inode->named, and that kinode is current.
+ * Invariant 3: a kinode with a version is invalidated only if the kernel has cached its attributes (files/version.c,
+ * invariant 3).
+ */
+#include "fs/mount/nodes/kinode.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <utlist.h>
+
+#include "common/check.h"
+#include "fs/mount/kernel/order.h"
+#include "fs/mount/nodes/content.h"
+#include "fs/mount/nodes/inode.h"
+#include "fs/mount/nodes/overlay.h"
+
+#define TEMPORARY_BIT (1ull << 62)
+
+/* The time between the LOOKUP and the OPEN of one open(2) on a busy machine. */
+#define RESERVED_MS 1000u
+
+/* The fields of handover_node.nlookup in the record of a further kinode. */
+enum {
+    RECORD_NLOOKUP,
+    RECORD_INO
+};
+
+/* The file that a temporary nodeid belongs to since it has a name. */
+struct renumbered {
+    UT_hash_handle hh;
+    uint64_t nodeid;
+    uint64_t ino;
+};
+
+/* ---- nodeids ---- */
+
+uint64_t kinode_temporary_nodeid(struct mount *mount)
+{
+    return TEMPORARY_BIT | ++mount->handover->head->nodeids << 1;
+}
+
+bool kinode_is_temporary(uint64_t nodeid)
+{
+    return (nodeid & TEMPORARY_BIT) != 0;
+}
+
+static struct renumbered *renumbered_find(const struct mount *mount, uint64_t nodeid)
+{
+    struct renumbered *renumbered = NULL;
+    HASH_FIND(hh, mount->renumbered, &nodeid, sizeof nodeid, renumbered);
+    return renumbered;
+}
+
+static enum err renumbered_add(struct mount *mount, uint64_t nodeid, uint64_t ino)
+{
+    struct renumbered *renumbered = calloc(1, sizeof *renumbered);
+    if (renumbered == NULL) {
+        return ERR_MEMORY;
+    }
+    renumbered->nodeid = nodeid;
+    renumbered->ino = ino;
+    HASH_ADD(hh, mount->renumbered, nodeid, sizeof renumbered->nodeid, renumbered);
+    if (renumbered->hh.tbl == NULL) {
+        free(renumbered);
+        return ERR_MEMORY;
+    }
+    return ERR_OK;
+}
+
+uint64_t kinode_ino(const struct mount *mount, uint64_t nodeid)
+{
+    if (!kinode_is_temporary(nodeid)) {
+        return (nodeid & ~NODEID_SLOT_BITS) >> 1;
+    }
+    const struct renumbered *renumbered = renumbered_find(mount, nodeid);
+    return renumbered != NULL ? renumbered->ino : nodeid >> 1;
+}
+
+/* ---- the kinodes of a file ---- */
+
+/* NULL: no memory. */
+static struct kinode *kinode_new(struct inode *inode, struct handover_node *record)
+{
+    struct kinode *kinode = calloc(1, sizeof *kinode);
+    if (kinode == NULL) {
+        return NULL;
+    }
+    kinode->nodeid = record->ino << 1;
+    kinode->record = record;
+    struct kinode *before = &inode->kinode;
+    while (before->next != NULL && before->next->nodeid < kinode->nodeid) {
+        before = before->next;
+    }
+    kinode->next = before->next;
+    before->next = kinode;
+    return kinode;
+}
+
+/* A further kinode with a new record. NULL: no memory. */
+static struct kinode *kinode_record(struct mount *mount, struct inode *inode, uint64_t nodeid)
+{
+    struct handover_node *record = handover_node_new(mount->handover, nodeid >> 1);
+    if (record == NULL) {
+        return NULL;
+    }
+    record->nlookup[RECORD_INO] = inode->ino;
+    struct kinode *kinode = kinode_new(inode, record);
+    if (kinode == NULL) {
+        handover_node_free(mount->handover, record);
+    }
+    return kinode;
+}
+
+static void kinode_free(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    struct renumbered *renumbered = renumbered_find(mount, kinode->nodeid);
+    if (renumbered != NULL) {
+        HASH_DEL(mount->renumbered, renumbered);
+        free(renumbered);
+    }
+    LL_DELETE(inode->kinode.next, kinode);
+    handover_node_free(mount->handover, kinode->record);
+    content_unref(kinode->version.content);
+    free(kinode);
+}
+
+struct kinode *kinode_find(struct inode *inode, uint64_t nodeid)
+{
+    struct kinode *kinode = &inode->kinode;
+    while (kinode != NULL && kinode->nodeid != nodeid) {
+        kinode = kinode->next;
+    }
+    return kinode;
+}
+
+struct kinode *kinode_add(struct mount *mount, struct inode *inode, uint64_t nodeid)
+{
+    struct kinode *kinode = kinode_find(inode, nodeid);
+    return kinode != NULL ? kinode : kinode_record(mount, inode, nodeid);
+}
+
+bool kinode_is_current(const struct kinode *kinode)
+{
+    const struct version *version = &kinode->version;
+    return version->state == VERSION_NONE ||
+           (version->state == VERSION_CURRENT && version->bytes == version->content->len);
+}
+
+bool kinode_suits(const struct mount *mount, const struct kinode *kinode, enum purpose purpose)
+{
+    bool is_taken =
+        kinode->reserved_for != purpose && uv_now(mount->loop) < kinode->reserved_until_ms;
+    switch (purpose) {
+    case FOR_ANYTHING:
+        break;
+    case FOR_READING:
+        return !is_taken && kinode->opens == kinode->readers &&
+               (kinode->opens == 0 || kinode->version.state == VERSION_CURRENT);
+    case FOR_WRITING:
+        return !is_taken && kinode->version.state == VERSION_NONE;
+    }
+    return kinode_is_current(kinode);
+}
+
+/* The kinode through which programs write the file by its name, or NULL. */
+static struct kinode *kinode_of_writers(struct inode *inode)
+{
+    struct kinode *kinode = &inode->kinode;
+    while (kinode != NULL && (kinode->writers == 0 || kinode_is_temporary(kinode->nodeid))) {
+        kinode = kinode->next;
+    }
+    return kinode;
+}
+
+static struct kinode *choose(struct mount *mount, struct inode *inode, enum purpose purpose)
+{
+    struct kinode *kinode = purpose != FOR_READING ? kinode_of_writers(inode) : NULL;
+    if (kinode != NULL) {
+        return kinode;
+    }
+    kinode = kinode_find(inode, inode->named);
+    if (kinode != NULL && kinode_suits(mount, kinode, purpose)) {
+        return kinode;
+    }
+    /* A held one comes first: watches are on it. */
+    uint64_t free_nodeid = inode->kinode.nodeid;
+    for (kinode = &inode->kinode; kinode != NULL && !kinode_is_temporary(kinode->nodeid);
+         kinode = kinode->next) {
+        bool suits = kinode_suits(mount, kinode, purpose);
+        if (suits && kinode_is_held(inode, kinode)) {
+            return kinode;
+        }
+        free_nodeid += kinode->nodeid == free_nodeid && !suits ? NODEID_SLOT_ONE : 0;
+    }
+    kinode = kinode_is_temporary(free_nodeid) ? NULL : kinode_add(mount, inode, free_nodeid);
+    return kinode != NULL ? kinode : &inode->kinode;
+}
+
+struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purpose purpose)
+{
+    purpose = overlay_has(mount, inode) ? FOR_ANYTHING : purpose;
+    struct kinode *kinode = choose(mount, inode, purpose);
+    if (purpose != FOR_ANYTHING) {
+        kinode->reserved_for = purpose;
+        kinode->reserved_until_ms = uv_now(mount->loop) + RESERVED_MS;
+    }
+    return kinode;
+}
+
+bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode)
+{
+    if (inode->attr.links > 1) { /* The kernel replaces only the name that it asks for. */
+        kinode_drop_other_names(mount, inode, kinode);
+    }
+    const struct kinode *writers = kinode_of_writers(inode);
+    bool is_cached = kinode_is_current(kinode) && (writers == NULL || writers == kinode);
+    inode->named = is_cached ? kinode->nodeid : 0;
+    return is_cached;
+}
+
+void kinode_drop_other_names(struct mount *mount, struct inode *inode, const struct kinode *kinode)
+{
+    if (inode->named == 0 || (kinode != NULL && inode->named == kinode->nodeid)) {
+        return;
+    }
+    inode->named = 0;
+    if (inode_is_data(inode, FACE_FILE)) {
+        order_name(mount, inode_nodeid(mount, inode->ino, FACE_DIR), DATA_NAME,
+                   sizeof DATA_NAME - 1);
+    } else if (inode->name != NULL && inode->attr.links <= 1) {
+        order_name(mount, inode_nodeid(mount, inode->attr.parent, FACE_DIR), inode->name,
+                   strlen(inode->name));
+    } else {
+        order_epoch(mount);
+    }
+}
+
+static uint64_t nlookup_of(const struct inode *inode, const struct kinode *kinode)
+{
+    if (kinode != &inode->kinode) {
+        return kinode->record->nlookup[RECORD_NLOOKUP];
+    }
+    uint64_t further = 0;
+    for (kinode = kinode->next; kinode != NULL; kinode = kinode->next) {
+        further += kinode->record->nlookup[RECORD_NLOOKUP];
+    }
+    return inode->nlookup[FACE_FILE] > further ? inode->nlookup[FACE_FILE] - further : 0;
+}
+
+bool kinode_is_held(const struct inode *inode, const struct kinode *kinode)
+{
+    return nlookup_of(inode, kinode) > 0;
+}
+
+void kinode_hold(struct inode *inode, struct kinode *kinode)
+{
+    kinode->is_outdated = kinode->is_outdated && kinode_is_held(inode, kinode);
+    inode->nlookup[FACE_FILE]++;
+    if (kinode != &inode->kinode) {
+        kinode->record->nlookup[RECORD_NLOOKUP]++;
+    }
+}
+
+void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kinode, uint64_t count)
+{
+    uint64_t nlookup = nlookup_of(inode, kinode);
+    /* A program that was killed, or one of an older release, may have handed over too small a count. */
+    count = count < nlookup ? count : nlookup;
+    if (kinode != &inode->kinode) {
+        kinode->record->nlookup[RECORD_NLOOKUP] -= count;
+    }
+    inode->nlookup[FACE_FILE] -= count;
+    if (count == nlookup) {
+        inode->named = inode->named == kinode->nodeid ? 0 : inode->named;
+        order_forgotten(mount, kinode->nodeid);
+        kinode_free_if_unused(mount, inode, kinode);
+    }
+}
+
+void kinode_free_if_unused(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    bool is_reserved = uv_now(mount->loop) < kinode->reserved_until_ms;
+    if (kinode != &inode->kinode && kinode->opens == 0 && !kinode_is_held(inode, kinode) &&
+        !is_reserved) {
+        kinode_free(mount, inode, kinode);
+    }
+}
+
+/* ---- changes ---- */
+
+static void invalidate_attr(struct mount *mount, const struct inode *inode, struct kinode *kinode)
+{
+    bool is_needed = kinode->has_cached_attr || kinode->version.state == VERSION_NONE;
+    if (is_needed && kinode_is_held(inode, kinode)) {
+        order_inode(mount, kinode->nodeid, true /* attr_only */);
+    }
+    kinode->has_cached_attr = false;
+}
+
+void kinodes_outdate(struct mount *mount, struct inode *inode)
+{
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        if (kinode->version.state == VERSION_NONE) {
+            kinode->is_outdated = true;
+            continue;
+        }
+        kinode->version.state = VERSION_UNCHECKED;
+        invalidate_attr(mount, inode, kinode);
+        if (inode->named == kinode->nodeid) {
+            kinode_drop_other_names(mount, inode, NULL);
+        }
+    }
+}
+
+void kinodes_note_write(struct mount *mount, struct inode *inode)
+{
+    /* The kernel knows of a write through the only kinode. It drops the pages of others when it sees the new mtime. */
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        bool is_told = inode->kinode.next == NULL && kinode->version.state == VERSION_NONE;
+        if (kinode->has_cached_attr && !is_told) {
+            order_attr_now(mount, kinode->nodeid);
+            kinode->has_cached_attr = false;
+        }
+    }
+    kinodes_outdate(mount, inode);
+}
+
+void kinodes_invalidate_attr(struct mount *mount, struct inode *inode)
+{
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        invalidate_attr(mount, inode, kinode);
+    }
+}
+
+void kinodes_invalidate_pages(struct mount *mount, struct inode *inode)
+{
+    inode->pages = false;
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        if (kinode->version.state == VERSION_NONE && kinode_is_held(inode, kinode)) {
+            order_inode(mount, kinode->nodeid, false /* attr_only */);
+        }
+    }
+}
+
+bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode *inode)
+{
+    const struct kinode *kinode = &inode->kinode;
+    while (kinode != NULL && !order_inode_waits(mount, kinode->nodeid)) {
+        kinode = kinode->next;
+    }
+    return kinode != NULL;
+}
+
+/* ---- the life of an inode ---- */
+
+void kinodes_init(struct inode *inode)
+{
+    inode->kinode = (struct kinode){.nodeid = inode->ino << 1, .record = inode->record};
+}
+
+void kinodes_done(struct mount *mount, struct inode *inode)
+{
+    while (inode->kinode.next != NULL) {
+        kinode_free(mount, inode, inode->kinode.next);
+    }
+    content_unref(inode->kinode.version.content);
+}
+
+enum err kinodes_renumber(struct mount *mount, struct inode *inode, uint64_t ino)
+{
+    const struct kinode first = inode->kinode;
+    CHECK(first.next == NULL && first.version.state == VERSION_NONE);
+    struct kinode *kinode = kinode_record(mount, inode, first.nodeid);
+    if (kinode == NULL) {
+        return ERR_MEMORY;
+    }
+    if (renumbered_add(mount, first.nodeid, ino) != ERR_OK) {
+        kinode_free(mount, inode, kinode);
+        return ERR_MEMORY;
+    }
+    struct handover_node *record = kinode->record;
+    record->nlookup[RECORD_NLOOKUP] = inode->nlookup[FACE_FILE];
+    record->nlookup[RECORD_INO] = ino;
+    *kinode = first;
+    kinode->record = record;
+    inode->kinode = (struct kinode){.next = kinode, .nodeid = ino << 1, .record = inode->record};
+    return ERR_OK;
+}
+
+bool kinode_is_record(const struct handover_node *record)
+{
+    return record->ino << 1 >= NODEID_SLOT_ONE && record->nlookup[RECORD_INO] != 0;
+}
+
+uint64_t kinode_record_ino(const struct handover_node *record)
+{
+    return record->nlookup[RECORD_INO];
+}
+
+enum err kinode_adopt(struct mount *mount, struct inode *inode, struct handover_node *record)
+{
+    const struct kinode *kinode = kinode_new(inode, record);
+    if (kinode == NULL) {
+        return ERR_MEMORY;
+    }
+    return kinode_is_temporary(kinode->nodeid) ? renumbered_add(mount, kinode->nodeid, inode->ino)
+                                               : ERR_OK;
+}

@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Kinodes: the inodes that the kernel has for one file.
+ *
+ * The kernel keeps one length and one set of pages for each of its inodes. So programs that must see different contents
+ * of a file use different kinodes, which all show the same st_ino. A kinode keeps one version while programs read it
+ * (files/version.h). Any other kinode shows the file as it is now, and changes in place.
+ *
+ * The nodeid of a kinode is made by arithmetic, so every host and every later program understands it:
+ *
+ *     bit 63         62            61 .. 46   45 .. 1   0
+ *     OWN_NODEID     temporary     slot       ino       face
+ *
+ * Most files only ever use slot 0. A file without a name has a temporary nodeid, which it keeps as a further kinode when
+ * it gets a name.
+ */
+#ifndef QUORUMFS_KINODE_H
+#define QUORUMFS_KINODE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "fs/mount/base/handover.h"
+#include "fs/mount/base/mount.h"
+
+struct content;
+struct inode;
+
+/* The reason for which a program looks up a name, if that is known (tasks/retry.h). */
+enum purpose {
+    FOR_ANYTHING,
+    FOR_READING,
+    FOR_WRITING,
+};
+
+/*              first reader              file changes                new content is no extension
+ *     NONE ------------------> CURRENT ----------------> UNCHECKED ------------------------------> OLD
+ *                                 ^                        |   ^                                    |
+ *                                 +--- new content extends +   +----------- file changes -----------+
+ *
+ * Every state leads to NONE when the last reader leaves. */
+enum version_state {
+    VERSION_NONE,
+    VERSION_CURRENT,
+    VERSION_UNCHECKED,
+    VERSION_OLD,
+};
+
+struct version {
+    enum version_state state;
+    struct content *content; /* one reference; NULL: an earlier program had it */
+    uint64_t bytes; /* as shown; less than the content while the kernel has the old last page */
+    int64_t mtime_ns;
+    int64_t ctime_ns;
+    pid_t reader_tid; /* the last thread that was found to be no NFS server */
+};
+
+struct kinode {
+    struct kinode *next; /* of the same file, by ascending nodeid */
+    uint64_t nodeid;
+    struct handover_node *record; /* that of the inode for slot 0 */
+    uint32_t opens;
+    uint32_t readers; /* of the opens, those that keep the version */
+    uint32_t writers;
+    struct version version;
+    enum purpose reserved_for; /* by an open(2) that has looked it up and will come next */
+    uint64_t reserved_until_ms;
+    bool
+        has_cached_attr; /* the kernel was allowed to keep attributes since they were last invalidated */
+    bool is_outdated;  /* the kernel may have the length or pages of an earlier content */
+    uint64_t contents; /* counts those that its versions have had */
+};
+
+/* ---- nodeids ---- */
+
+/* A nodeid for a file without a name; none is given twice, not even by the next program. */
+uint64_t kinode_temporary_nodeid(struct mount *mount);
+bool kinode_is_temporary(uint64_t nodeid);
+/* The ino of the node that a nodeid of the tree belongs to. */
+uint64_t kinode_ino(const struct mount *mount, uint64_t nodeid);
+
+/* ---- the kinodes of a file ---- */
+
+/* NULL: the file has no such kinode. */
+struct kinode *kinode_find(struct inode *inode, uint64_t nodeid);
+/* Finds it, or adds it. NULL: no memory. */
+struct kinode *kinode_add(struct mount *mount, struct inode *inode, uint64_t nodeid);
+
+/* True if a program can use it for this purpose, and disturbs no other program by that. */
+bool kinode_suits(const struct mount *mount, const struct kinode *kinode, enum purpose purpose);
+/* A kinode that suits the purpose, a new one if necessary. Without memory it is that of slot 0. */
+struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purpose purpose);
+/* A name is about to lead to this kinode. False: the kernel must not cache that name. */
+bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode);
+/* Makes the kernel look up the names of the file again, unless they lead to this kinode (or NULL). */
+void kinode_drop_other_names(struct mount *mount, struct inode *inode, const struct kinode *kinode);
+
+/* The kernel holds it once more, or `count` times less. kinode_forget may free it. */
+void kinode_hold(struct inode *inode, struct kinode *kinode);
+void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kinode, uint64_t count);
+bool kinode_is_held(const struct inode *inode, const struct kinode *kinode);
+/* Frees it if the kernel does not hold it and no program has it open. */
+void kinode_free_if_unused(struct mount *mount, struct inode *inode, struct kinode *kinode);
+
+/* True if it has no version, or one that is the whole content of the file. */
+bool kinode_is_current(const struct kinode *kinode);
+
+/* ---- changes ---- */
+
+/* The data of the file has changed. Versions stay, but names do not lead to them any more. */
+void kinodes_outdate(struct mount *mount, struct inode *inode);
+/* The same for a write of this host that is not published. All kinodes show it when this returns. */
+void kinodes_note_write(struct mount *mount, struct inode *inode);
+
+/* Invalidates the attributes of all kinodes, or attributes and pages of those without a version. */
+void kinodes_invalidate_attr(struct mount *mount, struct inode *inode);
+void kinodes_invalidate_pages(struct mount *mount, struct inode *inode);
+/* True if an invalidation of one of them has not taken effect yet. */
+bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode *inode);
+
+/* ---- the life of an inode ---- */
+
+void kinodes_init(struct inode *inode);
+void kinodes_done(struct mount *mount, struct inode *inode);
+
+/* A file without a name is about to become the node `ino`; its kinode stays as a further one. ERR_MEMORY. */
+enum err kinodes_renumber(struct mount *mount, struct inode *inode, uint64_t ino);
+
+/* True if the record is that of a further kinode. Its file is kinode_record_ino(). */
+bool kinode_is_record(const struct handover_node *record);
+uint64_t kinode_record_ino(const struct handover_node *record);
+/* Takes over a further kinode from an earlier program. ERR_MEMORY. */
+enum err kinode_adopt(struct mount *mount, struct inode *inode, struct handover_node *record);
+
+#endif

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Marks the layers of overlays. The marks are in the handover, so they last as long as the kernel holds the directories.
+ */
+#include "fs/mount/nodes/overlay.h"
+
+#include "common/limits.h"
+#include "fs/mount/kernel/order.h"
+
+/* Known names can lead in a circle while only some renames of directories are known. */
+#define STEPS_MAX (PATH_BYTES_MAX / 2u)
+
+void overlay_add_layer(struct mount *mount, struct inode *dir)
+{
+    dir->record->is_layer = 1;
+    mount->handover->head->has_layers = 1;
+    order_stop_caching_names(mount);
+}
+
+bool overlay_has(struct mount *mount, const struct inode *inode)
+{
+    if (mount->handover->head->has_layers == 0) {
+        return false;
+    }
+    for (unsigned steps = 0; inode != NULL && steps < STEPS_MAX; steps++) {
+        if (inode->record->is_layer != 0) {
+            return true;
+        }
+        inode = inode_parent(mount, inode);
+    }
+    return false;
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Directories of the tree that are layers of an overlay filesystem.
+ *
+ * An overlay keeps the names that it has looked up for good, and gives ESTALE for ever if one of them becomes invalid or
+ * leads to another kinode. So a mount with a layer sends no epoch, and each file below a layer has only one kinode.
+ */
+#ifndef QUORUMFS_MOUNT_OVERLAY_H
+#define QUORUMFS_MOUNT_OVERLAY_H
+
+#include <stdbool.h>
+
+#include "fs/mount/nodes/inode.h"
+
+/* An overlay is being mounted with this directory as a layer. */
+void overlay_add_layer(struct mount *mount, struct inode *dir);
+
+/* True if the node lies in a layer. */
+bool overlay_has(struct mount *mount, const struct inode *inode);
+
+#endif

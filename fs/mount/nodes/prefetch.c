@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Lists directories ahead of lookups, and keeps their children known for a while. The promises that come with each page
+ * cover its names and attributes, as for any listing.
+ */
+#include "fs/mount/nodes/prefetch.h"
+
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "common/limits.h"
+#include "fs/mount/base/caller.h"
+#include "fs/mount/base/timer.h"
+#include "fs/mount/nodes/names.h"
+
+#define PAGE_BYTES (64u * KIB)
+
+/* So many misses, each within MISS_MS of the one before, begin a prefetch. A large directory needs one miss for every
+ * CHILDREN_PER_MISS children: then listing it costs about as much as the misses have. */
+#define MISSES_MIN        32u
+#define MISS_MS           200u
+#define CHILDREN_PER_MISS 128u
+
+/* The children stay known for so long after the last page. */
+#define KEEP_MS 10000u
+#define TICK_MS 1000u
+
+/* Children of all prefetches; the table of names would drop the first ones otherwise. */
+#define CHILDREN_MAX (NAMES_KNOWN_MAX / 4u * 3u)
+
+struct prefetch {
+    struct prefetch *prev;
+    struct prefetch *next;
+    struct mount *mount;
+    struct inode *dir;      /* one reference */
+    struct buffer children; /* struct inode *, one reference each */
+    uint64_t cookie;
+    uint64_t until_ms; /* 0: a page is under way */
+};
+
+struct prefetches {
+    struct prefetch *first;
+    size_t children;
+    struct timer *timer;
+};
+
+static void prefetch_free(struct prefetch *prefetch)
+{
+    struct mount *mount = prefetch->mount;
+    struct inode **children = (struct inode **)(void *)prefetch->children.data;
+    size_t count = prefetch->children.len / sizeof(struct inode *);
+    DL_DELETE(mount->prefetches->first, prefetch);
+    mount->prefetches->children -= count;
+    for (size_t i = 0; i < count; i++) {
+        inode_unref(mount, children[i]);
+    }
+    prefetch->dir->misses = 0;
+    prefetch->dir->is_prefetched = false;
+    inode_unref(mount, prefetch->dir);
+    buffer_done(&prefetch->children);
+    free(prefetch);
+}
+
+static void keep_child(struct prefetch *prefetch, const Wire__Entry *entry, uint64_t grant)
+{
+    struct mount *mount = prefetch->mount;
+    struct inode *child = inode_take(mount, entry->attr, grant, true /* make */);
+    if (child == NULL) {
+        return;
+    }
+    inode_ref(child);
+    if (buffer_append(&prefetch->children, &child, sizeof(struct inode *)) != ERR_OK) {
+        inode_unref(mount, child);
+        return;
+    }
+    mount->prefetches->children++;
+    names_learn(mount, prefetch->dir, entry->name.data, entry->name.len, child->ino);
+}
+
+static void ask(struct prefetch *prefetch);
+
+static void page_came(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct prefetch *prefetch = arg;
+    struct mount *mount = prefetch->mount;
+    prefetch->until_ms = uv_now(mount->loop) + KEEP_MS;
+    if (err != ERR_OK || answer->grant == 0 || !prefetch->dir->promised) {
+        return;
+    }
+    for (size_t i = 0; i < answer->n_entries; i++) {
+        const Wire__Entry *entry = answer->entries[i];
+        if (entry->attr != NULL && entry->name.len > 0 && entry->name.len <= NAME_BYTES_SHOWN) {
+            keep_child(prefetch, entry, answer->grant);
+            prefetch->cookie = entry->cookie;
+        }
+    }
+    if (!answer->end && answer->n_entries > 0 && mount->prefetches->children < CHILDREN_MAX) {
+        ask(prefetch);
+    }
+}
+
+static void ask(struct prefetch *prefetch)
+{
+    struct mount *mount = prefetch->mount;
+    const struct call_options options = {
+        .timeout_ms = mount->options->timeo_ms, .done = page_came, .arg = prefetch};
+    Wire__Request *request = REQUEST_CHILDREN(AT_INO(prefetch->dir->ino),
+                                              .cookie = prefetch->cookie, .bytes_max = PAGE_BYTES);
+    enum err err = ERR_OK;
+    request->identity = CALLER_IDENTITY(mount, (struct caller *)NULL, &prefetch->dir->attr);
+    bool is_sent = client_call(mount->client, request, &options, &err) != NULL;
+    prefetch->until_ms = is_sent ? 0 : uv_now(mount->loop) + KEEP_MS;
+}
+
+/* Ends the oldest prefetches until these children have room, as far as they are complete. */
+static void make_room(struct prefetches *prefetches, uint64_t children)
+{
+    struct prefetch *prefetch = NULL;
+    struct prefetch *next = NULL;
+    DL_FOREACH_SAFE(prefetches->first, prefetch, next)
+    {
+        if (prefetches->children + children > CHILDREN_MAX && prefetch->until_ms != 0) {
+            prefetch_free(prefetch);
+        }
+    }
+}
+
+void prefetch_note_miss(struct mount *mount, struct inode *dir)
+{
+    uint64_t now_ms = uv_now(mount->loop);
+    dir->misses = now_ms - dir->missed_ms < MISS_MS ? dir->misses + 1 : 1;
+    dir->missed_ms = now_ms;
+    if (dir->is_prefetched || mount->options->linearizable || dir->misses < MISSES_MIN ||
+        dir->misses < dir->attr.children / CHILDREN_PER_MISS) {
+        return;
+    }
+    struct prefetch *prefetch = calloc(1, sizeof *prefetch);
+    if (prefetch == NULL) {
+        return;
+    }
+    make_room(mount->prefetches, dir->attr.children);
+    prefetch->mount = mount;
+    prefetch->dir = dir;
+    inode_ref(dir);
+    dir->is_prefetched = true;
+    DL_APPEND(mount->prefetches->first, prefetch);
+    timer_start(mount->prefetches->timer, TICK_MS);
+    ask(prefetch);
+}
+
+static void on_timer(void *arg)
+{
+    struct mount *mount = arg;
+    struct prefetch *prefetch = NULL;
+    struct prefetch *next = NULL;
+    DL_FOREACH_SAFE(mount->prefetches->first, prefetch, next)
+    {
+        if (prefetch->until_ms != 0 && prefetch->until_ms <= uv_now(mount->loop)) {
+            prefetch_free(prefetch);
+        }
+    }
+    if (mount->prefetches->first == NULL) {
+        timer_stop(mount->prefetches->timer);
+    }
+}
+
+enum err prefetches_new(struct mount *mount)
+{
+    mount->prefetches = calloc(1, sizeof *mount->prefetches);
+    if (mount->prefetches == NULL) {
+        return ERR_MEMORY;
+    }
+    return timer_new(mount->loop, on_timer, mount, &mount->prefetches->timer);
+}
+
+void prefetches_end(struct mount *mount)
+{
+    while (mount->prefetches->first != NULL) {
+        prefetch_free(mount->prefetches->first);
+    }
+}
+
+void prefetches_free(struct prefetches *prefetches)
+{
+    timer_free(prefetches->timer);
+    free(prefetches);
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Fetches all children of a directory when a program looks up many of them, as `ls -l` does: one request for a page of
+ * names, not one for each. The kernel asks for attributes in a listing only for its first page, and not at all while it has
+ * the listing in its cache.
+ */
+#ifndef QUORUMFS_PREFETCH_H
+#define QUORUMFS_PREFETCH_H
+
+#include "fs/mount/nodes/inode.h"
+
+/* A lookup in this directory has found a name by asking the replica. */
+void prefetch_note_miss(struct mount *mount, struct inode *dir);
+
+enum err prefetches_new(struct mount *mount); /* ERR_MEMORY */
+/* Behind the end of all calls. */
+void prefetches_end(struct mount *mount);
+void prefetches_free(struct prefetches *prefetches);
+
+#endif
