@@ -322,6 +322,17 @@ void inval_names_drop(struct inval *inval)
     current->names_done = current->names_given;
 }
 
+uint64_t inval_names_dir(struct inval *inval)
+{
+    (void)inval;
+    return 0;
+}
+
+void inval_names_hold(struct inval *inval, uint64_t until_ms)
+{
+    (void)inval, (void)until_ms;
+}
+
 void device_abort(const struct device *device)
 {
     (void)device;

@@ -95,6 +95,13 @@ struct mount {
     bool names_promised; /* the kernel knows FUSE_NOTIFY_INC_EPOCH and may keep names */
     bool direct_maps;    /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
 
+    /* ops_moved.c: workers and invalidations of names are held back */
+    struct hold {
+        pid_t tid; /* the thread that they wait for; -1: several */
+        uint64_t since_ms;
+        uint64_t until_ms;
+    } hold;
+
     /* ops_unnamed.c */
     uint32_t feature_level; /* of the ensemble, as far as is known */
     uint64_t level_due_ms;  /* not before then it is asked for again */

@@ -313,7 +313,10 @@ bool process_mounts(pid_t tid)
     char *end = text;
     read_system_call(tid, text, sizeof text);
     unsigned long number = strtoul(text, &end, 10);
-    return end != text && (number == SYS_mount || number == SYS_fsconfig);
+    if (end == text) {
+        return read_proc(tid, "comm", text, sizeof text) && strcmp(text, "mount\n") == 0;
+    }
+    return number == SYS_mount || number == SYS_fsconfig;
 }
 
 bool process_serves_nfs(pid_t tid)

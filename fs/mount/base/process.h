@@ -77,8 +77,8 @@ bool process_goes_on(pid_t tid);
  * open file description (F_OFD_SETLK). False if it cannot be told, which needs what ptrace(2) needs. */
 bool process_locks_for_itself(pid_t tid);
 
-/* Whether this thread, which waits for us, is making a mount. False if it cannot be told, which needs what ptrace(2)
- * needs. */
+/* Whether this thread, which waits for us, is making a mount. Its system call tells, which needs what ptrace(2) needs; else
+ * only mount(8) is recognized. */
 bool process_mounts(pid_t tid);
 
 /* Whether this thread, which waits for us, belongs to an NFS server: that of the kernel, or NFS-Ganesha. */

@@ -74,6 +74,7 @@ struct queue {
     struct item *items; /* guarded by mutex, as all below */
     struct item *again; /* not found by the kernel */
     uint64_t given;
+    uint64_t held_until_ms; /* no item is begun before then */
     bool is_working;
     uint64_t working;        /* number of the item that is worked on; NO_NUMBER: none counts */
     uint64_t working_nodeid; /* its node */
@@ -113,12 +114,13 @@ static struct item *again_first(const struct queue *queue)
 static void queue_wait(struct queue *queue)
 {
     const struct item *first = again_first(queue);
-    if (first == NULL) {
+    if (first == NULL && queue->items == NULL) {
         CHECK(pthread_cond_wait(&queue->arrived, &queue->mutex) == 0);
         return;
     }
-    const struct timespec until = {.tv_sec = (time_t)(first->due_ms / 1000),
-                                   .tv_nsec = (long)(first->due_ms % 1000) * 1000000};
+    uint64_t until_ms = first != NULL ? first->due_ms : queue->held_until_ms;
+    const struct timespec until = {.tv_sec = (time_t)(until_ms / 1000),
+                                   .tv_nsec = (long)(until_ms % 1000) * 1000000};
     int result = pthread_cond_clockwait(&queue->arrived, &queue->mutex, CLOCK_MONOTONIC, &until);
     CHECK(result == 0 || result == ETIMEDOUT);
 }
@@ -131,7 +133,7 @@ static struct item *queue_next(struct queue *queue)
         DL_DELETE(queue->again, item);
         return item;
     }
-    item = queue->items;
+    item = clock_monotonic_ms() < queue->held_until_ms ? NULL : queue->items;
     if (item != NULL) {
         HASH_DEL(queue->items, item);
     }
@@ -491,5 +493,21 @@ void inval_names_drop(struct inval *inval)
 {
     CHECK(pthread_mutex_lock(&inval->names.mutex) == 0);
     queue_clear(&inval->names);
+    CHECK(pthread_mutex_unlock(&inval->names.mutex) == 0);
+}
+
+uint64_t inval_names_dir(struct inval *inval)
+{
+    CHECK(pthread_mutex_lock(&inval->names.mutex) == 0);
+    uint64_t nodeid = inval->names.is_working ? inval->names.working_nodeid : 0;
+    CHECK(pthread_mutex_unlock(&inval->names.mutex) == 0);
+    return nodeid;
+}
+
+void inval_names_hold(struct inval *inval, uint64_t until_ms)
+{
+    CHECK(pthread_mutex_lock(&inval->names.mutex) == 0);
+    inval->names.held_until_ms = until_ms;
+    CHECK(pthread_cond_signal(&inval->names.arrived) == 0);
     CHECK(pthread_mutex_unlock(&inval->names.mutex) == 0);
 }

@@ -58,5 +58,9 @@ bool inval_inodes_missed(struct inval *inval);
 /* Whether some names have not taken effect; drops those that are not being worked on. */
 bool inval_names_wait(struct inval *inval);
 void inval_names_drop(struct inval *inval);
+/* The directory in which a name is being invalidated, for which the kernel locks it; 0: none. */
+uint64_t inval_names_dir(struct inval *inval);
+/* No further name is invalidated before this time (clock_monotonic_ms); 0 ends that. */
+void inval_names_hold(struct inval *inval, uint64_t until_ms);
 
 #endif

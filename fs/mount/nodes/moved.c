@@ -23,11 +23,16 @@ void moved_note(const struct mount *mount, struct inode *inode)
     inode->moved_mark = mount->change_count;
 }
 
+bool moved_itself_lately(const struct mount *mount, const struct inode *inode)
+{
+    return inode->gone ||
+           (inode->moved_ms != 0 && uv_now(mount->loop) - inode->moved_ms < LATELY_MS);
+}
+
 bool moved_lately(struct mount *mount, struct inode *inode)
 {
-    uint64_t now_ms = uv_now(mount->loop);
     for (unsigned steps = 0; inode != NULL && steps < STEPS_MAX; steps++) {
-        if (inode->gone || (inode->moved_ms != 0 && now_ms - inode->moved_ms < LATELY_MS)) {
+        if (moved_itself_lately(mount, inode)) {
             return true;
         }
         inode = inode_parent(mount, inode);

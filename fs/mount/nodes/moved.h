@@ -14,6 +14,9 @@ void moved_note(const struct mount *mount, struct inode *inode);
 /* The file may have just been looked up by a name or by a directory that it has lost. */
 bool moved_lately(struct mount *mount, struct inode *inode);
 
+/* The same of the node's own names. */
+bool moved_itself_lately(const struct mount *mount, const struct inode *inode);
+
 /* The same of a file that was opened in this moment (mount->change_count, loop time), as it is known now. */
 bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened_mark,
                        uint64_t opened_ms);

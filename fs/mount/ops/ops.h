@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The operations of the kernel, by file: dispatch.c decides who answers; ops_lookup.c lookup, forget and
- * listing; ops_make.c, ops_name.c and ops_link.c what changes names, ops_unnamed.c files without one; ops_open.c,
+ * listing, ops_moved.c lookups of moved directories; ops_make.c, ops_name.c and ops_link.c what changes names, ops_unnamed.c files without one; ops_open.c,
  * ops_file.c, ops_allocate.c, ops_copy.c and ops_close.c open files; ops_attr.c attributes; ops_statfs.c statfs;
  * ops_data.c the name `.znode-data`; ops_xattr.c extended attributes; ops_lock.c locks; ops_version.c the versions
  * of readers; ops_replay.c the workers that replay changes.
@@ -30,6 +30,7 @@ struct named_task {
     struct inode *parent; /* one reference */
     size_t name_len;
     char name[NAME_BYTES_SHOWN + 1];
+    unsigned pauses;                         /* ops_moved.c */
     bool no_node;                            /* the name is surely not there */
     bool is_data;                            /* the name is DATA_NAME, and task.inode == parent */
     void (*known)(struct named_task *named); /* ops_data.c: the attributes of the directory are */
@@ -96,6 +97,12 @@ void ops_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
 void ops_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
                      struct fuse_file_info *fi);
 void ops_readlink(fuse_req_t req, fuse_ino_t nodeid);
+
+/* ops_moved.c: as ops_reply_entry, for LOOKUP. */
+void ops_reply_found(struct task *task);
+/* Keeps workers and invalidations from taking locks during the second try of the caller, for which the kernel may hold the
+ * lock of `dir` (or NULL). True: one of them has a lock already, and the task is to wait. */
+bool ops_clear_way(const struct task *task, const struct inode *dir);
 
 /* ops_make.c */
 void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev);

@@ -479,7 +479,7 @@ static bool avoids_readers(struct attr_task *set)
     struct task *task = &set->task;
     const struct kinode *kinode = kinode_find(task->inode, set->nodeid);
     return sets(set, FUSE_SET_ATTR_SIZE) && task->handle == NULL &&
-           retry_take(task->mount, fuse_req_ctx(task->req)->pid) == ATTEMPT_FIRST &&
+           retry_take(task->mount, fuse_req_ctx(task->req)->pid) <= ATTEMPT_UNKNOWN &&
            kinode != NULL && kinode->readers > 0 &&
            !process_serves_nfs(fuse_req_ctx(task->req)->pid) && retry_ask(task, FOR_WRITING);
 }

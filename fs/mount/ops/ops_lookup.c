@@ -52,7 +52,7 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
         return;
     }
     prefetch_note_miss(task->mount, ((struct named_task *)(void *)task)->parent);
-    task_reply(task, ops_reply_entry);
+    task_reply(task, ops_reply_found);
 }
 
 /* What the name means is known and promised: the task is as behind an answer of the replica. */
@@ -158,7 +158,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
     if (named->task.mount->options->linearizable) {
         task_barrier(&named->task, lookup_send);
     } else if (lookup_known(named)) {
-        task_reply(&named->task, ops_reply_entry);
+        task_reply(&named->task, ops_reply_found);
     } else {
         lookup_send(&named->task);
     }

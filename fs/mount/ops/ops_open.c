@@ -179,7 +179,7 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
         version_end(task->mount, task->inode, kinode);
         return false;
     }
-    if (open->attempt == ATTEMPT_FIRST && retry_ask(task, purpose)) {
+    if (open->attempt <= ATTEMPT_UNKNOWN && retry_ask(task, purpose)) {
         return true;
     }
     /* A version that was current at the lookup is new enough. */
@@ -240,11 +240,33 @@ static bool must_wait(const struct open_task *open)
            may_wait(open);
 }
 
+/* The path may lead to another file now. A directory on it matters only behind a read barrier. */
+static bool has_lost_path(const struct open_task *open)
+{
+    const struct task *task = &open->task;
+    if (open->attempt == ATTEMPT_FIRST && open->is_checked) {
+        return moved_lately(task->mount, task->inode);
+    }
+    return open->attempt <= ATTEMPT_UNKNOWN && moved_itself_lately(task->mount, task->inode);
+}
+
+/* True: the task has ended or waits. */
+static bool look_up_again(struct open_task *open)
+{
+    struct task *task = &open->task;
+    /* The kernel has no third try. */
+    if (moved_lately(task->mount, inode_parent(task->mount, task->inode)) &&
+        ops_clear_way(task, NULL) && may_wait(open)) {
+        task_pause(task, open_start);
+        return true;
+    }
+    return retry_ask(task, ops_open_purpose(task));
+}
+
 static void open_start(struct task *task)
 {
-    const struct open_task *open = (void *)task;
-    if (open->attempt == ATTEMPT_FIRST && moved_lately(task->mount, task->inode) &&
-        retry_ask(task, ops_open_purpose(task))) {
+    struct open_task *open = (void *)task;
+    if (has_lost_path(open) && look_up_again(open)) {
         return;
     }
     if (must_wait(open)) {

@@ -103,6 +103,9 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
             return false;
         }
         node = inode_of_nodeid(mount, nodeid, &face);
+        if (node != NULL) {
+            node->visited_ms = uv_now(mount->loop);
+        }
     } else if (!replay_old_name(mount, dir_of(mount, parent), name, &node, &face)) {
         return false;
     }

@@ -126,9 +126,9 @@ void ops_tmpfile(fuse_req_t req, fuse_ino_t parent_nodeid, mode_t mode, struct f
         (void)fuse_reply_err(req, EPERM); /* as ext4 */
         return;
     }
-    /* An overlay tries this when it is mounted. It would copy files up by such files, and keep their first names, which
-     * lead nowhere. Without them it copies by rename. */
-    if (process_mounts(fuse_req_ctx(req)->pid)) {
+    /* An overlay tries this in its working directory when it is mounted, both without any permission. It would copy files
+     * up by such files, and keep their first names, which lead nowhere. Without them it copies by rename. */
+    if ((mode & 07777u) == 0 && parent->attr.mode == 0) {
         (void)fuse_reply_err(req, EOPNOTSUPP);
         return;
     }

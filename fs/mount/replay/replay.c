@@ -11,6 +11,7 @@
  */
 #include "fs/mount/replay/replay_internal.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -18,6 +19,7 @@
 #include <utlist.h>
 
 #include "common/check.h"
+#include "common/clock.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/kernel/order.h"
 
@@ -82,13 +84,6 @@ static void pending_remove(struct replay *replay, uint64_t parent, const char *n
     }
 }
 
-/* Whether the operation is about the name itself, not what is behind it. */
-static bool changes_names(enum replay_kind kind)
-{
-    return kind != REPLAY_WRITE && kind != REPLAY_ATTR && kind != REPLAY_TOUCH &&
-           kind != REPLAY_CLOSE;
-}
-
 static bool is_at(const struct replay_op *op, uint64_t parent, const char *name)
 {
     return op->at.parent == parent && strcmp(op->at.name, name) == 0;
@@ -116,7 +111,7 @@ static void op_end(struct replay *replay, struct replay_op *op)
     DL_DELETE(replay->queue, op);
     replay->figures.waiting--;
     replay->moves -= replay_moves_dir(op) ? 1 : 0;
-    if (changes_names(op->what.kind)) {
+    if (replay_changes_names(op->what.kind)) {
         pending_remove(replay, op->at.parent, op->at.name);
     }
     if (replay_has_two_places(op->what.kind)) {
@@ -163,6 +158,7 @@ static bool op_conflicts(const struct replay_op *op, const struct replay_op *old
 struct replay_op *replay_next(const struct replay *replay)
 {
     uint64_t done = inval_inodes_done(replay->mount->inval);
+    bool is_held = clock_monotonic_ms() < replay->held_until_ms;
     unsigned looked = 0;
     struct replay_op *op = NULL;
     DL_FOREACH(replay->queue, op)
@@ -170,7 +166,8 @@ struct replay_op *replay_next(const struct replay *replay)
         if (++looked > LOOK_MAX) {
             return NULL;
         }
-        bool free_to_start = op->order == NULL && op->ticket <= done;
+        bool free_to_start = op->order == NULL && op->ticket <= done &&
+                             !(is_held && replay_changes_names(op->what.kind));
         const struct replay_op *older = replay->queue;
         for (; free_to_start && older != op; older = older->next) {
             free_to_start = !op_conflicts(op, older);
@@ -201,18 +198,20 @@ static void repeat_on_other_kinodes(struct mount *mount, const struct replay_op 
 void replay_answered(struct replay *replay, struct replay_op *op, int error)
 {
     replay_order_ended(replay, op->order);
-    if (error == 0 || op->touched || op->failures + 1 >= REPLAY_TRIES) {
-        repeat_on_other_kinodes(replay->mount,
-                                op); /* It still counts as started, so no worker takes it. */
+    bool is_collision = error == ESTALE && ++op->collisions < REPLAY_COLLISIONS_MAX;
+    if (error != 0 && !op->touched && (is_collision || ++op->failures < REPLAY_TRIES)) {
+        op->order = NULL;
+        op->is_moved = false;
+        return;
     }
+    repeat_on_other_kinodes(replay->mount,
+                            op); /* It still counts as started, so no worker takes it. */
     op->order = NULL;
     if (error == 0 && !op->touched) {
         replay->figures.done++;
         op_end(replay, op);
-    } else if (op->touched || ++op->failures >= REPLAY_TRIES) {
-        replay_op_drop(replay, op, op->touched ? "changed_here" : strerrorname_np(error));
     } else {
-        op->is_moved = false;
+        replay_op_drop(replay, op, op->touched ? "changed_here" : strerrorname_np(error));
     }
 }
 
@@ -221,8 +220,8 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error)
 void replay_queue(struct replay *replay, struct replay_op *op)
 {
     bool has_room = replay->figures.waiting < REPLAY_QUEUE_MAX;
-    bool noted = has_room &&
-                 (!changes_names(op->what.kind) || pending_add(replay, op->at.parent, op->at.name));
+    bool noted = has_room && (!replay_changes_names(op->what.kind) ||
+                              pending_add(replay, op->at.parent, op->at.name));
     if (noted && replay_has_two_places(op->what.kind) &&
         !pending_add(replay, op->to.parent, op->to.name)) {
         pending_remove(replay, op->at.parent, op->at.name);
@@ -271,8 +270,8 @@ void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t
     }
     DL_FOREACH_SAFE(replay->queue, op, next)
     {
-        bool same =
-            changes_names(op->what.kind) && (is_at(op, parent, name) || is_to(op, parent, name));
+        bool same = replay_changes_names(op->what.kind) &&
+                    (is_at(op, parent, name) || is_to(op, parent, name));
         if (same && op->order != NULL) {
             op->touched = true;
         } else if (same) {
@@ -310,7 +309,7 @@ bool replay_old_name(const struct mount *mount, uint64_t parent, const char *nam
     }
     DL_FOREACH(mount->replay->queue, op)
     {
-        if (!changes_names(op->what.kind)) {
+        if (!replay_changes_names(op->what.kind)) {
             continue;
         }
         if (is_at(op, parent, name)) {

@@ -48,6 +48,7 @@ struct replay_op {
     uint64_t stand_in;
     const struct replay_order *order; /* as a worker has got it; NULL: it waits */
     unsigned failures;
+    unsigned collisions;
     bool is_catch_up; /* for lost events; if it is lost too, no other follows */
     bool is_moved;    /* the kernel has done the rename */
     bool touched;     /* an operation of this host has changed the name since: it will fail */
@@ -92,6 +93,11 @@ void replay_published(struct mount *mount, struct inode *file);
 
 /* True if a worker is about to open the file for writing, or has it open. */
 bool replay_will_open(const struct mount *mount, const struct inode *file);
+
+/* For ops_moved.c. True if a worker changes a name now, and does not need the lock of this directory (or NULL) for that. */
+bool replay_works_beside(const struct mount *mount, const struct inode *dir);
+/* No worker begins to change a name before this time (clock_monotonic_ms); 0 ends that. */
+void replay_hold(struct mount *mount, uint64_t until_ms);
 
 /* Invalidations have taken effect. */
 void replay_progress(struct mount *mount);

@@ -14,6 +14,8 @@
 #define REPLAY_QUEUE_MAX    4096u /* operations that wait; above, events are lost */
 #define REPLAY_GIVEN_UP_MAX 64u   /* workers that were killed and have not gone yet */
 #define REPLAY_TRIES        3u    /* of one operation */
+/* Further tries if the kernel could not move its name of a directory, as a program has found it at the same time. */
+#define REPLAY_COLLISIONS_MAX 100u
 
 struct lost;
 struct pending;
@@ -50,6 +52,7 @@ struct replay {
     struct pending *pending; /* names of the queue */
     struct lost *lost;       /* replay_lost.c: inodes whose watchers have missed events */
     uint64_t last_moved;     /* of stand-ins: names, and directories */
+    uint64_t held_until_ms;  /* see replay_hold */
     size_t moves;            /* renames of directories in the queue */
     struct inode **kept;     /* replay_resync.c: with a reference each, or NULL */
     size_t kept_count;
@@ -85,6 +88,13 @@ static inline bool replay_makes_node(enum replay_kind kind)
 {
     return kind == REPLAY_CREATE || kind == REPLAY_NODE || kind == REPLAY_DIR ||
            kind == REPLAY_SYMLINK;
+}
+
+/* Whether the operation is about the name itself, not the node behind it. */
+static inline bool replay_changes_names(enum replay_kind kind)
+{
+    return kind != REPLAY_WRITE && kind != REPLAY_ATTR && kind != REPLAY_TOUCH &&
+           kind != REPLAY_CLOSE;
 }
 
 /* Whether it moves a directory: that changes all paths through it. */

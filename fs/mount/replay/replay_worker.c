@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/check.h"
+#include "common/clock.h"
 #include "common/logging.h"
 
 #define STUCK_MS      5000u /* of one operation: then the worker is given up */
@@ -241,6 +242,34 @@ void replay_workers_start(struct replay *replay)
             worker->op = op;
             order(worker);
         }
+    }
+}
+
+bool replay_works_beside(const struct mount *mount, const struct inode *dir)
+{
+    for (size_t i = 0; mount->replay != NULL && i < REPLAY_WORKERS; i++) {
+        const struct worker *worker = mount->replay->worker[i];
+        const struct replay_op *op = worker != NULL ? worker->op : NULL;
+        if (op == NULL || !replay_changes_names(op->what.kind)) {
+            continue;
+        }
+        if (dir == NULL || op->is_moved ||
+            (dir != op->node && dir->ino != op->at.parent &&
+             !(replay_has_two_places(op->what.kind) && dir->ino == op->to.parent))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void replay_hold(struct mount *mount, uint64_t until_ms)
+{
+    struct replay *replay = mount->replay;
+    uint64_t now_ms = clock_monotonic_ms();
+    if (replay != NULL && !replay->is_closing) {
+        replay->held_until_ms = until_ms;
+        CHECK(uv_timer_start(&replay->timer, on_timer,
+                             until_ms > now_ms ? until_ms - now_ms + 1 : 0, WATCH_TICK_MS) == 0);
     }
 }
 

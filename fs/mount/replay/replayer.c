@@ -94,7 +94,7 @@ static int checked(int fd, dev_t device, uint64_t nodeid)
     if (fd >= 0 && (fstat(fd, &found) != 0 || found.st_dev != device ||
                     (nodeid != 0 && found.st_ino != nodeid))) {
         (void)close(fd);
-        errno = ESTALE;
+        errno = ENOENT;
         return -1;
     }
     return fd;

@@ -8,13 +8,15 @@
 
 /* A second try comes at once, but the machine may be busy. It does not come if the path has become unusable. */
 #define RETRY_MS 10000u
+/* One that was not asked for probably does not come at all. */
+#define UNASKED_MS 500u
 
 struct retry {
     UT_hash_handle hh;
     pid_t tid;
-    uint64_t until_ms;
+    uint64_t since_ms;
     enum purpose purpose;
-    bool has_looked_up;
+    enum attempt attempt;
 };
 
 static void retry_free(struct mount *mount, struct retry *retry)
@@ -25,7 +27,7 @@ static void retry_free(struct mount *mount, struct retry *retry)
 
 static struct retry *retry_find(struct mount *mount, pid_t tid)
 {
-    while (mount->retries != NULL && mount->retries->until_ms <= uv_now(mount->loop)) {
+    while (mount->retries != NULL && mount->retries->since_ms + RETRY_MS <= uv_now(mount->loop)) {
         retry_free(mount, mount->retries);
     }
     struct retry *retry = NULL;
@@ -33,34 +35,58 @@ static struct retry *retry_find(struct mount *mount, pid_t tid)
     return retry;
 }
 
-bool retry_ask(struct task *task, enum purpose purpose)
+static bool is_over(const struct mount *mount, const struct retry *retry)
 {
-    struct mount *mount = task->mount;
-    pid_t tid = fuse_req_ctx(task->req)->pid;
+    return retry->attempt == ATTEMPT_UNKNOWN && uv_now(mount->loop) - retry->since_ms > UNASKED_MS;
+}
+
+static bool retry_add(struct mount *mount, pid_t tid, enum attempt attempt, enum purpose purpose)
+{
     (void)retry_take(mount, tid);
-    struct retry *retry = tid != 0 ? calloc(1, sizeof *retry) : NULL;
+    struct retry *retry = tid != 0 ? malloc(sizeof *retry) : NULL;
     if (retry == NULL) {
         return false;
     }
-    retry->tid = tid;
-    retry->until_ms = uv_now(mount->loop) + RETRY_MS;
-    retry->purpose = purpose;
+    *retry = (struct retry){
+        .tid = tid, .since_ms = uv_now(mount->loop), .purpose = purpose, .attempt = attempt};
     HASH_ADD(hh, mount->retries, tid, sizeof retry->tid, retry);
     if (retry->hh.tbl == NULL) {
         free(retry);
+        return false;
+    }
+    return true;
+}
+
+bool retry_ask(struct task *task, enum purpose purpose)
+{
+    if (!retry_add(task->mount, fuse_req_ctx(task->req)->pid, ATTEMPT_SAME_PATH, purpose)) {
         return false;
     }
     task_fail(task, ERR_STALE);
     return true;
 }
 
+void retry_may_come(struct mount *mount, pid_t tid)
+{
+    const struct retry *retry = retry_find(mount, tid);
+    if (retry == NULL || retry->attempt == ATTEMPT_UNKNOWN) {
+        (void)retry_add(mount, tid, ATTEMPT_UNKNOWN, FOR_ANYTHING);
+    }
+}
+
+bool retry_is_possible(struct mount *mount, pid_t tid)
+{
+    const struct retry *retry = retry_find(mount, tid);
+    return retry != NULL && retry->attempt == ATTEMPT_UNKNOWN && !is_over(mount, retry);
+}
+
 enum purpose retry_look_up(struct mount *mount, pid_t tid)
 {
     struct retry *retry = retry_find(mount, tid);
-    if (retry == NULL) {
+    if (retry == NULL || retry->attempt == ATTEMPT_UNKNOWN) {
         return FOR_ANYTHING;
     }
-    retry->has_looked_up = true;
+    retry->attempt = ATTEMPT_LOOKED_UP;
     return retry->purpose;
 }
 
@@ -70,7 +96,7 @@ enum attempt retry_take(struct mount *mount, pid_t tid)
     if (retry == NULL) {
         return ATTEMPT_FIRST;
     }
-    enum attempt attempt = retry->has_looked_up ? ATTEMPT_LOOKED_UP : ATTEMPT_SAME_PATH;
+    enum attempt attempt = is_over(mount, retry) ? ATTEMPT_FIRST : retry->attempt;
     retry_free(mount, retry);
     return attempt;
 }

@@ -12,6 +12,7 @@
 
 enum attempt {
     ATTEMPT_FIRST,
+    ATTEMPT_UNKNOWN, /* the kernel may have begun the second try by itself */
     ATTEMPT_SAME_PATH, /* no name was looked up: the path ends in a bind mount, /proc/PID/fd or a file handle */
     ATTEMPT_LOOKED_UP,
 };
@@ -19,6 +20,12 @@ enum attempt {
 /* Answers ESTALE and ends the task; the thread's next lookups get a kinode for this purpose. False, and nothing is done:
  * the second try could not be recognized, as the thread is in a pid namespace that the mount cannot see. */
 bool retry_ask(struct task *task, enum purpose purpose);
+
+/* The thread has got an answer for which the kernel itself may give ESTALE. */
+void retry_may_come(struct mount *mount, pid_t tid);
+
+/* True if the thread may be in a second try. */
+bool retry_is_possible(struct mount *mount, pid_t tid);
 
 /* The thread looks up a file. Returns the purpose of its second try, if it is in one. */
 enum purpose retry_look_up(struct mount *mount, pid_t tid);

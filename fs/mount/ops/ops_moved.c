@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps programs from getting ESTALE when they find a directory that another host has moved.
+ *
+ * The kernel has one name for a directory, and moves it when a lookup finds the directory elsewhere. For that it needs the
+ * lock of all renames and that of the old parent. If one is taken, it gives up with ESTALE, and walks the path once more.
+ * Replay workers and invalidations of names take those locks, and may be waiting for the program in turn, so the first try
+ * can fail. The second must not: the next lookups of that thread wait until both are out of its way, and neither takes a
+ * lock until the thread has come into the directory.
+ */
+#include "fs/mount/ops/ops.h"
+
+#include "common/clock.h"
+#include "fs/mount/kernel/inval.h"
+#include "fs/mount/nodes/moved.h"
+#include "fs/mount/replay/replay.h"
+#include "fs/mount/tasks/retry.h"
+
+/* The lock may be waiting for the program in a way that is not known here. */
+#define PAUSES_MAX 100u
+
+/* A thread needs less for its next step. Many threads get no more than the maximum, and then leave some time to the others. */
+#define HOLD_MS     20u
+#define HOLD_MS_MAX 200u
+#define GAP_MS      2u
+
+static void set_hold(struct mount *mount, uint64_t until_ms)
+{
+    mount->hold.until_ms = until_ms;
+    inval_names_hold(mount->inval, until_ms);
+    replay_hold(mount, until_ms);
+}
+
+bool ops_clear_way(const struct task *task, const struct inode *dir)
+{
+    struct mount *mount = task->mount;
+    struct hold *hold = &mount->hold;
+    pid_t tid = fuse_req_ctx(task->req)->pid;
+    uint64_t now_ms = clock_monotonic_ms();
+    if (now_ms >= hold->until_ms + GAP_MS) {
+        *hold = (struct hold){.tid = tid, .since_ms = now_ms};
+    }
+    hold->tid = hold->tid == tid ? tid : -1;
+    if (now_ms - hold->since_ms < HOLD_MS_MAX) {
+        set_hold(mount, now_ms + HOLD_MS);
+    }
+    uint64_t locked = inval_names_dir(mount->inval);
+    return replay_works_beside(mount, dir) ||
+           (locked != 0 && (dir == NULL || locked != inode_nodeid(mount, dir->ino, FACE_DIR)));
+}
+
+/* The kernel may know the directory by another name: an old one, or that by which a worker has found it. */
+static bool may_be_elsewhere(const struct mount *mount, const struct inode *dir)
+{
+    return moved_itself_lately(mount, dir) ||
+           (dir->visited_ms != 0 && uv_now(mount->loop) - dir->visited_ms < HOLD_MS_MAX);
+}
+
+void ops_reply_found(struct task *task)
+{
+    struct named_task *named = (void *)task;
+    struct mount *mount = task->mount;
+    const struct inode *inode = task->inode;
+    pid_t tid = fuse_req_ctx(task->req)->pid;
+    bool is_dir = inode != NULL && inode->nlookup[FACE_DIR] > 0 && !replay_is_worker(mount, tid);
+    bool is_moved = is_dir && may_be_elsewhere(mount, inode);
+    bool may_be_second = retry_is_possible(mount, tid);
+    if (may_be_second && !is_moved && moved_lately(mount, named->parent)) {
+        may_be_second = false; /* It has come into the directory. */
+        if (mount->hold.tid == tid) {
+            set_hold(mount, 0);
+        }
+    }
+    if ((is_moved || (may_be_second && is_dir)) && ops_clear_way(task, named->parent) &&
+        named->pauses++ < PAUSES_MAX) {
+        task_pause(task, ops_reply_found);
+        return;
+    }
+    if (is_moved) {
+        retry_may_come(mount, tid);
+    }
+    ops_reply_entry(task);
+}
