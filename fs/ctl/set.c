@@ -86,8 +86,7 @@ const struct command command_set = {
     .arguments = "PATH DATA|-",
     .summary = "replace the data of a node",
     .help = "Replace the data of an existing node; '-' reads it from standard input.\n"
-            "Clients read the old data or the new, never a mixture. In a mount that holds for\n"
-            "files above 4 KiB; for small ones see quorumfs(8), read=pinned.\n"
+            "Clients read the old data or the new, never a mixture.\n"
             "\n"
             "  -v, --if-version N     only if the version of the data is N (BAD_VERSION)\n",
     .options = {{'v', "if-version", true}},

@@ -119,3 +119,47 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
     wait_for 10 test -f "$A/node"
     [[ $(look) == *"4 text" ]]
 }
+
+@test "an overlay copies a file up, and reads and writes it at the same time" {
+    mkdir -p "$T/lower" "$A/upper" "$A/work" "$T/over"
+    MOUNTS=(over "${MOUNTS[@]}") # before the one that it uses
+    echo low >"$T/lower/f"
+    mount -t overlay overlay -o "lowerdir=$T/lower,upperdir=$A/upper,workdir=$A/work" "$T/over"
+    echo high >>"$T/over/f"
+    exec 7<"$T/over/f"
+    echo anew >"$T/over/f"
+    [ "$(cat "$T/over/f")" = anew ]
+    exec 7<&-
+    umount "$T/over"
+}
+
+@test "a file without a name takes an ACL, and has it and its file handle on all hosts when it gets a name" {
+    python3 - "$A" "$B" <<'PYTHON'
+import ctypes, os, subprocess, sys
+a, b = sys.argv[1:]
+libc = ctypes.CDLL(None, use_errno=True)
+fd = os.open(a, os.O_TMPFILE | os.O_WRONLY, 0o600)
+os.write(fd, b'text')
+os.setxattr(fd, 'user.kept', b'too')
+subprocess.check_call(['setfacl', '-m', 'u:1000:rw', f'/proc/{os.getpid()}/fd/{fd}'])
+assert os.fstat(fd).st_mode & 0o777 == 0o660
+os.link(f'/proc/self/fd/{fd}', f'{a}/f', src_dir_fd=fd)  # follows the link
+os.system(f'sync {b}')
+assert b'user:1000:rw-' in subprocess.check_output(['getfacl', '-pn', f'{b}/f'])
+assert os.getxattr(f'{b}/f', 'user.kept') == b'too'
+
+def by_handle():
+    handle = ctypes.create_string_buffer((128).to_bytes(4, sys.byteorder), 136)
+    assert libc.name_to_handle_at(-100, f'{a}/f'.encode(), handle, ctypes.byref(ctypes.c_int()), 0) == 0
+    with open(libc.open_by_handle_at(os.open(b, os.O_RDONLY), handle, os.O_RDONLY), 'rb') as file:
+        return file.read()
+
+assert by_handle() == b'text'
+os.close(fd)
+with open(f'{a}/f'):  # The name leads to another kernel inode then.
+    with open(f'{a}/f', 'w') as writer:
+        writer.write('other')
+    os.system(f'sync {b}')
+    assert by_handle() == b'other'
+PYTHON
+}

@@ -120,9 +120,17 @@ PYTHON
     for i in {1..20}; do
         ctl 1 set /d/f1 "change $i" >&8
     done
-    head -c 300000 /dev/zero >"$A/d/f3"
+    head -c 300000 /dev/zero >"$B/d/f3"
     sync "$B"
     cost "content('d/f1'), content('d/f3'), content('d/f1'), content('d/f3')"
     costs 200 "for i in range(100): assert content('d/f1') == b'change 20'"
     costs 200 "for i in range(100): assert content('d/f3')"
+}
+
+@test "ls -l of unknown files asks a replica for pages of names, not for each file" {
+    mkdir "$B/many"
+    (cd "$B/many" && seq 1000 | xargs -P 8 -n 125 mkfifo)
+    umount "$B"
+    mount_tree b 2 3 1
+    [ "$(figure=calls cost "assert len([os.lstat('many/' + name) for name in os.listdir('many')]) == 1000")" -lt 250 ]
 }

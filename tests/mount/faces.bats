@@ -104,6 +104,7 @@ attributes() { find . -printf '%P|%y|%m|%U:%G|%T@|%l\n' | sort; }
     mkdir "$A/back"
     tar -C "$A/back" -xpf "$T/t.tar"
     diff -r "$A/t" "$A/back/t"
+    touch -d 2001-01-01 "$A/t/.znode-data"
     rsync -a "$A/t/" "$A/synced"
     diff -r "$A/t" "$A/synced"
     [ -z "$(rsync -ai --delete "$A/t/" "$A/synced")" ]
@@ -304,4 +305,22 @@ PYTHON
     [ "$(awk '$1 == "stale_ms" { print $2 }' "$A/.quorumfs/status")" -gt 0 ]
     start_replicas
     wait_for 20 is_state ok
+}
+
+@test "sed -i edits .znode-data, also with a backup, and the node stays the same" {
+    local czxid
+    ctl 1 create --plain /app v1
+    ctl 1 create --plain /app/child x
+    sync "$A"
+    czxid=$(getfattr --absolute-names --only-values -n user.znode.czxid "$A/app")
+    sed -i s/1/2/ "$A/app/.znode-data"
+    [ "$(cat "$A/app/.znode-data")" = v2 ]
+    sed -i.orig s/2/3/ "$A/app/.znode-data"
+    sed -i.orig s/3/4/ "$A/app/.znode-data"
+    sync "$B"
+    for host in "$A" "$B"; do
+        [ "$(cat "$host/app/.znode-data" "$host/app/.znode-data.orig")" = v4v3 ]
+        [ "$(find "$host/app" -mindepth 1 | wc -l)" -eq 3 ]
+        [ "$(getfattr --absolute-names --only-values -n user.znode.czxid "$host/app")" = "$czxid" ]
+    done
 }

@@ -33,7 +33,11 @@ PYTHON
 @test "a large file is copied by the ensemble, and gets its first name, in one step" {
     random 8 "$T/f"
     cp "$T/f" "$A/f"
+    calls() { awk '$1 == "calls" { print $2 }' "$A/.quorumfs/status"; }
+    local before
+    before=$(calls)
     cp "$A/f" "$A/copy"
+    [ $(($(calls) - before)) -lt 16 ] # The data alone would be 16 parts.
     python3 - "$A" "$T/f" <<'PYTHON'
 import os, sys
 fd = os.open(sys.argv[1], os.O_TMPFILE | os.O_WRONLY, 0o600)

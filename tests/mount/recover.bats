@@ -277,3 +277,26 @@ PYTHON
     touch "$A/end"
     wait "$python"
 }
+
+@test "readers keep their versions when the program is killed, and a version that is lost gives EIO" {
+    head -c 3000000 /dev/zero | tee "$B/kept" >"$B/lost"
+    echo one >"$B/second"
+    sync "$A"
+    exec 5<"$A/second"
+    echo two >"$B/second"
+    sync "$A"
+    exec 6<"$A/second" 7<"$A/kept" 9<"$A/lost"
+    echo other >"$B/lost"
+    sync "$A"
+    kill_server a
+    wait_for 10 grep -qx other "$A/lost"
+    sync "$A"
+    echo other | tee "$B/kept" >"$B/second"
+    sync "$A"
+    [ "$(cat <&6)" = two ]
+    [ "$(wc -c <&7)" -eq 3000000 ]
+    run cat <&9
+    [[ $output == *"Input/output error"* ]]
+    exec 5<&- 6<&- 7<&- 9<&-
+    [ "$(cat "$A/kept" "$A/second" | uniq)" = other ]
+}

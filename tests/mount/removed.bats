@@ -337,3 +337,44 @@ is_forgotten() { [ "$(content_bytes)" -eq 0 ]; }
         wait_for 10 is_forgotten
     done
 }
+
+@test "stat, open and ls give no ESTALE while another host moves a directory to and fro" {
+    mkdir -p "$A/one/dir/sub" "$A/two"
+    echo text >"$A/one/dir/sub/f"
+    sync "$B"
+    python3 - "$A" "$B" "${MOVES:-300}" <<'PYTHON'
+import contextlib, multiprocessing, os, sys, time
+a, b, moves = sys.argv[1:]
+def move():
+    for i in range(int(moves)):
+        os.rename(*[f'{a}/one/dir', f'{a}/two/dir'][::1 - i % 2 * 2])
+        time.sleep(0.005)
+mover = multiprocessing.Process(target=move, daemon=True)
+mover.start()
+calls = os.stat, lambda path: open(path).close(), lambda path: os.listdir(os.path.dirname(path))
+while mover.is_alive():
+    for call in calls:
+        for parent in 'one', 'two':
+            with contextlib.suppress(FileNotFoundError):
+                call(f'{b}/{parent}/dir/sub/f')
+assert mover.exitcode == 0
+PYTHON
+}
+
+@test "none of 200 threads opens a lock file that another host has removed" {
+    python3 - "$A/f" "$B/f" "$(cat "/proc/${HOLDERS[b]}/task/${HOLDERS[b]}/children")" <<'PYTHON'
+import concurrent.futures, os, signal, sys, time
+here, there, server = sys.argv[1:]
+open(here, 'w').close()
+os.system(f'sync {os.path.dirname(there)}')
+open(there, 'r+').close()
+with concurrent.futures.ThreadPoolExecutor(200) as threads:
+    os.kill(int(server), signal.SIGSTOP)  # so that all opens are in the kernel before it hears of the removal
+    try:
+        os.unlink(here)
+        opens = [threads.submit(open, there, 'r+') for _ in range(200)]
+    finally:
+        os.kill(int(server), signal.SIGCONT)
+assert all(isinstance(one.exception(), FileNotFoundError) for one in opens)
+PYTHON
+}

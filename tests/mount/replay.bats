@@ -277,3 +277,40 @@ PYTHON
     wait_for 10 is_idle
     getfattr -n security.capability "$A/f"
 }
+
+@test "lost events are counted and logged with their path, and the directory gets ATTRIB afterwards" {
+    local zygote
+    mkdir "$A/a dir"
+    sync "$B"
+    watch -e attrib "a dir"
+    zygote=$(pgrep -P "$(pgrep -P "${HOLDERS[b]}")")
+    # shellcheck disable=SC2046 # several numbers
+    kill -STOP $(pgrep -P "$zygote")
+    python3 - "$A/.quorumfs/ctl" <<'PYTHON'
+import os, sys
+ctl = os.open(sys.argv[1], os.O_RDWR)
+for _ in range(9):
+    os.write(ctl, b'multi\n' + b'create -s /a\\x20dir/f x\n' * 500 + b'commit\n')
+    assert os.read(ctl, 1 << 20).startswith(b'ok')
+PYTHON
+    sync "$B"
+    # shellcheck disable=SC2046
+    kill -CONT $(pgrep -P "$zygote")
+    wait_for 120 grep -qx 'ATTRIB,ISDIR a dir/' "$T/events"
+    [ "$(figure replay_dropped)" -gt 0 ]
+    [ "$(grep -c "event=event_lost path=$B/a.x20dir/f[0-9]* reason=too_many" "$T/b.log")" -eq 1 ]
+}
+
+@test "a program that another host has just written can be run, and its watchers hear CLOSE_WRITE" {
+    local i
+    cp /bin/true "$A/program"
+    sync "$B"
+    watch -e close_write .
+    for i in {1..30}; do
+        cp /bin/true "$A/program"
+        sync "$B"
+        "$B/program"
+    done
+    heard_all() { [ "$(events CLOSE_WRITE,CLOSE)" -ge 30 ]; }
+    wait_for 10 heard_all
+}

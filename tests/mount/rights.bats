@@ -440,3 +440,19 @@ finally:
 assert look(b, "outage") in ((0o600, 0, 0, 0), (0o644, 1000, 1001, 4))
 ' "${PIDS[*]}"
 }
+
+@test "a chmod of another host stays, though it sets the mode that the new file had" {
+    python3 - "$A/f" "$B/f" <<'PYTHON'
+import os, sys
+here, there = sys.argv[1:]
+fd = os.open(here, os.O_CREAT | os.O_WRONLY, 0o600)
+os.write(fd, b'secret')
+os.fchmod(fd, 0o644)
+os.fchown(fd, -1, 1001)
+os.system(f'sync {os.path.dirname(there)}')
+os.chmod(there, 0o600)
+os.close(fd)
+PYTHON
+    sync "$A" "$B"
+    [ "$(stat -c '%a %g' "$A/f" "$B/f" | uniq)" = "600 1001" ]
+}

@@ -11,6 +11,8 @@
 
 #include <cmocka.h>
 
+#include "common/clock.h"
+
 struct sum {
     int waits_for; /* a descriptor that is read first; -1: none */
     int asker;
@@ -68,11 +70,27 @@ static void a_job_that_hangs_holds_up_nobody(void **state)
     }
 }
 
+/* Each would take ASIDE_MS if the caller waited for a thread that sleeps. */
+static void jobs_that_sleep_are_given_up_early(void **state)
+{
+    int go[2];
+    (void)state;
+    assert_int_equal(pipe(go), 0);
+    uint64_t begin_ms = clock_monotonic_ms();
+    for (unsigned i = 0; i < 20; i++) {
+        struct sum sum = {.waits_for = go[0], .asker = -1};
+        assert_false(aside_run(add, &sum, sizeof sum));
+    }
+    assert_true(clock_monotonic_ms() - begin_ms < 15 * ASIDE_MS);
+    (void)close(go[1]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_job_is_done_by_another_thread),
         cmocka_unit_test(a_job_that_hangs_holds_up_nobody),
+        cmocka_unit_test(jobs_that_sleep_are_given_up_early),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

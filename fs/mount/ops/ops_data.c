@@ -194,7 +194,8 @@ static void move_to_data(struct rename_task *rename, bool may_replace)
     /* The last part changes nothing: its answer has the new attributes of the directory. */
     Wire__Part *parts[] = {
         WRITE_PART(.at = AT_INO(dir->ino), .from = file, .if_version = !may_replace,
-                   .version = dir->attr.version),
+                   .version = dir->attr.version, .set_mtime = true,
+                   .mtime_ns = child_of(from, from->name)->attr.mtime_ns),
         REMOVE_PART(file),
         WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR,
              .setattr = WIRE(SetattrOp, setattr_op, .at = AT_INO(dir->ino))),
