@@ -175,6 +175,10 @@ static void on_renew(uv_timer_t *timer)
 static void renew(struct life *life)
 {
     if (life->stage == STAGE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
+        if (version_is_any_old(&life->mount)) {
+            log_warn("life", "reload_waits", "%s",
+                     "action=\"close the files that have changed since they were opened\"");
+        }
         CHECK(uv_timer_start(&life->timer, on_renew, RENEW_TICK_MS, RENEW_TICK_MS) == 0);
     }
 }

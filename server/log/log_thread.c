@@ -62,7 +62,7 @@ struct log_thread {
     uint64_t compact_index;   /* 0: nothing to do */
     struct log_saved figures; /* for the next poll: the results that belong to no job */
     bool has_figures;         /* `figures` has changed */
-    uint64_t busy_since_us;   /* 0: no batch is under way */
+    uint64_t busy_since_us;   /* 0: no write or sync is under way */
 };
 
 static uint64_t now_us(void)
@@ -241,6 +241,17 @@ static void look_for_space(struct log_thread *thread)
     tell_low_space(thread, low);
 }
 
+/* The caller holds the lock. */
+static void end_busy_time(struct log_thread *thread)
+{
+    uint64_t us = now_us() - thread->busy_since_us;
+
+    thread->busy_since_us = 0;
+    if (us > thread->figures.sync_us_max) {
+        thread->figures.sync_us_max = us;
+    }
+}
+
 static void sync_end(struct log_thread *thread)
 {
     static const struct log_save nothing;
@@ -249,10 +260,17 @@ static void sync_end(struct log_thread *thread)
     if (now_us() - thread->end_synced_us < END_MS * 1000) {
         return;
     }
+    /* A disk that stalls here delays the next batch, so the time counts as that of a sync. */
+    CHECK(pthread_mutex_lock(&thread->lock) == 0);
+    thread->busy_since_us = now_us();
+    CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     err = log_sync_end(thread->log);
     if (err != ERR_OK) {
         give_up(thread, &nothing, "syncing the second place of the end", err);
     }
+    CHECK(pthread_mutex_lock(&thread->lock) == 0);
+    end_busy_time(thread);
+    CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     thread->end_synced_us = now_us();
 }
 
@@ -368,14 +386,9 @@ static void wait_for_work(struct log_thread *thread)
 static bool do_batch(struct log_thread *thread, struct batch *batch)
 {
     bool is_done = write_batch(thread, batch);
-    uint64_t us = 0;
 
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
-    us = now_us() - thread->busy_since_us;
-    thread->busy_since_us = 0;
-    if (us > thread->figures.sync_us_max) {
-        thread->figures.sync_us_max = us;
-    }
+    end_busy_time(thread);
     queue_move(is_done ? &thread->done : &thread->dropped, &batch->jobs);
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     if (is_done) {

@@ -324,3 +324,15 @@ PYTHON
         [ "$(getfattr --absolute-names --only-values -n user.znode.czxid "$host/app")" = "$czxid" ]
     done
 }
+
+@test "a rename to or from .znode-data shows nobody data that was hidden from them" {
+    mkdir -m 777 "$A/d"
+    (umask 077 && echo hidden >"$A/d/secret")
+    cd "$A/d"
+    run ! setpriv --reuid 1003 --regid 1003 --clear-groups mv secret .znode-data
+    cd /
+    [ ! -e "$A/d/.znode-data" ]
+    echo data >"$A/d/.znode-data"
+    mv "$A/d/.znode-data" "$A/d/backup"
+    [ "$(stat -c %a "$A/d/backup")" = 600 ]
+}

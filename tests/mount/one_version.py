@@ -2,11 +2,14 @@
 #
 # one_version.py CASE A B SCRATCH [NUMBER]: programs read files on B while A, or B itself, changes them. Each of them
 # must get one version. The cases are the functions below whose names begin with `case_`.
+import ctypes
+import errno
 import fcntl
 import mmap
 import multiprocessing
 import os
 import random
+import select
 import subprocess
 import sys
 import time
@@ -123,6 +126,14 @@ def case_bind_mount():
             assert read_by(way, bound, lambda: (write(f'{A}/f', b'n' * new), sync())) == b'o' * old, (way, old, new)
             sync()  # The kernel tells of a close a moment later.
             assert read(bound) == b'n' * new
+    kept = open(bound, 'rb')
+    for content in b'second', b'the third', b'last':  # A daemon opens the file again before it closes it.
+        write(f'{A}/f', content)
+        sync()
+        again = open(bound, 'rb')
+        kept.close()
+        kept = again
+        assert kept.read() == content and os.stat(bound).st_size == len(content)
 
 
 # Each version consists of one byte, which tells its length.
@@ -250,6 +261,28 @@ def case_new_files():
         # Only a writer that is held up for a second leaves it empty.
         assert read(f'{B}/{name}') == b'token' or time.time() - os.stat(f'{B}/{name}').st_atime > 1, name
     writer.join()
+
+
+def case_listeners():
+    libc = ctypes.CDLL(None, use_errno=True)
+    modify, close_write, excl_unlink, fan_mark_add_mount = 2, 8, 0x04000000, 0x11
+    write(f'{B}/f', b'a')
+    sync()
+    inotify = libc.inotify_init1(0)
+    assert libc.inotify_add_watch(inotify, B.encode(), excl_unlink | close_write) >= 0
+    with open(f'{B}/f', 'ab') as writer:
+        assert read(f'{B}/f') == b'a'
+        writer.write(b'b')
+    assert select.select([inotify], [], [], 30)[0]
+    os.close(inotify)
+    fanotify = libc.fanotify_init(0, os.O_RDONLY)
+    if fanotify < 0:  # The kernel is built without it.
+        assert ctypes.get_errno() == errno.ENOSYS
+        return
+    assert libc.fanotify_mark(fanotify, fan_mark_add_mount, ctypes.c_uint64(modify), -100, B.encode()) == 0
+    with open(f'{B}/f', 'ab', buffering=0) as writer:
+        writer.write(b'c')
+        assert os.read(fanotify, 4096)
 
 
 globals()[f'case_{CASE}']()

@@ -81,3 +81,7 @@ one_version() { timeout 900 python3 "$BATS_TEST_DIRNAME/one_version.py" "$1" "$A
     run sh -c "set -C; : >'$B/open'"
     [ "$status" -ne 0 ]
 }
+
+@test "one version: watchers and listeners of fanotify hear a writer beside a reader" {
+    one_version listeners
+}

@@ -22,6 +22,7 @@
 
 #include "common/clock.h"
 #include "common/limits.h"
+#include "server/log/log_internal.h"
 #include "tests/lib/log_fixture.h"
 
 #define SEGMENT_BYTES (32u * KIB)
@@ -81,7 +82,7 @@ static int try_fdatasync(void *context, int fd)
         return -1;
     }
     assert_int_equal(pthread_mutex_lock(&fixture->lock), 0);
-    while (fixture->sync_is_held) {
+    while (fixture->sync_is_held && fd != fixture->log->end_fd) {
         fixture->sync_waits = true;
         (void)pthread_cond_broadcast(&fixture->changed);
         assert_int_equal(pthread_cond_wait(&fixture->changed, &fixture->lock), 0);
@@ -387,8 +388,9 @@ static void slow_sync_shows_while_it_is_under_way_and_after(void **state)
     assert_int_equal(pthread_mutex_unlock(&fixture->lock), 0);
     wait_for_index(fixture, 2, &saved);
     assert_true(saved.sync_us_max >= 20000);
-    (void)log_thread_poll(fixture->thread, &saved);
-    assert_int_equal(saved.sync_us_max, 0);
+    while (saved.sync_us_max != 0) { /* The sync of the file `end` may follow. */
+        (void)log_thread_poll(fixture->thread, &saved);
+    }
 }
 
 static void failed_sync_ends_the_process(void **state)

@@ -51,6 +51,15 @@ static void find_free(struct handover *handover)
     }
 }
 
+/* Layout 3 has no versions, and another flag in place of is_layer. */
+static void convert_layout_3(struct handover *handover)
+{
+    for (uint64_t i = 0; i < handover->head->node_count; i++) {
+        handover->nodes[i].is_layer = 0;
+    }
+    handover->head->layout = HANDOVER_LAYOUT;
+}
+
 struct handover *handover_open(int fd)
 {
     struct handover *handover = calloc(1, sizeof *handover);
@@ -66,6 +75,9 @@ struct handover *handover_open(int fd)
     handover->nodes = (void *)((char *)memory + HEAD_BYTES);
     handover->files = (void *)((char *)memory + HEAD_BYTES + NODES_BYTES);
     handover->versions = (void *)((char *)memory + HEAD_BYTES + NODES_BYTES + FILES_BYTES);
+    if (handover->head->layout == 3) {
+        convert_layout_3(handover);
+    }
     if (handover->head->layout == HANDOVER_LAYOUT) {
         find_free(handover);
     } else {

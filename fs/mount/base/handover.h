@@ -15,7 +15,7 @@
 
 /* To be raised with each change of the structs below that an earlier program would misread or fill wrongly: then the next
  * program mounts afresh. */
-#define HANDOVER_LAYOUT 3u
+#define HANDOVER_LAYOUT 4u
 
 /* INIT as it was agreed, with its header; the kernel does not say it twice. */
 #define HANDOVER_INIT_BYTES 128u

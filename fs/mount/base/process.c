@@ -319,11 +319,23 @@ bool process_mounts(pid_t tid)
     return number == SYS_mount || number == SYS_fsconfig;
 }
 
+bool process_reads(pid_t tid)
+{
+    char text[256];
+    char *end = text;
+    read_system_call(tid, text, sizeof text);
+    unsigned long number = strtoul(text, &end, 10);
+    return end != text && (number == SYS_read || number == SYS_readv);
+}
+
 bool process_serves_nfs(pid_t tid)
 {
-    char name[PROGRAM_NAME_BYTES];
-    return read_proc(process_tgid(tid), "comm", name, sizeof name) &&
-           (strcmp(name, "nfsd\n") == 0 || strcmp(name, "ganesha.nfsd\n") == 0);
+    char text[512];
+    /* Any user can give a program such a name. */
+    return read_proc(process_tgid(tid), "status", text, sizeof text) &&
+           (strncmp(text, "Name:\tnfsd\n", 11) == 0 ||
+            strncmp(text, "Name:\tganesha.nfsd\n", 19) == 0) &&
+           strstr(text, "\nUid:\t0\t") != NULL;
 }
 
 /* A number in the text of /proc/TID/fdinfo/FD; 0: it is not there. */

@@ -81,7 +81,10 @@ bool process_locks_for_itself(pid_t tid);
  * only mount(8) is recognized. */
 bool process_mounts(pid_t tid);
 
-/* Whether this thread, which waits for us, belongs to an NFS server: that of the kernel, or NFS-Ganesha. */
+/* Whether this thread waits for us in read(2). False if it cannot be told, which needs what ptrace(2) needs. */
+bool process_reads(pid_t tid);
+
+/* Whether this thread, which waits for us, belongs to an NFS server of root: that of the kernel, or NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);
 
 /* Whether this thread, which waits for us in fstat(2), polls the end of a file as `tail -f` does: the descriptor is that of

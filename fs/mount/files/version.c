@@ -109,6 +109,7 @@ enum err version_open(struct mount *mount, struct handle *handle, struct kinode 
     if (is_writer) {
         kinode_drop_other_names(mount, inode, kinode);
         inode->written_nodeid = kinode->nodeid;
+        inode->writer_is_unnamed = inode->writer_is_unnamed && kinode->writers > 0;
     }
     count(handle, kinode, keeps_version);
     return ERR_OK;

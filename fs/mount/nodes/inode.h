@@ -43,6 +43,7 @@ struct inode {
     struct kinode kinode;    /* of slot 0, the first of the file face's */
     uint64_t named;          /* nodeid of the kinode that cached names lead to; 0: none */
     uint64_t written_nodeid; /* of the kinode that was last opened for writing, or truncated */
+    bool writer_is_unnamed;  /* a name has led to another kinode while a writer had that one open */
     uint32_t refs;           /* handles, tasks, publishes, fetches */
     bool promised;           /* changes are pushed */
     bool gone;               /* removed from the tree */

@@ -221,6 +221,7 @@ bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kin
     }
     const struct kinode *writers = kinode_of_writers(inode);
     bool is_cached = kinode_is_current(kinode) && (writers == NULL || writers == kinode);
+    inode->writer_is_unnamed = inode->writer_is_unnamed || (writers != NULL && writers != kinode);
     inode->named = is_cached ? kinode->nodeid : 0;
     return is_cached;
 }

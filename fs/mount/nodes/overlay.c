@@ -4,7 +4,10 @@
  */
 #include "fs/mount/nodes/overlay.h"
 
+#include <inttypes.h>
+
 #include "common/limits.h"
+#include "common/logging.h"
 #include "fs/mount/kernel/order.h"
 
 /* Known names can lead in a circle while only some renames of directories are known. */
@@ -12,6 +15,9 @@
 
 void overlay_add_layer(struct mount *mount, struct inode *dir)
 {
+    if (dir->record->is_layer == 0) {
+        log_info("overlay", "overlay_layer", "ino=%" PRIu64, dir->ino);
+    }
     dir->record->is_layer = 1;
     mount->handover->head->has_layers = 1;
     order_stop_caching_names(mount);

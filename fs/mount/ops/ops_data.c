@@ -203,6 +203,7 @@ static void move_to_data(struct rename_task *rename, bool may_replace)
     task_call(&from->task, REQUEST_MULTI(parts, 3), moved);
 }
 
+/* Only the owner may use the new file, as it lacks the ACLs that may protect the directory. */
 static void move_from_data(struct rename_task *rename, bool may_replace)
 {
     struct task *task = &rename->from.task;
@@ -213,7 +214,7 @@ static void move_from_data(struct rename_task *rename, bool may_replace)
         WIRE(Part, part, .body_case = WIRE__PART__BODY_CREATE,
              .create =
                  WIRE(CreateOp, create_op, .at = file, .kind = WIRE__KIND__KIND_FILE,
-                      .mode = dir->attr.mode & 0666u, .uid = dir->attr.uid, .gid = dir->attr.gid)),
+                      .mode = dir->attr.mode & 0600u, .uid = dir->attr.uid, .gid = dir->attr.gid)),
         WRITE_PART(.at = file, .from = AT_INO(dir->ino), .set_mtime = true,
                    .mtime_ns = dir->attr.mtime_ns),
         WRITE_PART(.at = AT_INO(dir->ino)),
@@ -231,6 +232,14 @@ static bool is_being_written(const struct inode *inode)
     return handle != NULL || inode->publish != NULL;
 }
 
+/* The kernel checks only the directory, but the copy has other rights than its source. */
+static bool may_reveal(const struct task *task, const struct inode *source)
+{
+    uid_t uid = fuse_req_ctx(task->req)->uid;
+    return (uid == 0 || uid == source->attr.uid) &&
+           !caller_is_shut_out(task->caller, &source->attr, true /* reads */, false /* writes */);
+}
+
 /* A copy will do for a regular file that nobody writes through a descriptor afterwards. */
 static bool can_move(struct rename_task *rename)
 {
@@ -239,8 +248,8 @@ static bool can_move(struct rename_task *rename)
     const struct inode *source = ops_data_is_name(from->name) ? dir : child_of(from, from->name);
     return source != NULL &&
            (source == dir || inode_type(&source->attr, inode_face(&source->attr)) == S_IFREG) &&
-           !is_being_written(source) && dir->publish == NULL && rename->to_parent == dir &&
-           dir->attr.lifetime == WIRE__LIFETIME__LIFETIME_PERSISTENT &&
+           may_reveal(&from->task, source) && !is_being_written(source) && dir->publish == NULL &&
+           rename->to_parent == dir && dir->attr.lifetime == WIRE__LIFETIME__LIFETIME_PERSISTENT &&
            (rename->flags & ~(unsigned)RENAME_NOREPLACE) == 0 &&
            ops_has_level(from->task.mount, FEATURE_POSIX);
 }

@@ -185,12 +185,19 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
     /* A version that was current at the lookup is new enough. */
     bool is_new_enough =
         purpose == FOR_READING && open->attempt == ATTEMPT_LOOKED_UP && kinode->writers == 0;
-    if (is_new_enough || !may_wait(open) ||
-        !handle_users_may_leave(task->mount, task->inode, kinode, tid)) {
+    if (is_new_enough) {
         return false;
     }
-    task_pause(task, open_start);
-    return true;
+    if (may_wait(open) && handle_users_may_leave(task->mount, task->inode, kinode, tid)) {
+        task_pause(task, open_start);
+        return true;
+    }
+    /* Else a program that keeps the file open would hide all changes from those who come later. */
+    if (purpose == FOR_READING && open->attempt == ATTEMPT_SAME_PATH &&
+        kinode->version.state == VERSION_OLD && !publish_is_being_replaced(task->inode)) {
+        version_replace(task->mount, task->inode, kinode);
+    }
+    return false;
 }
 
 static void open_fetched(struct task *task, enum err err)
@@ -240,14 +247,14 @@ static bool must_wait(const struct open_task *open)
            may_wait(open);
 }
 
-/* The path may lead to another file now. A directory on it matters only behind a read barrier. */
+/* The path may lead to another file now. */
 static bool has_lost_path(const struct open_task *open)
 {
     const struct task *task = &open->task;
-    if (open->attempt == ATTEMPT_FIRST && open->is_checked) {
+    if (open->attempt == ATTEMPT_FIRST) {
         return moved_lately(task->mount, task->inode);
     }
-    return open->attempt <= ATTEMPT_UNKNOWN && moved_itself_lately(task->mount, task->inode);
+    return open->attempt == ATTEMPT_UNKNOWN && moved_itself_lately(task->mount, task->inode);
 }
 
 /* True: the task has ended or waits. */

@@ -121,11 +121,17 @@ static bool waits_for_kinode(const struct replay *replay, enum replay_kind kind,
     return op != NULL;
 }
 
+static bool has_other_kinodes(const struct replay *replay, const struct inode *file)
+{
+    return replay != NULL && replay->device != 0 && !replay->is_closing &&
+           file->kinode.next != NULL;
+}
+
 void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum replay_kind kind,
                              uint64_t nodeid)
 {
     struct replay *replay = mount->replay;
-    if (replay == NULL || replay->device == 0 || replay->is_closing || file->kinode.next == NULL) {
+    if (!has_other_kinodes(replay, file)) {
         return;
     }
     for (const struct kinode *kinode = &file->kinode; kinode != NULL; kinode = kinode->next) {
@@ -146,6 +152,17 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
 void replay_published(struct mount *mount, struct inode *file)
 {
     replay_on_other_kinodes(mount, file, REPLAY_WRITE, file->written_nodeid);
+    /* A reader has taken the name from the writer's kinode. With IN_EXCL_UNLINK a watcher of the directory hears nothing of
+     * a kinode without a name. */
+    if (has_other_kinodes(mount->replay, file) && file->writer_is_unnamed && file->name != NULL &&
+        !file->gone && !inode_is_data(file, FACE_FILE)) {
+        const struct replay_subject subject = {.parent = file->attr.parent,
+                                               .name = file->name,
+                                               .name_len = strlen(file->name),
+                                               .node = file,
+                                               .face = FACE_FILE};
+        replay_queue_change(mount->replay, REPLAY_WRITE, &subject);
+    }
 }
 
 void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face face)

@@ -59,7 +59,8 @@ static bool retry_add(struct mount *mount, pid_t tid, enum attempt attempt, enum
 
 bool retry_ask(struct task *task, enum purpose purpose)
 {
-    if (!retry_add(task->mount, fuse_req_ctx(task->req)->pid, ATTEMPT_SAME_PATH, purpose)) {
+    pid_t tid = fuse_req_ctx(task->req)->pid;
+    if (process_reads(tid) || !retry_add(task->mount, tid, ATTEMPT_SAME_PATH, purpose)) {
         return false;
     }
     task_fail(task, ERR_STALE);

@@ -18,7 +18,8 @@ enum attempt {
 };
 
 /* Answers ESTALE and ends the task; the thread's next lookups get a kinode for this purpose. False, and nothing is done:
- * the second try could not be recognized, as the thread is in a pid namespace that the mount cannot see. */
+ * the second try could not be recognized, as the thread is in a pid namespace that the mount cannot see, or there is
+ * none, as the kernel opens the file for a listener of fanotify. */
 bool retry_ask(struct task *task, enum purpose purpose);
 
 /* The thread has got an answer for which the kernel itself may give ESTALE. */
