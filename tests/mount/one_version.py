@@ -285,4 +285,32 @@ def case_listeners():
         assert os.read(fanotify, 4096)
 
 
+def case_cached_descriptor():
+    write(f'{A}/f', b'old old old')
+    sync()
+    fd = os.open(f'{B}/f', os.O_RDONLY | os.O_NONBLOCK)
+    assert os.pread(fd, 100, 0) == b'old old old'
+    for content in b'new', b'longer than all before':
+        write(f'{A}/f', content)
+        sync()
+        subprocess.check_call(['cmp', f'{A}/f', f'{B}/f'])
+        assert os.pread(fd, os.stat(f'{B}/f').st_size, 0) == content
+
+
+def case_two_watches():
+    libc = ctypes.CDLL(None)
+    delete_self = 0x400
+    write(f'{A}/f', b'1')
+    sync()
+    watches = [libc.inotify_init1(0), libc.inotify_init1(0)]
+    assert libc.inotify_add_watch(watches[0], f'{B}/f'.encode(), delete_self) >= 0
+    with open(f'{B}/f'):
+        write(f'{A}/f', b'22')
+        sync()
+        assert libc.inotify_add_watch(watches[1], f'{B}/f'.encode(), delete_self) >= 0
+    os.unlink(f'{A}/f')
+    for watch in watches:
+        assert select.select([watch], [], [], 30)[0]
+
+
 globals()[f'case_{CASE}']()

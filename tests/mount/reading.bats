@@ -85,3 +85,11 @@ one_version() { timeout 900 python3 "$BATS_TEST_DIRNAME/one_version.py" "$1" "$A
 @test "one version: watchers and listeners of fanotify hear a writer beside a reader" {
     one_version listeners
 }
+
+@test "one version: a server that keeps a descriptor and takes the length from the name gets the new content" {
+    one_version cached_descriptor
+}
+
+@test "one version: watches from before and after a change hear that the file is removed" {
+    one_version two_watches
+}

@@ -307,25 +307,36 @@ static void read_system_call(pid_t tid, char *text, size_t text_bytes)
     text[0] = '\0';
 }
 
-bool process_mounts(pid_t tid)
+/* -1: it cannot be told. */
+static long system_call_of(pid_t tid)
 {
     char text[256];
     char *end = text;
     read_system_call(tid, text, sizeof text);
-    unsigned long number = strtoul(text, &end, 10);
-    if (end == text) {
-        return read_proc(tid, "comm", text, sizeof text) && strcmp(text, "mount\n") == 0;
+    long number = strtol(text, &end, 10);
+    return end != text ? number : -1;
+}
+
+bool process_mounts(pid_t tid)
+{
+    char name[PROGRAM_NAME_BYTES];
+    long number = system_call_of(tid);
+    if (number < 0) {
+        return read_proc(tid, "comm", name, sizeof name) && strcmp(name, "mount\n") == 0;
     }
     return number == SYS_mount || number == SYS_fsconfig;
 }
 
 bool process_reads(pid_t tid)
 {
-    char text[256];
-    char *end = text;
-    read_system_call(tid, text, sizeof text);
-    unsigned long number = strtoul(text, &end, 10);
-    return end != text && (number == SYS_read || number == SYS_readv);
+    long number = system_call_of(tid);
+    return number == SYS_read || number == SYS_readv;
+}
+
+bool process_opens(pid_t tid)
+{
+    long number = system_call_of(tid);
+    return number == SYS_openat || number == SYS_openat2;
 }
 
 bool process_serves_nfs(pid_t tid)

@@ -83,6 +83,8 @@ bool process_mounts(pid_t tid);
 
 /* Whether this thread waits for us in read(2). False if it cannot be told, which needs what ptrace(2) needs. */
 bool process_reads(pid_t tid);
+/* The same for openat(2). */
+bool process_opens(pid_t tid);
 
 /* Whether this thread, which waits for us, belongs to an NFS server of root: that of the kernel, or NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);

@@ -32,9 +32,10 @@ struct handle {
     uint64_t opened_ms;      /* loop time */
     uint64_t opened_mark;    /* mount->change_count */
     uint64_t opened_mzxid;   /* of the file */
-    bool owes_finish;     /* unfinished.h: it has made the file, and readers elsewhere may wait */
-    bool owes_close;      /* the same, and watchers elsewhere have not heard CLOSE_WRITE */
-    bool names_unchecked; /* the way to the file may have changed before the open (lock.c) */
+    bool owes_finish;      /* unfinished.h: it has made the file, and readers elsewhere may wait */
+    bool owes_close;       /* the same, and watchers elsewhere have not heard CLOSE_WRITE */
+    bool names_unchecked;  /* the way to the file may have changed before the open (lock.c) */
+    bool path_is_doubtful; /* a directory on that way had just been moved, so it gets no lock */
     pid_t opener_tid;
     struct process opener;
     struct caller *caller; /* who opened it; one reference, or NULL */

@@ -16,6 +16,10 @@
 /* The host that made an older file has died, or cannot reach the ensemble. This allows for clocks that differ. */
 #define ABANDONED_NS INT64_C(10000000000)
 
+/* Programs make files that belong together one after the other, as a certificate and its key. On a local disk nobody gets
+ * between them. */
+#define COMPANIONS_NS INT64_C(30000000)
+
 static void finished(void *arg, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_OK && answer->attr != NULL) {
@@ -80,8 +84,21 @@ void unfinished_closed(struct mount *mount, struct handle *handle)
     }
 }
 
+/* Another host has just written the first content, under this name. */
+static bool is_just_finished(const struct inode *inode)
+{
+    const Wire__Attr *attr = &inode->attr;
+    int64_t age_ns = clock_realtime_ns() - attr->ctime_ns;
+    return attr->kind == WIRE__KIND__KIND_FILE && attr->version == 1 &&
+           attr->azxid == attr->mzxid && inode->written_nodeid == 0 && age_ns >= 0 &&
+           age_ns < COMPANIONS_NS;
+}
+
 bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode)
 {
+    if (is_just_finished(inode)) {
+        return true;
+    }
     if (!inode->attr.unfinished || !inode->promised || inode->gone || mount->events_missing ||
         clock_realtime_ns() - inode->attr.birth_ns > ABANDONED_NS) {
         return false;

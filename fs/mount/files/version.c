@@ -11,6 +11,7 @@
  */
 #include "fs/mount/files/version.h"
 
+#include <fcntl.h>
 #include <string.h>
 
 #include <utlist.h>
@@ -81,12 +82,18 @@ static void finish(struct mount *mount, struct inode *inode, struct kinode *kino
     *handover_version_of(mount->handover, kinode->record) = (struct handover_version){0};
 }
 
+static bool is_poller(const struct handle *handle)
+{
+    return handle->keeps_version && (handle->flags & O_NONBLOCK) != 0;
+}
+
 static void count(struct handle *handle, struct kinode *kinode, bool keeps_version)
 {
     handle->nodeid = kinode->nodeid;
     handle->keeps_version = keeps_version;
     kinode->opens++;
     kinode->readers += keeps_version ? 1 : 0;
+    kinode->pollers += is_poller(handle) ? 1 : 0;
     kinode->writers += handle_may_change(handle->flags) ? 1 : 0;
     kinode->reserved_until_ms = 0;
 }
@@ -154,6 +161,7 @@ void version_leave(struct mount *mount, struct handle *handle)
     }
     struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
     CHECK(kinode != NULL && kinode->readers > 0);
+    kinode->pollers -= is_poller(handle) ? 1 : 0;
     handle->keeps_version = false;
     if (--kinode->readers == 0) {
         finish(mount, handle->inode, kinode);
@@ -257,6 +265,24 @@ void version_note_getattr(struct inode *inode, struct kinode *kinode, struct han
         note_reader_came_again(kinode, handle);
         handle->contents_asked = kinode->contents;
     }
+}
+
+bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid)
+{
+    const struct handle *handle = NULL;
+    DL_FOREACH2(inode->handles, handle, next)
+    {
+        if (!is_poller(handle) || handle->opener_tid != tid) {
+            continue;
+        }
+        struct kinode *kinode = kinode_find(inode, handle->nodeid);
+        if (!kinode_is_current(kinode) && kinode->pollers == kinode->readers &&
+            !process_opens(tid)) {
+            version_end(mount, inode, kinode);
+            return true;
+        }
+    }
+    return false;
 }
 
 bool version_is_any_old(const struct mount *mount)

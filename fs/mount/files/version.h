@@ -45,6 +45,11 @@ bool version_is_growing(const struct mount *mount, struct kinode *kinode);
 void version_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
                           pid_t tid);
 
+/* This thread looks up the name of the file. nginx with open_file_cache keeps a file open with O_NONBLOCK, and takes its
+ * length from stat(2) of the name. Such a program follows the file from now on, unless readers without O_NONBLOCK share
+ * its version. True: the kernel is told to drop the pages. */
+bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid);
+
 /* True if a program reads a version that the next mount program could not find in the tree. */
 bool version_is_any_old(const struct mount *mount);
 

@@ -372,7 +372,7 @@ static enum err agree(struct device *device)
     return ERR_OK;
 }
 
-static enum err start_polling(struct device *device)
+static enum err start_polling(struct device *device, struct buffer *error)
 {
     struct fuse_custom_io io = {.read = device_read, .writev = device_writev};
     device->fd = fuse_session_fd(device->session);
@@ -382,6 +382,8 @@ static enum err start_polling(struct device *device)
         return ERR_IO;
     }
     if (fuse_session_custom_io(device->session, &io, device->fd) != 0) {
+        (void)buffer_printf(error, "libfuse was built without custom I/O, which quorumfs needs: "
+                                   "install a build that has it");
         return ERR_IO;
     }
     if (device->takeover != NULL && agree(device) != ERR_OK) {
@@ -456,7 +458,7 @@ enum err device_open(struct mount *mount, const struct device_users *users, stru
         mountpoint_explain_failure(mount->options->mountpoint, error);
         goto out;
     }
-    err = start_polling(device);
+    err = start_polling(device, error);
     if (err != ERR_OK) {
         fuse_session_unmount(device->session);
         goto out;

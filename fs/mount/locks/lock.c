@@ -500,7 +500,8 @@ static void change(struct lock_task *lock)
 static void check_names(struct task *task)
 {
     struct handle *handle = task->handle;
-    if (moved_before_open(task->mount, task->inode, handle->opened_mark, handle->opened_ms)) {
+    if (handle->path_is_doubtful ||
+        moved_before_open(task->mount, task->inode, handle->opened_mark, handle->opened_ms)) {
         task_fail(task, ERR_STALE);
         return;
     }

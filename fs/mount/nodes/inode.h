@@ -54,6 +54,7 @@ struct inode {
         moved_ms; /* moved.c: loop time of the last name that another host took away; 0: none */
     uint64_t visited_ms; /* loop time at which a worker last looked it up by its number; 0: never */
     uint64_t moved_mark; /* mount->change_count then */
+    bool moves_often;    /* moved.c: another name was taken away shortly before that */
     uint64_t names_mark; /* mount->change_count at the last change of names in it */
     uint64_t names_number; /* names.c: under which its names are known; 0: none is */
 

@@ -214,13 +214,24 @@ struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purp
     return kinode;
 }
 
+/* The mount must see the lookups of such a program (version_note_lookup). */
+static bool is_old_version_polled(const struct inode *inode)
+{
+    const struct kinode *kinode = &inode->kinode;
+    while (kinode != NULL && (kinode->pollers == 0 || kinode_is_current(kinode))) {
+        kinode = kinode->next;
+    }
+    return kinode != NULL;
+}
+
 bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode)
 {
     if (inode->attr.links > 1) { /* The kernel replaces only the name that it asks for. */
         kinode_drop_other_names(mount, inode, kinode);
     }
     const struct kinode *writers = kinode_of_writers(inode);
-    bool is_cached = kinode_is_current(kinode) && (writers == NULL || writers == kinode);
+    bool is_cached = kinode_is_current(kinode) && (writers == NULL || writers == kinode) &&
+                     !is_old_version_polled(inode);
     inode->writer_is_unnamed = inode->writer_is_unnamed || (writers != NULL && writers != kinode);
     inode->named = is_cached ? kinode->nodeid : 0;
     return is_cached;

@@ -62,6 +62,7 @@ struct kinode {
     struct handover_node *record; /* that of the inode for slot 0 */
     uint32_t opens;
     uint32_t readers; /* of the opens, those that keep the version */
+    uint32_t pollers; /* of the readers, those with O_NONBLOCK (files/version.h) */
     uint32_t writers;
     struct version version;
     enum purpose reserved_for; /* by an open(2) that has looked it up and will come next */

@@ -19,6 +19,7 @@
 
 void moved_note(const struct mount *mount, struct inode *inode)
 {
+    inode->moves_often = moved_itself_lately(mount, inode);
     inode->moved_ms = uv_now(mount->loop);
     inode->moved_mark = mount->change_count;
 }
@@ -36,6 +37,17 @@ bool moved_lately(struct mount *mount, struct inode *inode)
             return true;
         }
         inode = inode_parent(mount, inode);
+    }
+    return false;
+}
+
+bool moved_often_above(struct mount *mount, struct inode *inode)
+{
+    for (unsigned steps = 0; inode != NULL && steps < STEPS_MAX; steps++) {
+        inode = inode_parent(mount, inode);
+        if (inode != NULL && inode->moves_often && moved_itself_lately(mount, inode)) {
+            return true;
+        }
     }
     return false;
 }

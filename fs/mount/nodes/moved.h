@@ -17,7 +17,9 @@ bool moved_lately(struct mount *mount, struct inode *inode);
 /* The same of the node's own names. */
 bool moved_itself_lately(const struct mount *mount, const struct inode *inode);
 
-/* The same of a file that was opened in this moment (mount->change_count, loop time), as it is known now. */
+/* True if a directory above it has lately been moved twice in quick succession. */
+bool moved_often_above(struct mount *mount, struct inode *inode);
+/* As moved_lately, of a file that was opened in this moment (mount->change_count, loop time), as it is known now. */
 bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened_mark,
                        uint64_t opened_ms);
 

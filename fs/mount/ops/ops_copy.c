@@ -32,6 +32,14 @@ static bool is_whole_copy(const struct handle *from, off_t offset_from, const st
            to->lost == ERR_OK && to->locks == NULL;
 }
 
+/* The kernel checks this only within one kinode. */
+static bool overlaps(const struct handle *from, off_t offset_from, const struct handle *to,
+                     off_t offset_to, size_t len)
+{
+    return from->inode == to->inode && offset_from < offset_to + (off_t)len &&
+           offset_to < offset_from + (off_t)len;
+}
+
 static void copied(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_OK && (answer->n_parts != 2 || answer->parts[1]->attr == NULL)) {
@@ -65,6 +73,10 @@ void ops_copy_file_range(fuse_req_t req, fuse_ino_t nodeid_from, off_t offset_fr
     struct handle *from = task_handle(fi_from);
     struct handle *to = task_handle(fi_to);
     if (task_is_refused(req, from) || task_is_refused(req, to)) {
+        return;
+    }
+    if (overlaps(from, offset_from, to, offset_to, len)) {
+        (void)fuse_reply_err(req, EINVAL);
         return;
     }
     if (!is_whole_copy(from, offset_from, to, offset_to, len)) {

@@ -11,6 +11,7 @@
 #include "fs/mount/ops/ops.h"
 
 #include "common/clock.h"
+#include "fs/mount/files/version.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/moved.h"
 #include "fs/mount/replay/replay.h"
@@ -79,5 +80,9 @@ void ops_reply_found(struct task *task)
     if (is_moved) {
         retry_may_come(mount, tid);
     }
-    ops_reply_entry(task);
+    if (inode != NULL && version_note_lookup(mount, task->inode, tid)) {
+        task_reply(task, ops_reply_entry);
+    } else {
+        ops_reply_entry(task);
+    }
 }

@@ -200,6 +200,12 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
     return false;
 }
 
+static bool is_path_doubtful(const struct open_task *open)
+{
+    return open->attempt == ATTEMPT_FIRST && !open->is_checked &&
+           moved_often_above(open->task.mount, open->task.inode);
+}
+
 static void open_fetched(struct task *task, enum err err)
 {
     struct open_task *open = (void *)task;
@@ -223,6 +229,7 @@ static void open_fetched(struct task *task, enum err err)
         return;
     }
     task_handle(&task->fi)->names_unchecked = !open->is_checked;
+    task_handle(&task->fi)->path_is_doubtful = is_path_doubtful(open);
     task_reply(task, open_reply);
 }
 
@@ -247,14 +254,15 @@ static bool must_wait(const struct open_task *open)
            may_wait(open);
 }
 
-/* The path may lead to another file now. */
+/* The path may lead to another file now. A reader does not try again while a directory moves to and fro, as the second
+ * try could fail. */
 static bool has_lost_path(const struct open_task *open)
 {
     const struct task *task = &open->task;
-    if (open->attempt == ATTEMPT_FIRST) {
+    if (open->attempt == ATTEMPT_FIRST && !is_path_doubtful(open)) {
         return moved_lately(task->mount, task->inode);
     }
-    return open->attempt == ATTEMPT_UNKNOWN && moved_itself_lately(task->mount, task->inode);
+    return open->attempt <= ATTEMPT_UNKNOWN && moved_itself_lately(task->mount, task->inode);
 }
 
 /* True: the task has ended or waits. */

@@ -121,17 +121,19 @@ static bool waits_for_kinode(const struct replay *replay, enum replay_kind kind,
     return op != NULL;
 }
 
-static bool has_other_kinodes(const struct replay *replay, const struct inode *file)
+/* The kinode `nodeid` may be freed already, as the kernel forgets a removed file at once. */
+static bool has_other_kinodes(const struct replay *replay, const struct inode *file,
+                              uint64_t nodeid)
 {
     return replay != NULL && replay->device != 0 && !replay->is_closing &&
-           file->kinode.next != NULL;
+           (file->kinode.next != NULL || (nodeid != 0 && nodeid != file->kinode.nodeid));
 }
 
 void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum replay_kind kind,
                              uint64_t nodeid)
 {
     struct replay *replay = mount->replay;
-    if (!has_other_kinodes(replay, file)) {
+    if (!has_other_kinodes(replay, file, nodeid)) {
         return;
     }
     for (const struct kinode *kinode = &file->kinode; kinode != NULL; kinode = kinode->next) {
@@ -154,8 +156,8 @@ void replay_published(struct mount *mount, struct inode *file)
     replay_on_other_kinodes(mount, file, REPLAY_WRITE, file->written_nodeid);
     /* A reader has taken the name from the writer's kinode. With IN_EXCL_UNLINK a watcher of the directory hears nothing of
      * a kinode without a name. */
-    if (has_other_kinodes(mount->replay, file) && file->writer_is_unnamed && file->name != NULL &&
-        !file->gone && !inode_is_data(file, FACE_FILE)) {
+    if (has_other_kinodes(mount->replay, file, file->written_nodeid) && file->writer_is_unnamed &&
+        file->name != NULL && !file->gone && !inode_is_data(file, FACE_FILE)) {
         const struct replay_subject subject = {.parent = file->attr.parent,
                                                .name = file->name,
                                                .name_len = strlen(file->name),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Events that could not be replayed. Each is counted. The first one in a directory is logged with its path, and within a
- * second after the queue has room again the directory gets ATTRIB, so that its watchers look at it again.
+ * second after the queue has room again the directory and the file get ATTRIB, so that their watchers look again.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -11,24 +11,12 @@
 #include "common/logging.h"
 #include "common/text.h"
 
-/* A directory, or a file whose directory nobody watches. */
+/* A directory or file whose watchers have missed an event. */
 struct lost {
     UT_hash_handle hh;
     struct inode *node; /* one reference */
     enum face face;
 };
-
-/* The inode whose watchers have missed the event, or NULL. */
-static struct inode *watched_of(struct mount *mount, uint64_t parent, struct inode *node,
-                                enum face *out_face)
-{
-    if (replay_is_held_dir(mount, parent)) {
-        *out_face = FACE_DIR;
-        return inode_find(mount, parent);
-    }
-    *out_face = inode_face(&node->attr);
-    return inode_is_held(node) ? node : NULL;
-}
 
 static void log_lost(const struct replay *replay, const struct replay_name *name,
                      const struct inode *node, const char *reason)
@@ -49,29 +37,42 @@ static void log_lost(const struct replay *replay, const struct replay_name *name
     buffer_done(&word);
 }
 
-void replay_note_lost(struct replay *replay, const struct replay_name *name, struct inode *node,
-                      const char *reason)
+/* False: it is noted already. */
+static bool note(struct replay *replay, struct inode *watched, enum face face)
 {
-    enum face face = FACE_DIR;
-    struct inode *watched = watched_of(replay->mount, name->parent, node, &face);
     struct lost *lost = NULL;
     HASH_FIND_PTR(replay->lost, &watched, lost);
-    if (replay->is_closing || watched == NULL || lost != NULL) {
-        return;
+    if (lost != NULL) {
+        return false;
     }
-    log_lost(replay, name, node, reason);
     lost = calloc(1, sizeof *lost);
     if (lost == NULL) {
-        return;
+        return true;
     }
     lost->node = watched;
     lost->face = face;
     HASH_ADD_PTR(replay->lost, node, lost);
     if (lost->hh.tbl == NULL) {
         free(lost);
+    } else {
+        inode_ref(watched);
+    }
+    return true;
+}
+
+void replay_note_lost(struct replay *replay, const struct replay_name *name, struct inode *node,
+                      const char *reason)
+{
+    if (replay->is_closing) {
         return;
     }
-    inode_ref(watched);
+    bool is_first = inode_is_held(node) && note(replay, node, inode_face(&node->attr));
+    if (replay_is_held_dir(replay->mount, name->parent)) {
+        is_first = note(replay, inode_find(replay->mount, name->parent), FACE_DIR);
+    }
+    if (is_first) {
+        log_lost(replay, name, node, reason);
+    }
 }
 
 void replay_catch_up(struct replay *replay)
