@@ -84,9 +84,13 @@ for i in range(100): assert os.pread(fd, 100, 0) == b'content' and os.fstat(fd).
 @test "a change elsewhere costs what has changed, and then nothing again" {
     ls -l "$B/d" >/dev/null
     cost "content('d/f1')"
-    ctl 1 set /d/f1 other >&8
-    sync "$B"
-    [ "$(cost "assert content('d/f1') == b'other'")" -le 6 ]
+    change_is_cheap()
+    {
+        ctl 1 set /d/f1 other >&8
+        sync "$B"
+        [ "$(cost "assert content('d/f1') == b'other'")" -le 6 ]
+    }
+    wait_for 10 change_is_cheap # The kernel may drop names meanwhile, which costs lookups.
     cost "os.stat('d/f1')"
     costs 0 "for i in range(100): assert os.stat('d/f1').st_size == 5"
     costs 0 "for i in range(100): os.stat('d/f2')"
