@@ -63,7 +63,7 @@ enum row_offset {
     ROW_CREATES = 112,
     ROW_CHILDREN = 120, /* in its lower seven bytes */
     ROW_NEW_FILE = 120, /* one byte: rights_set and NEW_UNFINISHED */
-    ROW_SUBDIRS = 128, /* if the node cannot have children: links - 1 */
+    ROW_SUBDIRS = 128,  /* if the node cannot have children: links - 1 */
     ROW_OWNER = 136,
     ROW_HOLDER_LEN = 144,
     ROW_HOLDER = 145, /* of ROW_FORMAT */

@@ -8,10 +8,12 @@
 
 #include <cmocka.h>
 
+#include "common/version.h"
 #include "tests/lib/tree_fixture.h"
 
 static enum err make(struct tree_fixture *fixture, const char *path, Wire__Kind kind)
 {
+    assert_int_equal(fixture_raise(fixture, FEATURE_NEW_FILES), ERR_OK);
     return fixture_create_with(
         fixture, path, WIRE(CreateOp, create_op, .kind = kind, .mode = 0600, .unfinished = true));
 }
@@ -63,7 +65,7 @@ static void finishing_changes_no_version_and_no_time(void **state)
 
 static void only_an_empty_file_can_be_unfinished(void **state)
 {
-    assert_int_not_equal(make(*state, "/d", WIRE__KIND__KIND_DIR), ERR_OK);
+    assert_int_equal(make(*state, "/d", WIRE__KIND__KIND_DIR), ERR_MALFORMED);
 }
 
 static void a_stranger_cannot_finish_a_file(void **state)

@@ -313,7 +313,7 @@ static long system_call_of(pid_t tid)
     char text[256];
     char *end = text;
     read_system_call(tid, text, sizeof text);
-    long number = strtol(text, &end, 10);
+    long number = (long)strtoul(text, &end, 10);
     return end != text ? number : -1;
 }
 
