@@ -3,7 +3,6 @@
 # one_version.py CASE A B SCRATCH [NUMBER]: programs read files on B while A, or B itself, changes them. Each of them
 # must get one version. The cases are the functions below whose names begin with `case_`.
 import ctypes
-import errno
 import fcntl
 import mmap
 import multiprocessing
@@ -264,7 +263,7 @@ def case_new_files():
 
 
 def case_listeners():
-    libc = ctypes.CDLL(None, use_errno=True)
+    libc = ctypes.CDLL(None)
     modify, close_write, excl_unlink, fan_mark_add_mount = 2, 8, 0x04000000, 0x11
     write(f'{B}/f', b'a')
     sync()
@@ -275,10 +274,9 @@ def case_listeners():
         writer.write(b'b')
     assert select.select([inotify], [], [], 30)[0]
     os.close(inotify)
-    fanotify = libc.fanotify_init(0, os.O_RDONLY)
-    if fanotify < 0:  # The kernel is built without it.
-        assert ctypes.get_errno() == errno.ENOSYS
+    if not os.path.exists('/proc/self/syscall'):  # User-mode Linux lacks it, so the mount recognizes no listener.
         return
+    fanotify = libc.fanotify_init(0, os.O_RDONLY)
     assert libc.fanotify_mark(fanotify, fan_mark_add_mount, ctypes.c_uint64(modify), -100, B.encode()) == 0
     with open(f'{B}/f', 'ab', buffering=0) as writer:
         writer.write(b'c')
