@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The FUSE device, non-blocking, polled by the loop. Hands requests to libfuse, which calls the ops.
+ * The FUSE device, non-blocking, polled by the loop. Passes requests to libfuse, which calls the operations.
  *
- * libfuse 3.14 is older than some of what we need of the kernel. Its custom I/O lets us see each
- * message: we add flags to the answer of INIT, read flags of requests that libfuse does not hand
- * on, and write one notification of our own (docs/decisions.md, "Own FUSE transport").
+ * libfuse 3.14 predates some kernel features that we need. Its custom I/O shows us each message: we add flags to the
+ * INIT reply, read request flags that libfuse drops, and write notifications of our own (docs/decisions.md, "Own FUSE
+ * transport").
  */
 #include "fs/mount/kernel/device.h"
 
@@ -30,7 +30,7 @@
 #include "fs/mount/kernel/statx.h"
 #include "fs/mount/kernel/takeover.h"
 
-/* Requests handled in one turn, so that answers and events of the replica have theirs. */
+/* Limit per loop turn, so that the replica's answers and events are not starved. */
 #define REQUESTS_PER_TURN 64
 
 /* Newer than the header of Debian 12. */
@@ -49,28 +49,27 @@ struct device {
     unsigned minor; /* of the mount's device number */
     uv_poll_t poll;
     struct fuse_buf buffer;
-    /* INIT, as the kernel offers it. */
+    /* The kernel's INIT request. */
     uint64_t init_unique;
     uint32_t init_flags;
     uint32_t init_flags2;
     atomic_bool init_answered;
-    struct takeover *takeover; /* NULL: the connection is our own */
-    bool says_init; /* to libfuse, which waits for it; the kernel does not say it again */
-    bool disagrees; /* this program answers INIT otherwise than the earlier one */
+    struct takeover *takeover; /* NULL: the connection is not inherited */
+    bool says_init; /* the next read gives libfuse the saved INIT; the kernel sends it only once */
+    bool disagrees; /* our INIT reply differs from that of the previous process */
     struct opened *opened;
     struct latency *latency;
     bool kill_privilege;
     struct statx_asked *statx; /* not answered yet */
-    uint64_t unique;           /* of the request that is handled */
-    uint64_t stream_unique;    /* of an OPEN whose answer is to say FOPEN_STREAM */
+    uint64_t unique;           /* of the current request */
+    uint64_t stream_unique;    /* of an OPEN whose reply gets FOPEN_STREAM */
     void (*closed)(void *arg);
     void *closed_arg;
 };
 
-/* ---- what passes by ---- */
+/* ---- inspecting and patching messages ---- */
 
-/* QUORUMFS_KERNEL=6.1 lets the tests see what users of Debian 12's kernel see: a newer kernel behaves alike
- * without these features. */
+/* QUORUMFS_KERNEL=6.1 hides newer features, so that tests see the behaviour of Debian 12's kernel. */
 static void hide_news(struct device *device)
 {
     const char *kernel = getenv("QUORUMFS_KERNEL");
@@ -100,7 +99,7 @@ static void see_init(struct device *device, const struct fuse_in_header *header,
     device->mount->direct_maps = (device->init_flags2 & FUSE_2_DIRECT_IO_ALLOW_MMAP) != 0;
 }
 
-/* Flags that libfuse keeps to itself. */
+/* Reads the flags for clearing suid and sgid, which libfuse does not pass on. */
 static bool see_kill_privilege(uint32_t opcode, const void *body, size_t len)
 {
     if (opcode == FUSE_WRITE && len >= sizeof(struct fuse_write_in)) {
@@ -122,7 +121,7 @@ static bool see_kill_privilege(uint32_t opcode, const void *body, size_t len)
     return false;
 }
 
-/* Whether libfuse gets the request. Else it has been answered. */
+/* True if the request goes on to libfuse; otherwise it has been answered here. */
 static bool admit(struct device *device, int fd, void *bytes, size_t len)
 {
     const struct fuse_in_header *header = bytes;
@@ -152,7 +151,7 @@ static ssize_t read_request(struct device *device, int fd, void *bytes, size_t l
     return got;
 }
 
-/* libfuse expects the head of SETXATTR as it was before it had flags of its own. Returns the new length. */
+/* Converts SETXATTR to the older, shorter header that libfuse expects. Returns the new length. */
 static ssize_t shorten_setxattr(struct fuse_in_header *header, size_t body_len)
 {
     const size_t more = sizeof(struct fuse_setxattr_in) - FUSE_COMPAT_SETXATTR_IN_SIZE;
@@ -192,7 +191,7 @@ static ssize_t device_read(int fd, void *bytes, size_t len, void *userdata)
     return got;
 }
 
-/* The answer of INIT with our flags, each only if the kernel offered it. */
+/* Writes the INIT reply with our flags, each only if the kernel offered it. */
 static ssize_t write_init(struct device *device, int fd, const struct iovec *iov)
 {
     struct fuse_init_out out;
@@ -209,7 +208,7 @@ static ssize_t write_init(struct device *device, int fd, const struct iovec *iov
     return writev(fd, patched, 2);
 }
 
-/* The answer of an OPEN with a flag that libfuse 3.14 does not know. */
+/* Writes an OPEN reply with FOPEN_STREAM, which libfuse 3.14 does not know. */
 static ssize_t write_stream(int fd, const struct iovec *iov)
 {
     struct fuse_open_out out;
@@ -244,7 +243,7 @@ static ssize_t write_answer(struct device *device, int fd, struct iovec *iov, in
     return writev(fd, iov, count);
 }
 
-/* Any thread: notifications pass here too. */
+/* Runs on any thread, because notifications are written through it too. */
 static ssize_t device_writev(int fd, struct iovec *iov, int count, void *userdata)
 {
     struct device *device = ((struct mount *)userdata)->device;
@@ -302,8 +301,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 /* ---- open, close ---- */
 
-/* The arguments for libfuse. With replay the kernel must let the workers write: then `ro` is kept by
- * us (ops_may_change). */
+/* Builds the arguments for libfuse. With replay the kernel must let the workers write, so we enforce `ro` ourselves
+ * (ops_may_change). */
 static enum err make_arguments(const struct mount *mount, struct fuse_args *args)
 {
     const struct mount_options *options = mount->options;
@@ -357,7 +356,7 @@ static bool notify(const struct device *device, int code)
     return write(device->fd, &header, sizeof header) == (ssize_t)sizeof header;
 }
 
-/* Tells libfuse what an earlier program has agreed with the kernel. */
+/* Gives libfuse the INIT that the previous process negotiated with the kernel. */
 static enum err agree(struct device *device)
 {
     device->says_init = true;
@@ -416,7 +415,7 @@ bool device_is_idle(const struct device *device)
     return opened_is_idle(device->opened);
 }
 
-/* Takes over a connection, or makes one. */
+/* Takes over the inherited connection, or mounts a new one. */
 static bool connect_kernel(struct device *device)
 {
     struct mount *mount = device->mount;
@@ -487,7 +486,7 @@ struct detaching {
     char *mountpoint;
 };
 
-/* In a thread of the pool: unmounting may wait for us. */
+/* Runs in the thread pool, because unmounting may wait for the loop to answer requests. */
 static void detach_work(uv_work_t *work)
 {
     const struct detaching *detaching = work->data;

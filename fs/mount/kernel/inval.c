@@ -1,19 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The two queues of invalidations and their threads. Handed items by changes.c and publish.c;
- * order.c waits for them.
+ * The two invalidation queues and their threads.
  *
- * A queue is a hash table, which uthash keeps in the order of arrival: what already waits needs no
- * second item. Invariant 1: an item is in the table exactly while it waits for its first attempt;
- * the one being worked on is not, so that a newer change of the same thing makes a new item.
- * Invariant 2: items are numbered in the order in which they were given; numbers in the table
- * ascend.
+ * A queue is a hash table, which uthash keeps in insertion order, so duplicates merge into the waiting item.
+ * Invariant 1: an item is in the table exactly while it waits for its first attempt. The running item is not in the
+ * table, so a newer change of the same inode or name creates a new item.
+ * Invariant 2: items are numbered in the order in which they were queued; numbers in the table ascend.
  *
- * The kernel knows an inode only when the program that asked for it has woken up and taken our
- * answer. Until then it answers an invalidation with ENOENT and afterwards believes in attributes
- * that are old: so what is not found is tried again for a while. Answers wait only for the first of
- * these attempts: there may be no such program any more. If there is one, order.c makes everybody else ask
- * again for the name that it brings.
+ * The kernel knows an inode only after the program that looked it up has woken and consumed our reply. Until then an
+ * invalidation fails with ENOENT, and afterwards the kernel trusts the old attributes. So such invalidations are
+ * retried for a while. Answers wait only for the first few attempts, because the program may be gone. If it still
+ * exists, order.c makes all other programs look up the name again.
  */
 #include "fs/mount/kernel/inval.h"
 
@@ -33,17 +30,17 @@
 #include "common/logging.h"
 #include "common/table.h"
 
-/* Names that wait; above, the whole cache of names is declared old at once. */
+/* Limit of queued names. Above it, the whole name cache is invalidated at once. */
 #define NAMES_WAITING_MAX 4096u
 
-/* Attempts for an inode that the kernel does not know: the n-th comes 2^n ms behind the one before.
- * All of them last 16 s, those that answers wait for 127 ms. */
+/* Attempts for an inode that the kernel does not know; the n-th comes 2^n ms after the previous one. All attempts take
+ * 16 s; answers wait for the first 127 ms. */
 #define TRIES_MAX  14u
 #define TRIES_HELD 7u
 
 #define NO_NUMBER UINT64_MAX
 
-/* While the kernel works on one, who waits looks so often how long that lasts. */
+/* Interval at which waiters check how long the running invalidation has taken. */
 #define LOOK_MS 500u
 
 /* The key is nodeid and name, without gaps. */
@@ -56,7 +53,7 @@ struct item {
     UT_hash_handle hh;
     struct item *prev; /* in queue->again */
     struct item *next;
-    uint64_t number; /* NO_NUMBER: nobody waits for it any more */
+    uint64_t number; /* NO_NUMBER: no answer waits for this item any more */
     unsigned tries;
     uint64_t due_ms; /* of the next attempt */
     bool attr_only;
@@ -72,15 +69,15 @@ struct queue {
     pthread_mutex_t mutex;
     pthread_cond_t arrived;
     struct item *items; /* guarded by mutex, as all below */
-    struct item *again; /* not found by the kernel */
+    struct item *again; /* items to retry: the kernel did not know the inode */
     uint64_t given;
-    uint64_t held_until_ms; /* no item is begun before then */
+    uint64_t held_until_ms; /* no item starts before this time */
     bool is_working;
-    uint64_t working;        /* number of the item that is worked on; NO_NUMBER: none counts */
-    uint64_t working_nodeid; /* its node */
-    uint64_t working_ms;     /* since when */
-    bool forgotten;          /* which the kernel has forgotten meanwhile */
-    bool missed;             /* the kernel did not know one, and inval_inodes_missed has not told */
+    uint64_t working;        /* number of the running item, or NO_NUMBER */
+    uint64_t working_nodeid; /* nodeid of the running item */
+    uint64_t working_ms;     /* start time of the running item */
+    bool forgotten;          /* the kernel has forgotten working_nodeid meanwhile */
+    bool missed;             /* an ENOENT that inval_inodes_missed has not reported yet */
     bool stop;
 };
 
@@ -110,7 +107,7 @@ static struct item *again_first(const struct queue *queue)
     return first;
 }
 
-/* Until something arrives or is due. */
+/* Waits until an item arrives or becomes due. */
 static void queue_wait(struct queue *queue)
 {
     const struct item *first = again_first(queue);
@@ -125,7 +122,7 @@ static void queue_wait(struct queue *queue)
     CHECK(result == 0 || result == ETIMEDOUT);
 }
 
-/* An item that may be worked on now, out of its list; NULL: none. */
+/* Removes and returns an item that may start now; NULL: none. */
 static struct item *queue_next(struct queue *queue)
 {
     struct item *item = again_first(queue);
@@ -157,7 +154,7 @@ static struct item *queue_take(struct queue *queue)
     return item;
 }
 
-/* Behind the work on an item: frees it, or keeps it for another attempt. */
+/* Frees the item after an attempt, or schedules a retry. */
 static void queue_finish(struct queue *queue, struct item *item, bool found)
 {
     CHECK(pthread_mutex_lock(&queue->mutex) == 0);
@@ -201,8 +198,8 @@ static bool notify(struct fuse_session *session, const struct item *item)
             result = store_last_byte(session, item);
         }
     }
-    /* ENOENT: who looks the name up holds the directory, and has been waited for. ENODEV, EBADF:
-     * the mount is going. */
+    /* ENOENT needs no retry: a lookup of the name holds the directory lock, so the kernel has waited for it. ENODEV,
+     * EBADF: the mount is going away. */
     if (result != 0 && result != -ENOENT && result != -ENODEV && result != -EBADF &&
         result != -ENOTCONN) {
         log_warn("inval", "notify_failed", "nodeid=%llu error=%d",
@@ -259,7 +256,7 @@ static void queue_close(struct queue *queue)
     CHECK(pthread_mutex_destroy(&queue->mutex) == 0);
 }
 
-/* Adds an item or joins it to one that waits. */
+/* Adds an item, or merges it into a waiting item with the same key. */
 static enum err queue_put(struct queue *queue, const struct item *like, size_t count_max)
 {
     enum err err = ERR_OK;
@@ -280,7 +277,8 @@ static enum err queue_put(struct queue *queue, const struct item *like, size_t c
         goto out;
     }
     size_t bytes =
-        offsetof(struct item, key) + key_len + 1; /* few are long; libfuse reads the NUL */
+        /* names are mostly short; libfuse reads the NUL */
+        offsetof(struct item, key) + key_len + 1;
     item = malloc(bytes);
     if (item == NULL) {
         err = ERR_MEMORY;
@@ -431,7 +429,8 @@ void inval_inode_forget(struct inval *inval, uint64_t nodeid)
     }
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
     if (dropped) {
-        CHECK(uv_async_send(&inval->async) == 0); /* Answers may wait for just these. */
+        /* Answers may be waiting for the dropped items. */
+        CHECK(uv_async_send(&inval->async) == 0);
     }
 }
 

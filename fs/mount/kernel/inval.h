@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells the kernel to forget what it has cached, from two threads of its own: one for data and
- * attributes, one for names. fuse_lowlevel.h forbids these calls within an operation; and that of
- * names takes the lock of the directory, so that data must never stand behind it.
+ * Invalidates the kernel's caches from two dedicated threads: one for data and attributes, one for names.
+ * fuse_lowlevel.h forbids these calls within an operation. Invalidating a name takes the directory lock, so data
+ * invalidations must never queue behind names.
  *
- * All functions from the thread of the loop; none waits for the kernel.
+ * Call all functions from the loop thread. None waits for the kernel.
  */
 #ifndef QUORUMFS_INVAL_H
 #define QUORUMFS_INVAL_H
@@ -20,47 +20,48 @@
 struct fuse_session;
 struct inval;
 
-/* `progress` comes on the loop when some invalidations have finished, and now and then while one lasts.
+/* `progress` is called on the loop when invalidations have finished, and periodically while one is running.
  * ERR_MEMORY. */
 enum err inval_new(uv_loop_t *loop, struct fuse_session *session, void (*progress)(void *arg),
                    void *arg, struct inval **out);
 
-/* Ends both threads: what is queued is dropped. The session must not answer any more or the mount
- * be gone, else this may wait for the kernel. `closed` is called from the loop afterwards. */
+/* Stops both threads and drops the queued items. May block in the kernel unless the session has stopped answering or
+ * the mount is gone. `closed` is called from the loop afterwards. */
 void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg);
 
-/* Data and attributes, or attributes only, of one nodeid. ERR_MEMORY. */
+/* Queues an invalidation of a nodeid's data and attributes, or attributes only. ERR_MEMORY. */
 enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only);
 
-/* Data and attributes; then the last byte of the file is stored in the kernel, which raises its length. ERR_MEMORY. */
+/* Invalidates data and attributes, then stores the file's last byte in the kernel, which raises the cached length.
+ * ERR_MEMORY. */
 enum err inval_longer(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
-/* The kernel does not hold this nodeid any more: it is looked for no longer. */
+/* Drops queued invalidations and retries of a nodeid that the kernel has forgotten. */
 void inval_inode_forget(struct inval *inval, uint64_t nodeid);
 
-/* A name in a directory. ERR_LIMIT: too many wait; ERR_MEMORY. */
+/* Queues an invalidation of a name in a directory. ERR_LIMIT: the queue is full; ERR_MEMORY. */
 enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len);
 
-/* Everything handed to inval_inode until now has the number inval_inodes_given(); all up to
- * inval_inodes_done() have taken effect. */
+/* Inode invalidations are numbered. inval_inodes_given() is the number of the latest; all up to inval_inodes_done()
+ * have taken effect. */
 uint64_t inval_inodes_given(const struct inval *inval);
 uint64_t inval_inodes_done(struct inval *inval);
 
-/* Some invalidation of this nodeid counts there, and has not taken effect. */
+/* True if inval_inodes_done() still waits for an invalidation of this nodeid. */
 bool inval_inode_waits(struct inval *inval, uint64_t nodeid);
 
-/* How long the kernel has been working on the invalidation of an inode, and on which; 0: it is not. */
+/* Returns the duration so far, and the nodeid, of the running inode invalidation; 0: none is running. */
 uint64_t inval_lasts_ms(struct inval *inval, uint64_t *out_nodeid);
 
-/* Since the last call, the kernel did not know some of them yet: a program has not taken our answer that
- * names it, and will bring old attributes with that name. */
+/* True if, since the last call, an invalidation named an inode that the kernel did not know yet. A program has then not
+ * consumed our reply for that inode, and will install old attributes along with the name. */
 bool inval_inodes_missed(struct inval *inval);
 
-/* Whether some names have not taken effect; drops those that are not being worked on. */
+/* inval_names_wait: true if name invalidations are pending. inval_names_drop: drops those not yet started. */
 bool inval_names_wait(struct inval *inval);
 void inval_names_drop(struct inval *inval);
-/* The directory in which a name is being invalidated, for which the kernel locks it; 0: none. */
+/* The directory that the kernel locks for the running name invalidation; 0: none. */
 uint64_t inval_names_dir(struct inval *inval);
-/* No further name is invalidated before this time (clock_monotonic_ms); 0 ends that. */
+/* Pauses name invalidations until this time (clock_monotonic_ms); 0 resumes them. */
 void inval_names_hold(struct inval *inval, uint64_t until_ms);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Most requests are answered while they are handled: only the others go into a table.
+ * Latency of FUSE requests. Most are answered within their handler; only the others go into a table.
  */
 #include "fs/mount/kernel/latency.h"
 
@@ -20,7 +20,7 @@ struct waiting {
 
 struct latency {
     struct latency_kind kinds[LATENCY_KINDS];
-    struct waiting now; /* the request that is handled; unique 0: none, or it is answered */
+    struct waiting now; /* the current request; unique 0: none, or already answered */
     struct waiting *waiting;
 };
 
@@ -97,7 +97,7 @@ void latency_end(struct latency *latency)
 {
     struct waiting *waiting = latency->now.unique != 0 ? malloc(sizeof *waiting) : NULL;
 
-    if (waiting != NULL) { /* Without memory it is not counted. */
+    if (waiting != NULL) { /* Without memory the request is not counted. */
         *waiting = latency->now;
         HASH_ADD(hh, latency->waiting, unique, sizeof waiting->unique, waiting);
         if (waiting->hh.tbl == NULL) {

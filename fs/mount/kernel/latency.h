@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How long the kernel waits for the answers to its requests, by kind. Told by device.c what passes by, read by
- * own/metrics.c. Thread of the loop.
+ * Measures how long the kernel waits for replies, by request kind. Loop thread only.
  */
 #ifndef QUORUMFS_LATENCY_H
 #define QUORUMFS_LATENCY_H
@@ -11,29 +10,29 @@
 
 #include "common/histogram.h"
 
-#define LATENCY_KINDS 64u /* above the highest number of a request of the kernel */
+#define LATENCY_KINDS 64u /* greater than the highest FUSE opcode */
 
 struct latency;
 
 struct latency_kind {
-    struct histogram time; /* of all that were answered */
-    uint64_t from_memory;  /* of these: answered at once, no replica was asked */
+    struct histogram time; /* of all answered requests */
+    uint64_t from_memory;  /* requests answered at once, without asking a replica */
 };
 
 struct latency *latency_new(void);          /* NULL: no memory */
 void latency_free(struct latency *latency); /* NULL is fine */
 
-/* A request of this kind has come and is handled now. */
+/* Call before the handler of a request runs. */
 void latency_begin(struct latency *latency, uint32_t kind, uint64_t unique);
-/* It is handled. If it was not answered, it waits. */
+/* Call after the handler has returned. An unanswered request then counts as waiting. */
 void latency_end(struct latency *latency);
 void latency_answered(struct latency *latency, uint64_t unique);
 
-/* NULL: there was none of this kind. */
+/* NULL: no request of this kind has been answered. */
 const struct latency_kind *latency_of(const struct latency *latency, uint32_t kind);
-/* What it is called; NULL: unknown. */
+/* The name of a request kind; NULL: unknown. */
 const char *latency_name(uint32_t kind);
-/* Requests that wait now. */
+/* The number of waiting requests. */
 size_t latency_waiting(const struct latency *latency);
 
 #endif

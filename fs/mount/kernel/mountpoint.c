@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by main.c before and device.c after mounting. Never looks into a mounted tree: that could
- * wait for ourselves.
+ * Checks and unmounts the mount point. Never looks inside a mounted tree, because this process could end up waiting for
+ * itself.
  */
 #include "fs/mount/kernel/mountpoint.h"
 
@@ -22,13 +22,13 @@
 
 #include "common/mounted.h"
 
-/* The mount on this absolute path itself; false: nothing is mounted there. For mounted_done. */
+/* Finds the mount on exactly this absolute path; false: there is none. Free *out with mounted_done. */
 static bool look(const char *path, struct mounted *out)
 {
     return mounted_find(path, out) && strcmp(out->path, path) == 0;
 }
 
-/* The absolute path, found without looking into what is mounted there. */
+/* Resolves the absolute path without entering a filesystem mounted there. */
 static char *absolute_path(const char *path)
 {
     char *for_parent = strdup(path);
@@ -81,7 +81,7 @@ void mountpoint_detach_dead(const char *path)
 {
     struct statvfs found;
     char *absolute = mountpoint_find(path);
-    /* Not by stat: the kernel may still know the attributes of the root. */
+    /* stat would not do: the kernel may still have the root's attributes cached. */
     if (absolute != NULL && statvfs(absolute, &found) != 0 &&
         (errno == ENOTCONN || errno == ECONNABORTED)) {
         mountpoint_detach(absolute, true /* force */);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Called by device.c for all that passes. A record of an open file lasts from its OPEN to the answer of its RELEASE.
+ * Tracks open files, their locks and requests in flight. The record of an open file lasts from its OPEN to the reply to
+ * its RELEASE.
  */
 #include "fs/mount/kernel/opened.h"
 
@@ -29,15 +30,15 @@ struct flight {
     UT_hash_handle hh;
     struct handover_file *file; /* or NULL */
     bool is_release;
-    struct handover_file *locks; /* will have a lock then; or NULL */
+    struct handover_file *locks; /* the file that the request locks, or NULL */
     uint64_t lock_owner;
 };
 
-/* Somebody has locks that were taken by this open file. */
+/* An owner holds locks that were taken through this open file. */
 struct holding {
     LIST_ENTRY(holding) link;
     struct handover_file *file;
-    uint64_t owner; /* as the kernel tells it: a process, or with flock(2) the open file */
+    uint64_t owner; /* the kernel's lock owner: a process, or for flock(2) the open file */
 };
 
 struct opened {
@@ -111,13 +112,13 @@ static int open_begins(struct opened *opened, const struct fuse_in_header *heade
     return 1;
 }
 
-/* Where a request has the number of its file; NULL: it is about none. */
+/* Returns the address of the file number in a request; NULL: the request has none. */
 static uint64_t *number_in(const struct fuse_in_header *header, void *body)
 {
     struct fuse_getattr_in *getattr = body; /* STATX begins alike */
     struct fuse_setattr_in *setattr = body;
     switch (header->opcode) {
-    case FUSE_READ: /* All of these begin with it. */
+    case FUSE_READ: /* These all begin with the file number. */
     case FUSE_WRITE:
     case FUSE_FLUSH:
     case FUSE_RELEASE:
@@ -141,7 +142,7 @@ static uint64_t *number_in(const struct fuse_in_header *header, void *body)
     }
 }
 
-/* ---- locks: an open file that had one when its program was killed may not go on without it ---- */
+/* ---- locks: an open file must not go on without a lock that was lost with a killed mount process ---- */
 
 static void lock_taken(struct opened *opened, const struct flight *flight)
 {
@@ -154,7 +155,7 @@ static void lock_taken(struct opened *opened, const struct flight *flight)
         }
     }
     holding = malloc(sizeof *holding);
-    if (holding != NULL) { /* Else it counts as locked until it is closed. */
+    if (holding != NULL) { /* Otherwise the file counts as locked until it is closed. */
         *holding = (struct holding){.file = flight->locks, .owner = flight->lock_owner};
         LIST_INSERT_HEAD(&opened->holdings, holding, link);
     }
@@ -177,7 +178,7 @@ static bool is_same_file(uint64_t nodeid, uint64_t other)
     return ((nodeid ^ other) & ~NODEID_SLOT_BITS) == 0;
 }
 
-/* All locks of this owner on a node are given back, by whichever open file they were taken. */
+/* Forgets all locks of this owner on a node, whichever open file they were taken through. */
 static void locks_freed(struct opened *opened, uint64_t nodeid, uint64_t owner)
 {
     struct holding *holding = LIST_FIRST(&opened->holdings);
@@ -205,7 +206,7 @@ static void file_closed(struct opened *opened, struct handover_file *file)
     handover_file_free(opened->handover, file);
 }
 
-/* A part that is unlocked may leave others. False: no memory. */
+/* Tracks a lock request. Only an unlock of the whole file counts: a partial one may leave locks. False: no memory. */
 static bool note_lock(struct opened *opened, const struct fuse_in_header *header,
                       struct handover_file *file, const struct fuse_lk_in *in)
 {
@@ -220,9 +221,9 @@ static bool note_lock(struct opened *opened, const struct fuse_in_header *header
     return true;
 }
 
-/* ---- what may be done twice ---- */
+/* ---- requests that may be resent ---- */
 
-/* Whether it fails if it is done a second time. */
+/* True if the request fails when it is executed a second time. */
 static bool fails_again(uint32_t opcode, const void *body, size_t len)
 {
     if (opcode == FUSE_SETXATTR && len >= FUSE_COMPAT_SETXATTR_IN_SIZE) {
@@ -234,7 +235,7 @@ static bool fails_again(uint32_t opcode, const void *body, size_t len)
            opcode == FUSE_RENAME || opcode == FUSE_RENAME2 || opcode == FUSE_REMOVEXATTR;
 }
 
-/* What is done a second time would leave something else. */
+/* True if executing the request twice would change the result. */
 static bool is_once_only(uint32_t opcode, const void *body, size_t len)
 {
     if (opcode == FUSE_WRITE && len >= sizeof(struct fuse_write_in)) {
@@ -248,7 +249,7 @@ static bool is_once_only(uint32_t opcode, const void *body, size_t len)
     return false;
 }
 
-/* 1, or what the request is answered with. */
+/* Replaces the file number with the address. Returns 1, or the result to reply with. */
 static int translate(struct opened *opened, const struct fuse_in_header *header, uint64_t *number)
 {
     struct handover *handover = opened->handover;
@@ -264,14 +265,13 @@ static int translate(struct opened *opened, const struct fuse_in_header *header,
     if (is_release &&
         !flight_new(opened,
                     &(struct flight){.unique = header->unique, .file = file, .is_release = true})) {
-        return -ENOMEM; /* The kernel asks no more: the file stays open for us. */
+        return -ENOMEM; /* The kernel does not retry RELEASE, so the file stays open here. */
     }
     if ((header->opcode == FUSE_SETLK || header->opcode == FUSE_SETLKW) &&
         !note_lock(opened, header, file, (const void *)number)) {
         return -ENOMEM;
     }
-    if (header->opcode ==
-        FUSE_FLUSH) { /* A process that closes a file has no locks on it any more. */
+    if (header->opcode == FUSE_FLUSH) { /* Closing a file releases the process's locks on it. */
         locks_freed(opened, header->nodeid,
                     ((const struct fuse_flush_in *)(const void *)number)->lock_owner);
     }
@@ -283,7 +283,7 @@ int opened_request(struct opened *opened, void *message, size_t len)
 {
     const struct fuse_in_header *header = message;
     void *body = (char *)message + sizeof *header;
-    /* A newer request may have the number of a file, which a newer libfuse would take for its address. */
+    /* An unknown request may carry a file number, which a newer libfuse would take for an address. */
     if (header->opcode > OPCODE_STATX) {
         return -ENOSYS;
     }
@@ -295,7 +295,7 @@ int opened_request(struct opened *opened, void *message, size_t len)
         return flight_new(opened, &(struct flight){.unique = header->unique}) ? 1 : -ENOMEM;
     }
     if (len < sizeof *header + sizeof(uint64_t)) {
-        return 1; /* It has no more than a short name. */
+        return 1; /* The body holds at most a short name. */
     }
     if (header->opcode == FUSE_OPEN || header->opcode == FUSE_CREATE ||
         header->opcode == OPCODE_TMPFILE) {
@@ -314,7 +314,7 @@ bool opened_is_idle(const struct opened *opened)
 {
     const struct flight *flight = opened->flights;
     while (flight != NULL && flight->locks != NULL) {
-        flight = flight->hh.next; /* Who waits for a lock can do so at the next program. */
+        flight = flight->hh.next; /* A lock request can go on waiting in the next process. */
     }
     return flight == NULL;
 }
@@ -332,7 +332,7 @@ void opened_answer(struct opened *opened, const struct iovec *iov, int count)
     const struct flight *flight = flight_find(opened, header->unique);
     if (flight != NULL && (header->unique & UNIQUE_RESENT) != 0 &&
         (header->error == -EEXIST || header->error == -ENOENT || header->error == -ENODATA)) {
-        header->error = -ETIMEDOUT; /* The earlier program may have done it: nobody knows. */
+        header->error = -ETIMEDOUT; /* The previous process may have executed the request. */
     }
     if (flight != NULL && flight->locks != NULL && header->error == 0) {
         lock_taken(opened, flight);
@@ -341,12 +341,12 @@ void opened_answer(struct opened *opened, const struct iovec *iov, int count)
         count != 2 || iov[1].iov_len < sizeof(struct fuse_open_out)) {
         return;
     }
-    /* It stands last; CREATE has the entry before it. */
+    /* fuse_open_out comes last; in a CREATE reply the entry precedes it. */
     struct fuse_open_out *out =
         (void *)((char *)iov[1].iov_base + iov[1].iov_len - sizeof(struct fuse_open_out));
     struct handover_file *file = flight->file;
     if (out->fh == 0) {
-        return; /* One of our own files that needs none. */
+        return; /* One of the mount's own files, which needs no handle. */
     }
     if (iov[1].iov_len > sizeof *out) {
         file->nodeid = ((const struct fuse_entry_out *)iov[1].iov_base)->nodeid;

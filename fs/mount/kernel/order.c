@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Between changes.c, which tells what is old, inval.c, which tells the kernel, and the ops, whose
- * answers must wait for that.
+ * Queues invalidations (inval.c) and holds answers back until they have taken effect.
  *
  * Invariant 1: held tasks are in the order of their tickets.
- * Invariant 2: no answer waits for the invalidation of a name: the kernel may hold the lock of the
- * directory for just the operation that waits. Names that have not taken effect are overtaken by
- * the epoch, which needs no lock. They stay in the queue all the same: a listing that is under way
- * in the kernel gives its names the new epoch, and only the lock of the directory waits for it.
- * Invariant 3: the same epoch overtakes attributes that the kernel has not taken in yet: whoever comes
- * by a name that was looked up before asks for both.
+ * Invariant 2: no answer waits for the invalidation of a name, because the kernel may hold the directory lock for the
+ * very operation that waits. A new epoch, which needs no lock, overtakes pending name invalidations. They stay queued
+ * all the same: a listing in progress in the kernel gives its names the new epoch, and only the directory lock waits
+ * for that listing.
+ * Invariant 3: the same epoch overtakes attributes that the kernel has not consumed yet: a program that uses a name
+ * looked up earlier asks again for both name and attributes.
  */
 #include "fs/mount/kernel/order.h"
 
@@ -24,21 +23,21 @@
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/kernel/takeover.h"
 
-/* A request that holds pages may take as long as a write without a leader, and the cancel behind it. */
+/* A request that holds pages may take as long as a write without a leader plus the cancel after it. */
 #define STUCK_SLACK_MS 5000u
-/* Then the connection is cut. */
+/* After this additional time the connection is aborted. */
 #define CUT_MS 5000u
-/* Between two looks; more means that this program stood still. */
+/* A longer gap between two checks means that this process was stalled. */
 #define LOOK_MS_MAX 1000u
 
 struct order {
     struct mount *mount;
     struct order_waiter *answers; /* by ticket, oldest first */
-    struct order_waiter *waiters; /* the same */
+    struct order_waiter *waiters; /* by ticket, oldest first */
     bool names_changed;           /* since the last epoch */
-    uint64_t seen_ms;             /* what inval_lasts_ms has said */
-    uint64_t lasts_ms;            /* how much of it counts */
-    bool cut;                     /* the connection, as an invalidation was stuck */
+    uint64_t seen_ms;             /* last result of inval_lasts_ms */
+    uint64_t lasts_ms;            /* the part of seen_ms that counts towards being stuck */
+    bool cut;                     /* the connection was aborted because of a stuck invalidation */
 };
 
 enum err order_new(struct mount *mount)
@@ -77,14 +76,14 @@ void order_stop_caching_names(struct mount *mount)
     }
 }
 
-/* Names that the kernel may still believe in, though they or what they name are old. */
+/* True if the kernel may still trust names that are stale or lead to stale attributes. */
 static bool names_are_old(const struct order *order)
 {
     struct inval *inval = order->mount->inval;
     return inval_inodes_missed(inval) || (order->names_changed && inval_names_wait(inval));
 }
 
-/* An answer goes to the kernel now. */
+/* Call just before an answer goes to the kernel. */
 static void overtake_names(const struct order *order)
 {
     if (names_are_old(order)) {
@@ -138,10 +137,10 @@ static void give(const struct order *order, struct order_waiter *answer)
     answer->done(answer);
 }
 
-/* ---- an invalidation that does not end ---- */
+/* ---- stuck invalidations ---- */
 
-/* Adds the time since the last look, as far as this program was running and the ensemble answered: in an
- * outage, requests may hold pages for long. */
+/* Adds the time since the last check, but only while this process was running and the ensemble was available. During an
+ * outage requests may hold pages for a long time. */
 static void look(struct mount *mount, uint64_t *out_nodeid)
 {
     struct order *order = mount->order;
@@ -151,7 +150,7 @@ static void look(struct mount *mount, uint64_t *out_nodeid)
         client_status(mount->client, &status);
     }
     if (ms <= order->seen_ms || status.leader == 0 || status.replica == 0) {
-        order->lasts_ms = 0; /* It is another one, or none. */
+        order->lasts_ms = 0; /* Another invalidation, none, or an outage. */
     } else {
         uint64_t more_ms = ms - order->seen_ms;
         order->lasts_ms += more_ms < LOOK_MS_MAX ? more_ms : LOOK_MS_MAX;
@@ -232,7 +231,7 @@ void order_forgotten(struct mount *mount, uint64_t nodeid)
 static void check_queued(enum err err, uint64_t nodeid)
 {
     if (err != ERR_OK) {
-        /* Old data for ever would be worse than an end with a message. */
+        /* Aborting is better than serving stale data for ever. */
         log_error("order", "no_memory", "nodeid=%llu", (unsigned long long)nodeid);
         abort();
     }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The order of answers: what an operation with zxid Z returns is given to the kernel only when
- * every change with a smaller zxid is invisible in the kernel's caches. Else `mkdir lock && cat
+ * The order of answers: the result of an operation with zxid Z goes to the kernel only after
+ * the kernel's caches are invalidated for every change with a smaller zxid. Otherwise `mkdir lock && cat
  * state` reads an old `state`.
  *
  * An invalidation locks each page of a file, and writes it to us first if a mapping has changed it. So an
  * answer must not wait for invalidations while the kernel keeps pages locked, or holds their writes back,
- * until just this answer comes: both would wait for ever, unkillably. This is what Linux 5.15 to 6.18
+ * until this very answer comes: that would be an unkillable deadlock. This is what Linux 5.15 to 6.18
  * holds during each request (its fs/fuse, and the callers in fs/ and mm/):
  *
  *   request                          the kernel holds                      the answer may wait for
@@ -27,7 +27,7 @@
  *   READ of pages                    the pages                             replica
  *   READ, directly                   nothing                               replica, invalidations
  *   READLINK                         the page of the target                replica
- *   WRITE of a page                  the page, or who waits for its write  replica, with -o sync alone
+ *   WRITE of a page                  the page, or a waiter for its write   replica, with -o sync alone
  *   WRITE, directly                  the node's lock                       replica, invalidations
  *   WRITE to .quorumfs/ctl           the node's lock; it has no pages      replica, invalidations
  *   RELEASE                          nothing; nobody waits for it          nothing
@@ -35,7 +35,7 @@
  *   FALLOCATE                        the node's lock                       nothing
  *   COPY_FILE_RANGE                  (not served: the kernel does it by READ and WRITE)
  *
- * Nobody who has a page locked waits for the lock of a node or directory: those who need both take the page
+ * No thread waits for the lock of a node or directory with a page locked: a thread that needs both takes the page
  * last. tests/mount/mapped.py has calls for each row.
  */
 #ifndef QUORUMFS_ORDER_H
@@ -53,46 +53,46 @@ void order_free(struct order *order);
 struct order_waiter {
     struct order_waiter *prev;
     struct order_waiter *next;
-    struct order_waiter **list; /* that it is in; NULL: it does not wait */
+    struct order_waiter **list; /* the list that contains the waiter; NULL: not waiting */
     uint64_t ticket;
-    bool is_stuck; /* `done` comes because they take too long */
+    bool is_stuck; /* `done` is called because an invalidation is stuck */
     void (*done)(struct order_waiter *waiter);
 };
 
-/* Calls waiter->done, from the loop, when all invalidations handed over until now have taken effect. False:
- * they have, and it will not be called. */
+/* Calls waiter->done from the loop when all invalidations queued so far have taken effect. Returns false, and does not
+ * call it, if they already have. */
 bool order_await(struct mount *mount, struct order_waiter *waiter);
 
-/* The same for an answer to the kernel, which must not go while promises are being reclaimed, either: what they
- * miss is not known yet. `at_once`: the kernel keeps pages back until it has this answer. */
+/* Like order_await, for an answer to the kernel. An answer also waits while promises are being reclaimed, because the
+ * missed changes are not known yet. `at_once`: do not wait, as the kernel holds pages until it has this answer. */
 bool order_hold(struct mount *mount, struct order_waiter *answer, bool at_once);
 
-/* Nothing for one that does not wait. */
+/* Cancels the wait. Does nothing if the waiter is not waiting. */
 void order_leave(struct order_waiter *waiter);
 
-/* Some invalidations have finished, or one lasts, or promises have been reclaimed. One that lasts longer than
- * any answer of ours can take is stuck: then all held answers are given, locks with EIO; and if that does not
- * help, the connection with the kernel is cut, so that no process waits for ever (again.h: then it is mounted
- * again). */
+/* Call when invalidations have finished, while one is running, and after promises have been reclaimed. An invalidation
+ * is stuck if it lasts longer than any of our answers can take. All held answers are then sent, those to lock requests
+ * with EIO. If that does not help, the FUSE connection is aborted so that no process waits for ever (holder.h then
+ * mounts again). */
 void order_progress(struct mount *mount);
 
-/* Makes every name that the kernel has cached ask once again. Takes no lock, may be called from
- * within an operation. */
+/* Makes the kernel look up every cached name again. Takes no lock, so it may be called within an operation. */
 void order_epoch(struct mount *mount);
 
-/* The kernel caches no names from now on, as before Linux 6.16, and gets no epoch after this last one. */
+/* Sends one last epoch. From then on the kernel caches no names, as before Linux 6.16. */
 void order_stop_caching_names(struct mount *mount);
 
-/* A change of a name, of an inode's attributes, of an inode's data, to be pushed to the kernel. */
+/* Queue the invalidation of a name, or of an inode's attributes and (unless `attr_only`) data. */
 void order_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len);
 void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only);
 
-/* The same for data whose last byte is known: afterwards the kernel knows that the file has at least so many bytes. */
+/* Like order_inode, for data whose last byte is known. Afterwards the kernel knows that the file has at least `bytes`
+ * bytes. */
 void order_longer(struct mount *mount, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
 /* Invalidates attributes before it returns. May be called within an operation. */
 void order_attr_now(struct mount *mount, uint64_t nodeid);
 
-/* The kernel has not taken in yet what it was told of this inode: its changed pages may still come. */
+/* True if an invalidation of this inode is pending, so the kernel may still write back its dirty pages. */
 bool order_inode_waits(const struct mount *mount, uint64_t nodeid);
 
 /* The kernel does not hold this nodeid any more. */

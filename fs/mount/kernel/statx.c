@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Called by device.c for requests and answers as they pass by.
+ * Converts STATX requests to GETATTR, and their replies back.
  */
 #include "fs/mount/kernel/statx.h"
 
@@ -15,7 +15,7 @@
 
 #define NS_PER_S 1000000000
 
-/* The answer. What the kernel calls struct fuse_statx is that of statx(2). */
+/* The reply. The kernel's struct fuse_statx has the layout of struct statx. */
 struct statx_out {
     uint64_t valid;
     uint32_t valid_nsec;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Called by device.c.
+ * Saves the INIT exchange in the handover, and restores it in the next process.
  */
 #include "fs/mount/kernel/takeover.h"
 
@@ -31,7 +31,7 @@ static struct fuse_init_in *init_in(uint8_t *init)
 
 void takeover_note_agreed(struct handover *handover, const struct fuse_init_out *out)
 {
-    /* The next program is offered what this one has taken. */
+    /* The next process is offered the flags that this process accepted. */
     struct fuse_init_in *in = init_in(handover->head->init);
     in->flags = out->flags;
     in->flags2 = out->flags2 | (in->flags2 & FUSE_2_HAS_RESEND);
