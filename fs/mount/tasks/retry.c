@@ -6,9 +6,9 @@
 
 #include <stdlib.h>
 
-/* A second try comes at once, but the machine may be busy. It does not come if the path has become unusable. */
+/* A second try comes at once, but the machine may be busy. It never comes if the path has become unusable. */
 #define RETRY_MS 10000u
-/* One that was not asked for probably does not come at all. */
+/* A second try that the mount did not ask for probably never comes. */
 #define UNASKED_MS 500u
 
 struct retry {

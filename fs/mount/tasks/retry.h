@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Second tries of the kernel. After ESTALE it looks up the whole path again and repeats the request, once for each system
- * call. So the mount can lead a program to another file or kinode, but must not answer ESTALE to the second try. It
- * tells the tries apart by the calling thread.
+ * Tracks the kernel's retries. After ESTALE the kernel looks up the whole path again and repeats the request, once
+ * per system call. The mount uses this second try to lead a program to another file or kinode, and must not answer
+ * it with ESTALE again. The calling thread identifies the tries of one system call.
  */
 #ifndef QUORUMFS_RETRY_H
 #define QUORUMFS_RETRY_H
@@ -17,21 +17,22 @@ enum attempt {
     ATTEMPT_LOOKED_UP,
 };
 
-/* Answers ESTALE and ends the task; the thread's next lookups get a kinode for this purpose. False, and nothing is done:
- * the second try could not be recognized, as the thread is in a pid namespace that the mount cannot see, or there is
- * none, as the kernel opens the file for a listener of fanotify. */
+/* Answers ESTALE and ends the task; the thread's next lookups get a kinode for `purpose`. Returns false and does
+ * nothing if the second try could not be recognized (the thread is in a pid namespace that the mount cannot see) or
+ * would not come (the kernel opens the file for a fanotify listener). */
 bool retry_ask(struct task *task, enum purpose purpose);
 
-/* The thread has got an answer for which the kernel itself may give ESTALE. */
+/* Notes that the thread got an answer that the kernel itself may turn into ESTALE. */
 void retry_may_come(struct mount *mount, pid_t tid);
 
 /* True if the thread may be in a second try. */
 bool retry_is_possible(struct mount *mount, pid_t tid);
 
-/* The thread looks up a file. Returns the purpose of its second try, if it is in one. */
+/* Notes that the thread looks up a file. Returns the purpose of its second try, or FOR_ANYTHING outside a second
+ * try. */
 enum purpose retry_look_up(struct mount *mount, pid_t tid);
 
-/* Returns which try the thread's request is, and forgets it. */
+/* Returns which try the thread's request is, and forgets the thread's retry. */
 enum attempt retry_take(struct mount *mount, pid_t tid);
 
 void retries_free(struct mount *mount);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by ops_file.c and ops_attr.c before a file grows.
+ * Checks the quota before a file grows.
  *
- * Invariant: events and answers come in one order. So what a replica says of a quota counts the file
- * with the length that inode->attr has when the answer is handled.
+ * Invariant: events and answers arrive in one order. So the usage that a replica reports counts the file with the
+ * length that inode->attr has when the answer is handled.
  */
 #include "fs/mount/tasks/room.h"
 

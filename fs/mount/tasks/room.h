@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whether a quota has room for what is written and not yet published, so that write(2) says EDQUOT,
- * which shells hear, and not only close(2). A promise it is not: others may be faster.
+ * Checks that a quota has room for unpublished writes, so that write(2) fails with EDQUOT and not only close(2),
+ * whose error shells ignore. Nothing is reserved: other writers may use the room first.
  *
- * Only a replica knows. It is asked at the first change of a patch that makes the file longer, and
- * again before anything is refused; never in a tree without quotas.
+ * Only a replica knows the usage. The mount asks at the first change of a patch that makes the file longer, and
+ * again before it refuses a write. It never asks in a tree without quotas.
  */
 #ifndef QUORUMFS_ROOM_H
 #define QUORUMFS_ROOM_H
@@ -19,8 +19,8 @@
  * is full: refuse. */
 bool room_may_lack(struct mount *mount, const struct inode *inode, uint64_t length);
 
-/* Asks about task->inode. `known` comes later from the loop, also if nobody could say, which refuses
- * nothing; on a signal the task fails. */
+/* Asks a replica how much room task->inode has. The loop calls `known` later, even if no replica answered; the room
+ * is then unlimited. A signal fails the task. */
 void room_ask(struct task *task, void (*known)(struct task *task));
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests of the kernel that wait. Made by the ops; ends in a fuse_reply_*.
+ * Kernel requests that wait: their calls, pauses, signals and deadlines.
  *
- * Invariant: a task waits for at most one thing, and whatever it waits for ends it, or the deadline
- * or the signal takes it away there.
+ * Invariant: a task waits for at most one thing. The wait ends when that thing completes, or when a deadline or a
+ * signal removes the task from its waiters.
  */
 #include "fs/mount/tasks/task.h"
 
@@ -18,12 +18,12 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/device.h"
 
-/* Signals such as SIGCHLD and SIGURG also come as INTERRUPT, and many programs know no EINTR of
- * mkdir or open. What is done within this time is not interrupted; nor what a leader will soon do. */
+/* Signals such as SIGCHLD and SIGURG also arrive as INTERRUPT, and many programs do not expect EINTR from mkdir or
+ * open. So a request is not interrupted if it finishes within this time, or if a leader will soon complete it. */
 #define INTERRUPT_GRACE_MS 100u
 
-/* A wait behind somebody else's publish, which may go on for ever, ends this much after timeo: behind
- * the time that the client needs to take a write back. */
+/* A wait for another program's publish could last for ever, so it ends this long after timeo. The slack exceeds the
+ * time that the client needs to cancel a write. */
 #define DEADLINE_SLACK_MS 2500u
 
 #define PAUSE_MS 1u
@@ -33,7 +33,7 @@ static void timer_wake(const struct mount *mount)
     timer_start(mount->tasks->timer, INTERRUPT_GRACE_MS);
 }
 
-/* Within a call of libfuse: only noted here. */
+/* Runs inside a libfuse call, so it only records the signal. */
 static void on_interrupt(fuse_req_t req, void *arg)
 {
     struct task *task = arg;
@@ -176,7 +176,7 @@ static void lost_call_done(struct task *task, enum err err, const Wire__Answer *
     task_end(task);
 }
 
-/* From here on it has neither request nor open file. */
+/* Afterwards the task has neither a request nor an open file. */
 static void answer_lost(struct task *task)
 {
     (void)fuse_reply_err(task->req, task_errno(ERR_SESSION_EXPIRED));
@@ -198,7 +198,7 @@ void task_lose(struct task *task)
     content_fetch_cancel(&task->fetch);
     publish_cancel(&task->publish);
     if (task->call != NULL) {
-        /* A call that asks about a ticket, or cancels it, must go on to its end. */
+        /* A call that asks about a ticket, or cancels it, must run to completion. */
         if (!gave_up && task->hooks.give_up == NULL) {
             client_cancel(task->mount->client, task->call);
         }
@@ -215,7 +215,7 @@ void task_lose_dead(struct mount *mount)
     while (task != NULL) {
         if (task->handle != NULL && task->handle->dead) {
             task_lose(task);
-            task = mount->tasks->first; /* Others may have ended with it. */
+            task = mount->tasks->first; /* Other tasks may have ended too. */
         } else {
             task = task->next;
         }
@@ -224,7 +224,7 @@ void task_lose_dead(struct mount *mount)
 
 /* ---- the order of answers ---- */
 
-/* A process that stood still may learn of the end of the lease behind the answer. */
+/* A mount process that was stalled may notice the end of the lease only after the replica's answer. */
 static void give(struct task *task)
 {
     if (is_dead(task)) {
@@ -276,7 +276,7 @@ static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct task *task = arg;
     task->mark = task->mount->change_count;
-    if (task->call_ms == 0) { /* Others give up soon. */
+    if (task->call_ms == 0) { /* A short timeout proves no outage. */
         mount_note_outage(task->mount, err);
     }
     if (is_dead(task)) {
@@ -286,7 +286,7 @@ static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
     task->answered(task, err, answer);
 }
 
-/* Whose writer may be asked for (user.znode.writer). */
+/* True if the request changes data, so that it must name its writer (user.znode.writer). */
 static bool changes_data(const Wire__Request *request)
 {
     if (request->body_case != WIRE__REQUEST__BODY_OP) {
@@ -318,7 +318,7 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     return err;
 }
 
-/* How a call fails that would wait as others have before. */
+/* The error for a call that would only time out as earlier calls did; ERR_OK if there is no known outage. */
 static enum err why_vain(struct mount *mount, const Wire__Request *request)
 {
     if (request->body_case == WIRE__REQUEST__BODY_OP) {
@@ -347,7 +347,7 @@ static void barrier_answered(struct task *task, enum err err, const Wire__Answer
 {
     (void)answer;
     if (err != ERR_OK) {
-        /* It changes nothing: without a leader it is late, not refused. */
+        /* A barrier changes nothing, so a missing leader counts as a timeout, not as a refusal. */
         task_fail(task, err == ERR_NO_LEADER ? ERR_TIMEOUT : err);
         return;
     }
@@ -415,7 +415,7 @@ static void publish_done_for_task(struct publish_waiter *waiter, enum err err)
         return;
     }
     if (err != ERR_OK && task->handle != NULL && !waiter->deaf) {
-        task->handle->failed = ERR_OK; /* Its program hears of it now. */
+        task->handle->failed = ERR_OK; /* The program gets the error now. */
     }
     task->done(task, err);
 }
@@ -454,7 +454,8 @@ void task_await_publish(struct task *task, void (*done)(struct task *task, enum 
 
 /* ---- signals and deadlines ---- */
 
-/* An answer will come, and the program is there to take it. Who waits for a lock wants to be interrupted. */
+/* True if the task ignores its signal for now: an answer is expected, and the program is alive to receive it. A wait
+ * for a lock is always interruptible. */
 static bool waits_on(const struct task *task, uint64_t now_ms)
 {
     struct client_status status;
@@ -464,15 +465,16 @@ static bool waits_on(const struct task *task, uint64_t now_ms)
            process_goes_on(fuse_req_ctx(task->req)->pid);
 }
 
-/* Takes the task away from what it waits for; it may end. */
+/* Stops the task's wait. The task may end here. */
 static void task_interrupt(struct task *task)
 {
     struct mount *mount = task->mount;
     if (task->turn.list != NULL) {
-        return; /* It is done already: a lock that was taken must not answer EINTR. */
+        return; /* Already done: a request that took a lock must not fail with EINTR. */
     }
     if (task->hooks.give_up != NULL || (task->call == NULL && task->uninterruptible)) {
-        /* Only we can end a close, or a wait whose ticket nobody cancels: not later than `soft` would. */
+        /* Only the mount can end a close, or a wait whose ticket is never cancelled. It does so no later than `soft`
+         * would. */
         uint64_t until_ms = uv_now(mount->loop) + mount->options->timeo_ms;
         task->deadline_ms = task->deadline_ms != 0 ? task->deadline_ms : until_ms;
     }
@@ -490,7 +492,7 @@ static void task_interrupt(struct task *task)
     }
 }
 
-/* A large publish may take longer than timeo, as long as it goes on. */
+/* A large publish may take longer than timeo, as long as it makes progress. */
 static bool task_goes_on(struct task *task)
 {
     struct mount *mount = task->mount;
@@ -513,7 +515,7 @@ static bool is_due(uint64_t at_ms, uint64_t now_ms)
     return at_ms != 0 && at_ms <= now_ms;
 }
 
-/* The first whose time has come, by a signal or its deadline; NULL: none. */
+/* The first task whose signal or deadline is due; NULL: none. */
 static struct task *task_due(const struct mount *mount, uint64_t now_ms)
 {
     struct task *task = mount->tasks->first;
@@ -538,7 +540,7 @@ static void on_timer(void *arg)
     struct mount *mount = arg;
     uint64_t now_ms = uv_now(mount->loop);
     struct task *task = NULL;
-    while ((task = task_due(mount, now_ms)) != NULL) { /* Others may end with it. */
+    while ((task = task_due(mount, now_ms)) != NULL) { /* Other tasks may end too. */
         if (is_due(task->interrupted_ms, now_ms) && waits_on(task, now_ms)) {
             task->interrupted_ms = now_ms + INTERRUPT_GRACE_MS;
         } else if (is_due(task->interrupted_ms, now_ms)) {
