@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of operations for libfuse. Decides once who answers a request of the kernel:
+ * The table of operations for libfuse. Chooses the handler of each kernel request, in one place:
  *
- *   ops_replayer   a replay worker asks (ops_replay.c)
- *   own_files      it is about the mount's own files (own/own.c)
- *   ops_unnamed    it is about a file that has no name yet (ops_unnamed.c)
+ *   ops_replayer   requests of a replay worker (ops_replay.c)
+ *   own_files      requests about the mount's own files (own/own.c)
+ *   ops_unnamed    requests about a file that has no name yet (ops_unnamed.c)
  *   ops_tree       all other requests
  *
- * The first of them that has the operation gets the request; only operations on nodes of our own files go to
- * own_files in any case. What own_files lacks is refused. So no handler need ask whom a request is for, nor whether
- * the mount is read-only.
+ * The first matching table that implements the operation gets the request. The exception is an operation on a node
+ * of the mount's own files: it always goes to own_files, and is refused if own_files lacks it. So no handler has to
+ * check who a request is for, or whether the mount is read-only.
  */
 #include "fs/mount/ops/dispatch.h"
 
@@ -30,7 +30,7 @@
 static void on_init(void *userdata, struct fuse_conn_info *conn)
 {
     const struct mount *mount = userdata;
-    /* With ACLs the kernel judges by modes in any case: not by those that an option shows. */
+    /* With ACLs the kernel always checks modes, and it must not check the modes that show_mode substitutes. */
     const bool has_acls = mount->options->default_permissions && !mount->options->show_mode;
     const unsigned wanted =
         FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_CACHE_SYMLINKS |
@@ -38,8 +38,8 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
         FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_READDIRPLUS_AUTO |
         FUSE_CAP_ASYNC_READ | FUSE_CAP_EXPORT_SUPPORT | FUSE_CAP_DONT_MASK |
         (has_acls ? FUSE_CAP_POSIX_ACL : 0u);
-    /* Not HANDLE_KILLPRIV: device.c asks for its second version. No writeback cache: what is
-     * written must be seen here at once. */
+    /* Not HANDLE_KILLPRIV: device.c asks for its second version. No writeback cache: the mount must see every write
+     * at once. */
     conn->want = wanted & conn->capable;
     conn->max_write = MIB;
     conn->max_background = BACKGROUND_MAX;
@@ -49,7 +49,7 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
              mount->names_promised ? "yes" : "no");
 }
 
-/* ---- who answers ---- */
+/* ---- choosing the handler ---- */
 
 static bool is_worker(fuse_req_t req)
 {
@@ -78,7 +78,7 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 #define BY_NAME(op) \
     (IS_FOR_WORKER(op) ? ops_replayer.op : inode_is_own(parent) ? own_files.op : ops_tree.op)
 
-/* What changes the tree is refused by a read-only mount. A replay changes nothing. */
+/* A read-only mount refuses operations that change the tree. A replay changes nothing. */
 #define READS   true
 #define CHANGES (is_worker(req) || ops_may_change(req))
 
@@ -173,8 +173,8 @@ static void on_create_or_tmpfile(fuse_req_t req, fuse_ino_t parent, const char *
     }
 }
 
-/* The folder of our own files is found in the root, though it is in no directory of the tree. In it each worker
- * looks up a name by which it is known from then on. */
+/* The folder of the mount's own files appears in the root but is not part of the tree. Each replay worker identifies
+ * itself by looking up a name in that folder. */
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     bool is_folder = parent == FUSE_ROOT_ID && strcmp(name, OWN_NAME) == 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sorts the requests of the kernel.
+ * Routes kernel requests to their handlers.
  */
 #ifndef QUORUMFS_DISPATCH_H
 #define QUORUMFS_DISPATCH_H
@@ -14,7 +14,7 @@ struct mount;
 /* The operations for libfuse. userdata is the struct mount. */
 extern const struct fuse_lowlevel_ops dispatch_table;
 
-/* When the node was made that has this nodeid; 0: unknown. libfuse has no operation that tells it. */
+/* The birth time of the node with this nodeid; 0: unknown. libfuse has no operation that reports it. */
 int64_t dispatch_birth_ns(struct mount *mount, uint64_t nodeid);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The operations on the tree, and what they share.
+ * The operations on the tree, and their shared helpers.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -94,7 +94,7 @@ void *ops_name_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, 
 {
     struct inode *parent = ops_name_fits(req, name) ? ops_inode(req, parent_nodeid, NULL) : NULL;
     if (parent != NULL && parent->gone) {
-        /* As on a local disk, for a program that is still in it. */
+        /* As on a local disk, for a program that is still in the removed directory. */
         (void)fuse_reply_err(req, ENOENT);
         return NULL;
     }
@@ -135,7 +135,7 @@ void ops_tell_other_kinodes(struct mount *mount, struct inode *inode, enum repla
     }
 }
 
-/* Remembers the meaning of the name. Returns how long the kernel may cache it, in seconds. */
+/* Caches which node the name refers to. Returns how long the kernel may cache the name, in seconds. */
 static double learn_name(struct named_task *named)
 {
     struct mount *mount = named->task.mount;
@@ -150,7 +150,7 @@ static double learn_name(struct named_task *named)
     if (fresh && !named->is_data && !named->no_node) {
         inode_set_name(inode, parent->ino, named->name, named->name_len);
     }
-    /* Whether data is there may change with each write of this host. */
+    /* Any local write may make DATA_NAME appear or disappear. */
     bool is_kept = fresh && mount->names_promised && !(named->is_data && parent->publish != NULL) &&
                    !replay_is_pending(mount, parent->ino, named->name, named->name_len);
     return mount_timeout(mount, is_kept);
@@ -169,7 +169,7 @@ static void reply_no_entry(struct named_task *named)
 {
     struct task *task = &named->task;
     const struct fuse_entry_param entry = {.entry_timeout = learn_name(named)};
-    (void)retry_take(task->mount, fuse_req_ctx(task->req)->pid); /* It ends here. */
+    (void)retry_take(task->mount, fuse_req_ctx(task->req)->pid); /* A second try ends here. */
     if (entry.entry_timeout <= 0.0) {
         task_fail(task, ERR_NO_NODE);
         return;
@@ -193,7 +193,7 @@ void ops_reply_entry(struct task *task)
     struct fuse_entry_param entry;
     ops_fill_entry(named, ops_nodeid_of_name(task->mount, inode, face, purpose), &entry);
     if (fuse_reply_entry(task->req, &entry) != 0) {
-        /* The caller has been killed: the kernel does not hold it. */
+        /* The caller has been killed: the kernel did not count this lookup. */
         inode_forget(task->mount, entry.ino, 1);
     }
     task_end(task);

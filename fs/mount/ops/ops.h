@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The operations of the kernel, by file: dispatch.c decides who answers; ops_lookup.c lookup, forget and
- * listing, ops_moved.c lookups of moved directories; ops_make.c, ops_name.c and ops_link.c what changes names, ops_unnamed.c files without one; ops_open.c,
- * ops_file.c, ops_allocate.c, ops_copy.c and ops_close.c open files; ops_attr.c attributes; ops_statfs.c statfs;
- * ops_data.c the name `.znode-data`; ops_xattr.c extended attributes; ops_lock.c locks; ops_version.c the versions
- * of readers; ops_replay.c the workers that replay changes.
+ * The handlers of FUSE requests, and the helpers that they share. dispatch.c chooses the handler; the declarations
+ * below are grouped by file.
  *
- * Every function here is called by libfuse on the thread of the loop and answers its request
- * exactly once, now or later. userdata is the struct mount.
+ * libfuse calls every handler on the loop's thread, with the struct mount as userdata. A handler answers its request
+ * exactly once, now or later.
+ *
+ * Terms: a "face" is the view of a node as a file or as a directory (inode.h). "Holding" an entry raises its FUSE
+ * lookup count. "Rights" are owner, group and mode (rights.h).
  */
 #ifndef QUORUMFS_OPS_H
 #define QUORUMFS_OPS_H
@@ -30,10 +30,11 @@ struct named_task {
     struct inode *parent; /* one reference */
     size_t name_len;
     char name[NAME_BYTES_SHOWN + 1];
-    unsigned pauses;                         /* ops_moved.c */
-    bool no_node;                            /* the name is surely not there */
-    bool is_data;                            /* the name is DATA_NAME, and task.inode == parent */
-    void (*known)(struct named_task *named); /* ops_data.c: the attributes of the directory are */
+    unsigned pauses; /* ops_moved.c */
+    bool no_node;    /* the name is known not to exist */
+    bool is_data;    /* the name is DATA_NAME, and task.inode == parent */
+    void (*known)(struct named_task
+                      *named); /* ops_data.c: called once the directory's attributes are known */
 };
 
 struct rename_task {
@@ -44,45 +45,45 @@ struct rename_task {
     unsigned flags;
 };
 
-/* The inode of a request; NULL: it has been answered with ESTALE (unknown) or EPERM (one of the
+/* Returns the inode of a request. NULL: the request was answered with ESTALE (unknown nodeid) or EPERM (one of the
  * mount's own files). */
 struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face);
 
-/* Answers with the entry task->inode (held once more then), in the shape of the reply of LOOKUP,
- * MKDIR, MKNOD, SYMLINK. Ends the task, a struct named_task. */
+/* Answers LOOKUP, MKDIR, MKNOD or SYMLINK with the entry of task->inode, and raises its lookup count. Ends the task,
+ * which must be a struct named_task. */
 void ops_reply_entry(struct task *task);
 
-/* The entry of task.inode for this nodeid, which counts as held once more. */
+/* Fills in the entry of task.inode for this nodeid, and raises its lookup count. */
 void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry_param *out);
 
 /* The nodeid that a name of this face leads to. */
 uint64_t ops_nodeid_of_name(struct mount *mount, struct inode *inode, enum face face,
                             enum purpose purpose);
-/* Fills in nodeid and attributes of an entry, which counts as held once more. False: the name must not be cached. */
+/* Fills in nodeid and attributes of an entry, and raises its lookup count. False: the name must not be cached. */
 bool ops_hold_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
                     struct fuse_entry_param *out);
 
-/* An operation of this host has changed the file through one kinode. The others show that and report it to their
- * watchers. */
+/* Call after a local operation has changed the file through one kinode. Makes the other kinodes show the change and
+ * report it to their watchers. */
 void ops_tell_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
                             uint64_t nodeid);
 
-/* The name is not too long. Else answered with ENAMETOOLONG. */
+/* True if the name is not too long. Otherwise answers ENAMETOOLONG. */
 bool ops_name_fits(fuse_req_t req, const char *name);
 
-/* The name is not one of those that mean something of their own: `.znode-data`, `.quorumfs`. Else
- * answered with EINVAL. */
+/* True if the name is not reserved (`.znode-data`, `.quorumfs`). Otherwise answers EINVAL. */
 bool ops_name_is_free(fuse_req_t req, const char *name);
 
-/* The mount may change the tree; else answered with EROFS. Asked by dispatch.c, and by OPEN. */
+/* True if the mount may change the tree. Otherwise answers EROFS. */
 bool ops_may_change(fuse_req_t req);
 
-/* Begins a request about a name in a directory, in a struct of this size that begins with a struct named_task.
- * NULL: it has been answered. One with an `ended` of its own calls ops_name_ended in it. */
+/* Creates the task for a request about a name in a directory, in a struct of `bytes` that begins with a struct
+ * named_task. NULL: the request has been answered. A caller that replaces `ended` must call ops_name_ended from its
+ * own callback. */
 void *ops_name_task(fuse_req_t req, fuse_ino_t parent, const char *name, size_t bytes);
 void ops_name_ended(struct task *task);
 
-/* Answers CREATE, a struct named_task, with a handle on task->inode, which is new. */
+/* Answers CREATE with a handle on the new file task->inode. The task must be a struct named_task. */
 void ops_create_open(struct task *task);
 /* Answers CREATE so that the kernel looks up the name again and opens the file that it finds. */
 void ops_create_again(struct task *task);
@@ -100,8 +101,9 @@ void ops_readlink(fuse_req_t req, fuse_ino_t nodeid);
 
 /* ops_moved.c: as ops_reply_entry, for LOOKUP. */
 void ops_reply_found(struct task *task);
-/* Keeps workers and invalidations from taking locks during the second try of the caller, for which the kernel may hold the
- * lock of `dir` (or NULL). True: one of them has a lock already, and the task is to wait. */
+/* Keeps replay workers and invalidations from taking kernel locks during the caller's second try, in which the
+ * kernel may hold the lock of `dir` (or NULL). Returns true if a worker or an invalidation already has a lock; the
+ * task must then wait. */
 bool ops_clear_way(const struct task *task, const struct inode *dir);
 
 /* ops_make.c */
@@ -124,10 +126,10 @@ void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *
 void ops_tmpfile(fuse_req_t req, fuse_ino_t parent, mode_t mode, struct fuse_file_info *fi);
 void ops_unnamed_link(struct named_task *named);
 
-/* An operation of this host has changed what this name means. */
+/* Call after a local operation has changed which node a name refers to. */
 void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len);
 
-/* ops_data.c: operations on the name DATA_NAME in a directory, which is its data as a file. */
+/* ops_data.c: operations on the name DATA_NAME in a directory, which shows the directory's data as a file. */
 bool ops_data_is_name(const char *name);
 void ops_data_lookup(fuse_req_t req, fuse_ino_t parent);
 void ops_data_create(fuse_req_t req, fuse_ino_t parent, struct fuse_file_info *fi);
@@ -159,11 +161,11 @@ void ops_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
 void ops_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi);
 void ops_fsyncdir(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi);
 
-/* ops_open.c: fetches what the program that opens task->inode with task->fi is to see. */
+/* ops_open.c: fetches the content that a program must see when it opens task->inode with task->fi. */
 void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err err));
 
 enum purpose ops_open_purpose(const struct task *task);
-/* Makes the open file, whose handle is in task->fi then. Errors: ERR_MEMORY and those of a truncate. */
+/* Creates the open file and stores its handle in task->fi. Errors: ERR_MEMORY and the errors of a truncate. */
 enum err ops_file_open(struct task *task, bool created);
 
 /* ops_version.c: GETATTR of a kinode whose version is not current, and READ of a version. */
@@ -184,7 +186,7 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const cha
                   size_t size, int flags);
 void ops_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name);
 
-/* ops_replay.c: what a worker looks up. False: nothing has been answered, the usual answer will do. */
+/* ops_replay.c: LOOKUP by a replay worker. False: nothing was answered, and the normal lookup applies. */
 bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 
 /* ops_attr.c */
@@ -192,17 +194,18 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                  struct fuse_file_info *fi);
 
-/* ops_statfs.c: answered from mount->figures, which are asked for now and then, and at the start. */
+/* ops_statfs.c: answered from mount->figures, which is fetched at the start and refreshed now and then. */
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid);
 void ops_refresh_statfs(struct mount *mount);
 enum err figures_new(struct mount *mount); /* ERR_MEMORY */
 void figures_free(struct figures *figures);
 
-/* ops_attr.c: the caller sets these rights; true: they go with the content of the file (rights.h). */
+/* ops_attr.c: tries to defer the rights that the caller sets. True: they will be published with the file's content
+ * (rights.h). */
 bool ops_rights_wait(struct task *task, const struct rights *wanted);
 
-/* ops_unnamed.c: true if the ensemble is known to have this feature level. Else it is asked again, at most once a second: its
- * replicas may have been upgraded. */
+/* ops_unnamed.c: true if the ensemble is known to have this feature level. Otherwise asks again, at most once a
+ * second, because the replicas may have been upgraded. */
 bool ops_has_level(struct mount *mount, uint32_t level);
 
 #endif

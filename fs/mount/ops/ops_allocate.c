@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * FALLOCATE: a file becomes longer, or a part of it zeros, as by write(2). Nothing is reserved, as no file takes more
- * space than it has bytes; but what is too long or above a quota is refused.
+ * FALLOCATE: extends a file or zeroes a range, as write(2) would. No space is reserved, because a file never takes
+ * more space than its length. A length above the maximum or above a quota is refused.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -20,7 +20,7 @@ struct allocate_task {
     uint64_t to;
 };
 
-/* Zeros up to the end that the file has. */
+/* Zeroes the range, but not beyond the current end of the file. */
 static enum err write_zeros(const struct allocate_task *allocate, uint64_t length)
 {
     const struct task *task = &allocate->task;
@@ -37,7 +37,7 @@ static enum err write_zeros(const struct allocate_task *allocate, uint64_t lengt
     return err;
 }
 
-/* Before the rest is tried: also what a failure leaves is published when the file is closed. */
+/* Runs before the change itself, so that close also publishes a change that failed halfway. */
 static void note_change(const struct task *task)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(task->req);
@@ -46,7 +46,7 @@ static void note_change(const struct task *task)
     publish_made_by(task->inode, task->caller, caller->pid, caller->uid);
     if (caller->uid != 0) {
         publish_kill_suid_sgid(
-            task->inode); /* As of write(2), but the kernel does not ask for it. */
+            task->inode); /* As for write(2), but here the kernel does not ask. */
     }
 }
 
@@ -71,7 +71,7 @@ static enum err change(const struct allocate_task *allocate)
 
 static void allocate_now(struct task *task);
 
-/* The base, without which a patch of too many pieces cannot be made whole, is there now. */
+/* Retries after fetching the base content, which is needed to merge a patch of too many pieces. */
 static void allocate_again(struct task *task, enum err err)
 {
     if (err == ERR_OK) {
@@ -93,7 +93,7 @@ static void allocate_now(struct task *task)
     }
 }
 
-/* It is known how much room there is. */
+/* Continues after the quota check. */
 static void allocate_asked(struct task *task)
 {
     if (room_may_lack(task->mount, task->inode, ((struct allocate_task *)(void *)task)->to)) {

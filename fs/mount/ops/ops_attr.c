@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * GETATTR and SETATTR. Attributes that are promised are answered from memory: `ls` of what is known never waits for a
+ * GETATTR and SETATTR. Promised attributes are answered from memory, so `ls` of cached nodes never waits for a
  * replica.
  */
 #include "fs/mount/ops/ops.h"
@@ -35,8 +35,8 @@ struct attr_task {
 
 /* ---- getattr ---- */
 
-/* A process that changes a file on condition of its version sees the length that it has made. The kernel tells
- * who calls fstat(2), not through which open file. */
+/* A process that changes a file on condition of its version sees the length after its own changes. The match is by
+ * process, because the kernel does not say which open file an fstat(2) uses. */
 static void show_length(const struct inode *inode, pid_t tid, struct stat *stat)
 {
     const struct handle *handle = publish_judged_by(inode);
@@ -53,7 +53,7 @@ static void reply(fuse_req_t req, struct inode *inode, uint64_t nodeid, bool may
     if (kinode != NULL && kinode->version.state == VERSION_NONE) {
         show_length(inode, fuse_req_ctx(req)->pid, &stat);
     }
-    /* The kernel asks before each read then, and a descriptor that has lost its lock gets EIO. */
+    /* Without cached attributes the kernel asks before each read, so a descriptor that lost its lock gets EIO. */
     may_cache = may_cache && !lease_spoils_pages(inode);
     (void)fuse_reply_attr(req, &stat, may_cache ? timeout : 0.0);
 }
@@ -64,8 +64,8 @@ static void getattr_reply(struct task *task)
     task_end(task);
 }
 
-/* The kernel takes over what SETATTR returns whenever the caller gets to run, even behind an event that has come
- * meanwhile. So it is to ask before it uses that. */
+/* The kernel applies the result of SETATTR when the caller next runs, even after a newer invalidation. So the result
+ * must not be cached. */
 static void attr_reply(struct task *task)
 {
     reply(task->req, task->inode, ((struct attr_task *)(void *)task)->nodeid,
@@ -109,7 +109,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         ops_version_getattr(req, inode, nodeid, fi);
         return;
     }
-    /* The root from memory in any case: `df` must not wait. */
+    /* The root is answered from memory even in an outage: `df` must not wait. */
     bool root_in_outage = inode->ino == mount->root_ino && mount->events_missing;
     if (inode->promised || inode->gone || root_in_outage) {
         reply(req, inode, nodeid, true /* may_cache */);
@@ -133,8 +133,8 @@ static bool sets(const struct attr_task *set, int flags)
     return (set->valid & flags) != 0;
 }
 
-/* The kernel tries a call by path once more after ESTALE, and the condition of user.znode.if-version is used up
- * then. */
+/* Avoids ESTALE for a call by path: the kernel would retry the call, with the condition of user.znode.if-version
+ * already used up. */
 static enum err error_by_path(const struct task *task, enum err err)
 {
     return task->handle == NULL && err == ERR_BAD_VERSION ? ERR_BUSY : err;
@@ -149,7 +149,8 @@ static void setattr_published(struct task *task, enum err err)
     task_reply(task, attr_reply);
 }
 
-/* What a program does by path to a file whose lock it has lost could hit what the next holder has written. */
+/* A program that has lost its lock on a file must not change the file by path: it could overwrite the next holder's
+ * data. */
 static bool is_lock_lost(const struct task *task)
 {
     return task->handle == NULL &&
@@ -158,7 +159,7 @@ static bool is_lock_lost(const struct task *task)
 
 static void setattr_size(struct task *task);
 
-/* It is known how much room there is. */
+/* Continues after the quota check. */
 static void setattr_size_asked(struct task *task)
 {
     struct attr_task *set = (void *)task;
@@ -169,7 +170,7 @@ static void setattr_size_asked(struct task *task)
     }
 }
 
-/* The length: part of the patch with a descriptor, published at once without. */
+/* Sets the length. With a descriptor the change joins the patch; without one it is published at once. */
 static void setattr_size(struct task *task)
 {
     struct attr_task *set = (void *)task;
@@ -216,7 +217,7 @@ static void setattr_size(struct task *task)
     task_publish(task, setattr_published);
 }
 
-/* Behind ftruncate(2). */
+/* Records a failed ftruncate(2). */
 static void setattr_size_ended(struct task *task)
 {
     if (task->err != ERR_OK && task->handle != NULL) {
@@ -224,13 +225,13 @@ static void setattr_size_ended(struct task *task)
     }
 }
 
-/* A file without a name is known to this host alone. */
+/* Changes the attributes in memory only: no other host knows a file without a name. */
 static void setattr_gone(struct task *task)
 {
     const struct attr_task *set = (void *)task;
     Wire__Attr *attr = &task->inode->attr;
     if (unnamed_is(task->inode) && publish_is_under_way(task->inode)) {
-        task_fail(task, ERR_BUSY); /* It is getting a name, with the attributes that it had. */
+        task_fail(task, ERR_BUSY); /* A link with the old attributes is in flight. */
         return;
     }
     rights_settle(task->inode);
@@ -285,9 +286,9 @@ static void setattr_done(struct task *task, enum err err, const Wire__Answer *an
     task_reply(task, attr_reply);
 }
 
-/* A new owner takes set-user-ID and set-group-ID away, as everywhere; so does chown(2) to the same
- * one. Without the right to execute for the group, set-group-ID means something else (fs/attr.c of
- * Linux, setattr_should_drop_sgid), and goes only with somebody of another group. */
+/* chown(2) clears set-user-ID and set-group-ID, even if the owner stays the same. Without group execute permission,
+ * set-group-ID has another meaning (fs/attr.c of Linux, setattr_should_drop_sgid) and is cleared only for a non-root
+ * caller of another group. */
 static void chown_mode(const struct attr_task *set, Wire__SetattrOp *setattr)
 {
     const struct task *task = &set->task;
@@ -304,7 +305,7 @@ static void chown_mode(const struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Rights that wait for a content (rights.h) go first, in the same entry: it must not come with them any more. */
+/* Sends deferred rights (rights.h) ahead of this change, in the same entry. The content must no longer carry them. */
 static void call_behind_rights(struct task *task, Wire__SetattrOp *setattr)
 {
     struct rights_op rights;
@@ -319,7 +320,8 @@ static void call_behind_rights(struct task *task, Wire__SetattrOp *setattr)
     task_call(task, REQUEST_MULTI(parts, 2), setattr_done);
 }
 
-/* touch(1) opens a file for writing, sets its times and closes it. Watchers on other hosts are to hear all of that. */
+/* touch(1) opens a file for writing, sets its times and closes it. Watchers on other hosts must see all three
+ * events. */
 static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
 {
     const struct task *task = &set->task;
@@ -333,8 +335,8 @@ static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Behind what is on its way, which sets the times too, and may take longer: a large file goes in parts.
- * Of its failure the writer hears. */
+/* Runs after the publish in flight, which also sets the times and could finish later: a large file is sent in parts.
+ * A failure of that publish is reported to the writer, not here. */
 static void setattr_call(struct task *task, enum err published)
 {
     struct attr_task *set = (void *)task;
@@ -373,7 +375,7 @@ bool ops_rights_wait(struct task *task, const struct rights *wanted)
            rights_wait(task->mount, task->inode, fuse_req_ctx(task->req)->pid, wanted);
 }
 
-/* Owner and mode of a new file go with its content, if they may. */
+/* Defers owner and mode of a new file until its content is published, if that is allowed. */
 static bool setattr_rights_wait(struct attr_task *set)
 {
     struct task *task = &set->task;
@@ -404,10 +406,10 @@ static void setattr_times_to_patch(const struct attr_task *set)
     }
 }
 
-/* The times of a local disk are not finer. */
+/* Timestamps of a local filesystem are no finer than this. */
 #define TICK_MS 10u
 
-/* It was made a moment ago, by an open(2) that still lasts, and nothing was done to it since. */
+/* True if the file was created within the last tick, is still open, and has not changed since. */
 static bool is_just_made(const struct mount *mount, const struct inode *inode)
 {
     return inode->promised && inode->attr.azxid == inode->attr.czxid && inode->handles != NULL &&
@@ -415,8 +417,8 @@ static bool is_just_made(const struct mount *mount, const struct inode *inode)
            clock_realtime_ns() - inode->attr.ctime_ns < (int64_t)TICK_MS * 1000000;
 }
 
-/* rsync(1) begins each file with mkstemp(3) and fchmod(2) to the mode that it has. Nothing is to be seen of that but a
- * time, which is still the same. */
+/* rsync(1) begins each file with mkstemp(3) and an fchmod(2) to the mode that the file already has. The only visible
+ * effect would be on ctime, which is still within the same tick. */
 static bool changes_nothing(const struct attr_task *set)
 {
     const struct task *task = &set->task;
@@ -441,7 +443,7 @@ static void setattr_begin(struct task *task)
     bool kills = task->kills_privilege && !sets(set, FUSE_SET_ATTR_SIZE) && set->face == FACE_FILE;
     if (setattr_rights_wait(set)) {
         set->valid &= ~OWNER_AND_MODE;
-        kills = false; /* There is nothing to take away. */
+        kills = false; /* There are no suid or sgid bits to clear. */
     }
     if (sets(set, FUSE_SET_ATTR_SIZE)) {
         task->ended = setattr_size_ended;
@@ -451,7 +453,7 @@ static void setattr_begin(struct task *task)
             task_fail(task, is_shut_out ? ERR_ACCESS : ERR_NO_LEADER);
             return;
         }
-        /* A changed length sets the time of the data by itself. */
+        /* Changing the length sets mtime anyway. */
         set->valid &= ~TIMES;
     } else if (sets(set, TIMES) && set->face == FACE_FILE && publish_is_pending(inode)) {
         setattr_times_to_patch(set);
@@ -462,7 +464,7 @@ static void setattr_begin(struct task *task)
     } else if (sets(set, OWNER_AND_MODE | TIMES) || kills) {
         task->publish.deaf = true;
         if (mount_is_without_leader(mount)) {
-            setattr_call(task, ERR_OK); /* It is refused at once. */
+            setattr_call(task, ERR_OK); /* The call fails at once. */
         } else {
             task_await_publish(task, setattr_call);
         }
@@ -473,7 +475,8 @@ static void setattr_begin(struct task *task)
     }
 }
 
-/* truncate(2) must not cut the kinode of readers. True: the task has ended, and the kernel tries another kinode. */
+/* truncate(2) must not truncate a kinode that readers use. True: the task has ended, and the kernel tries another
+ * kinode. */
 static bool avoids_readers(struct attr_task *set)
 {
     struct task *task = &set->task;
@@ -508,10 +511,10 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
         return;
     }
     if (inode_is_data(inode, face)) {
-        /* Accepted, so that cp -a and tar go on, and without effect. */
+        /* Accepted but ignored, so that cp -a and tar continue. */
         set->valid &= ~OWNER_AND_MODE;
     }
-    /* A time that is set behind what was written through a mapping stays. */
+    /* Write back mapped pages first; else they would overwrite the time that is set now. */
     if (sets(set, TIMES) && !sets(set, FUSE_SET_ATTR_SIZE) && mapped_write_back_of(mount, inode)) {
         task_reply(task, setattr_begin);
     } else {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * FLUSH, RELEASE, FSYNC, FSYNCDIR, POLL: what a program does with an open file beside reading and writing it.
- * What was written is published here at the latest (publish_when.h), and locks go back behind it.
+ * FLUSH, RELEASE, FSYNC, FSYNCDIR, POLL: operations on an open file other than reading and writing. Written data is
+ * published here at the latest (publish_when.h), and locks are released after the publish.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -19,8 +19,8 @@ static void barrier_passed(struct task *task)
     task_reply(task, task_reply_ok);
 }
 
-/* What this thread is to hear of changes that came through the open file. One that is ending hears nothing, and others may
- * still have a copy of the descriptor. */
+/* Takes the error of earlier changes through this open file, to report it to the thread. An exiting thread would not
+ * see the error, so it stays for other processes that may have a copy of the descriptor. */
 static enum err take_error(struct handle *handle, pid_t tid)
 {
     bool hears = handle_is_writer(handle) && (handle->failed == ERR_OK || !process_is_ending(tid));
@@ -30,7 +30,7 @@ static enum err take_error(struct handle *handle, pid_t tid)
 static void published(struct task *task, enum err err)
 {
     if (err == ERR_OK && !task->publish.deaf) {
-        /* What was under way before may have failed. */
+        /* An earlier publish may have failed. */
         err = take_error(task->handle, fuse_req_ctx(task->req)->pid);
     }
     if (err != ERR_OK) {
@@ -40,7 +40,7 @@ static void published(struct task *task, enum err err)
     task_reply(task, task_reply_ok);
 }
 
-/* The locks of the process are given back after everything is published and before the answer. So they are free when
+/* The locks of the process are released after everything is published and before the answer. So they are free when
  * close(2) returns. */
 static void give_locks_back(struct task *task)
 {
@@ -70,14 +70,14 @@ static void flushed(struct task *task, enum err err)
     (void)owner_release(task->inode, task->fi.lock_owner, task);
 }
 
-/* `publishes`: what is pending; `sent`: something is on its way. */
+/* `publishes`: publish the pending changes. `sent`: a publish is already in flight. */
 static void flush_start(struct task *task, bool publishes, bool sent)
 {
     bool waits = publishes || sent;
     /* A killed process must not lose what it has written. */
     task->uninterruptible = true;
     task->ended = give_locks_back;
-    /* A program hears only of errors of what it publishes. */
+    /* A program gets only the errors of its own publishes. */
     task->publish.deaf = !waits || process_is_ending(fuse_req_ctx(task->req)->pid);
     if (!waits || (task->publish.deaf && mount_is_without_leader(task->mount))) {
         flushed(task, ERR_OK);
@@ -117,8 +117,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     struct task *task = task_new_for_file(req, fi, sizeof *task);
     if (task != NULL) {
-        task->err =
-            err; /* of a publish before; what is pending now, and the locks, go all the same */
+        task->err = err; /* from an earlier publish; still publish and unlock */
         flush_start(task, publishes, sent);
     }
 }
@@ -137,7 +136,7 @@ void ops_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     owner_release_handle(handle);
     lifetime_closed(mount, handle);
     if (handle->failed != ERR_OK) {
-        mount->publishes->lost_closes++; /* Who closed it was ending and was not told. */
+        mount->publishes->lost_closes++; /* The closer was exiting and never got the error. */
     }
     handle_close(mount, handle);
     (void)fuse_reply_err(req, 0);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * COPY_FILE_RANGE: a whole file into a new one, as cp(1) does it, is copied by the ensemble, in one log entry that
- * has none of the data. For all else the kernel reads and writes itself when it is told EOPNOTSUPP: so the
- * result of several calls is published as one change, too.
+ * COPY_FILE_RANGE: the ensemble copies a whole file into a new one, as cp(1) asks, with one log entry that carries
+ * no data. All other copies get EOPNOTSUPP. The kernel then reads and writes the data itself, so the result of
+ * several calls is also published as one change.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -12,10 +12,10 @@
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/replay/replay.h"
 
-/* Below, the data costs less than the entry that is needed besides: a new file is published at its close. */
+/* For a smaller file, sending the data is cheaper than the extra log entry: a new file is published at close anyway. */
 #define COPY_BYTES_MIN (64u * KIB)
 
-/* As all hosts know it, with nothing that only this one knows. */
+/* True if the cached inode is current and has no unpublished changes. */
 static bool is_published(const struct inode *inode)
 {
     return inode->promised && !inode->gone && inode->publish == NULL;
@@ -46,7 +46,7 @@ static void copied(struct task *task, enum err err, const Wire__Answer *answer)
         err = ERR_MALFORMED;
     }
     if (err != ERR_OK) {
-        /* The kernel copies by itself if somebody has written one of the files meanwhile, or if the replicas cannot do it. */
+        /* The kernel copies the data itself if either file was written meanwhile, or if the replicas cannot copy it. */
         bool is_for_kernel =
             err == ERR_BAD_VERSION || err == ERR_STALE || err == ERR_NO_NODE || err == ERR_ACCESS;
         task_fail(task, is_for_kernel ? ERR_UNSUPPORTED : err);

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The data of a node that is shown as a directory: the file DATA_NAME in it (docs/filesystem.md,
- * "Nodes"). It is the file face of the same inode, so what is done with an open file is in
- * ops_file.c. Only the name is handled here: it is there exactly when the data is not empty, as
- * this host sees it. Handed requests by the ops that know names.
+ * A node that is shown as a directory has its data in the file DATA_NAME inside it (docs/filesystem.md, "Nodes").
+ * That file is the file face of the same inode, so ops_file.c handles its reads and writes. This module handles only
+ * the name, which exists exactly when the data, as this host sees it, is not empty.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -45,8 +44,8 @@ static void attr_ask(struct task *task)
     task_look_up(task, task->inode->ino, "", 0, attr_answered);
 }
 
-/* Begins a request about the data of a directory; `known` comes when its attributes are as new as
- * this mount promises. */
+/* Begins a request about the data of a directory; calls `known` when the directory's attributes are as new as this
+ * mount promises. */
 static void data_start(fuse_req_t req, fuse_ino_t parent, const struct fuse_file_info *fi,
                        void (*known)(struct named_task *named))
 {
@@ -148,7 +147,7 @@ void ops_data_unlink(fuse_req_t req, fuse_ino_t parent)
  *
  * The data is part of the directory, so one transaction copies it and removes the source. */
 
-/* The node that a name in the directory is known to mean, or NULL. */
+/* The node that a name in the directory is known to refer to, or NULL. */
 static struct inode *child_of(const struct named_task *named, const char *name)
 {
     uint64_t ino = NAMES_NO_NODE;
@@ -171,7 +170,7 @@ static void moved(struct task *task, enum err err, const Wire__Answer *answer)
     lifetime_removed(mount, removed != NULL ? removed->ino : 0);
     (void)task_take_answer(mount, answer, false /* make */);
     ops_name_changed(mount, dir, name, strlen(name));
-    /* The kernel takes the inode of the source along to the new name, where it does not belong. */
+    /* The kernel moves the source's inode to the new name, but that name now refers to another node. */
     order_name(mount, inode_nodeid(mount, dir->ino, FACE_DIR), name, strlen(name));
     stale_data_name(mount, dir);
     stale_inode(mount, dir, false /* attr_only */);
@@ -240,7 +239,7 @@ static bool may_reveal(const struct task *task, const struct inode *source)
            !caller_is_shut_out(task->caller, &source->attr, true /* reads */, false /* writes */);
 }
 
-/* A copy will do for a regular file that nobody writes through a descriptor afterwards. */
+/* A copy can stand in for a rename only for a regular file that no descriptor will write to afterwards. */
 static bool can_move(struct rename_task *rename)
 {
     const struct named_task *from = &rename->from;
@@ -258,7 +257,7 @@ void ops_data_rename(struct rename_task *rename)
 {
     bool may_replace = (rename->flags & RENAME_NOREPLACE) == 0;
     if (!can_move(rename)) {
-        (void)fuse_reply_err(rename->from.task.req, EXDEV); /* mv(1) and rsync(1) copy then. */
+        (void)fuse_reply_err(rename->from.task.req, EXDEV); /* mv(1) and rsync(1) then copy. */
         task_end(&rename->from.task);
     } else if (ops_data_is_name(rename->to_name)) {
         move_to_data(rename, may_replace);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * READ and WRITE. What is written goes into the inode's patch
- * (publish.c), reads of programs that follow the file come from its content (content.c) or from the local view.
+ * READ and WRITE. Writes go into the inode's patch, its unpublished changes (publish.c). Programs that follow the
+ * file instead of keeping a version read its committed content (content.c), with the patch applied if there is one.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -22,18 +22,18 @@ struct io_task {
     struct task task;
     uint64_t offset;
     size_t size;
-    char *bytes; /* WRITE: what is written, if it has to be kept */
+    char *bytes; /* WRITE: a copy of the data, if the write has to wait */
 };
 
 /* ---- read ---- */
 
-/* The newest content that this host knows must be fetched first. */
+/* True if the newest content that this host knows of must be fetched first. */
 static bool needs_fetch(struct inode *inode, const struct handle *viewer)
 {
     return publish_needs_base_for(inode, viewer) && content_current(inode) == NULL;
 }
 
-/* Reads through the page cache are told by having no lock owner. */
+/* Reads through the page cache have no lock owner. */
 static bool is_for_pages(const struct fuse_file_info *fi)
 {
     return fi->lock_owner == 0;
@@ -52,7 +52,7 @@ static void reply_bytes(fuse_req_t req, const struct fuse_file_info *fi, const s
     (void)fuse_reply_buf(req, (const char *)bytes->data, bytes->len);
 }
 
-/* Answers from the newest content, of which the committed part is there. */
+/* Answers from the newest content. Its committed part must already be fetched. */
 static void read_newest(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offset,
                         size_t size)
 {
@@ -81,14 +81,14 @@ static void read_fetched(struct task *task, enum err err)
         read_newest(task->req, &task->fi, io->offset, io->size);
         task_end(task);
     } else if (err == ERR_STALE && io->offset >= task->inode->attr.data_bytes) {
-        (void)fuse_reply_buf(task->req, NULL, 0); /* the end, at which the reader was before */
+        (void)fuse_reply_buf(task->req, NULL, 0); /* the reader was at end of file already */
         task_end(task);
     } else {
         task_fail(task, err);
     }
 }
 
-/* NULL: it has been answered. */
+/* NULL: the request has been answered. */
 static struct task *io_task(fuse_req_t req, const struct fuse_file_info *fi, size_t size,
                             uint64_t offset)
 {
@@ -143,16 +143,16 @@ static void write_published(struct task *task, enum err err)
     }
 }
 
-/* Makes the kernel forget its pages of the file, if this write passes them by. From Linux 6.6 on it does so by
- * itself. False: there are none. */
+/* Makes the kernel drop its pages of the file if this write bypasses the page cache. Linux 6.6 and later do so by
+ * themselves. False: there are no pages to drop. */
 static bool forget_pages(struct mount *mount, const struct fuse_file_info *fi)
 {
     return !mount->direct_maps && task_handle(fi)->direct && !fi->writepage &&
            mapped_forget(mount, task_handle(fi)->inode);
 }
 
-/* The kernel takes the offset of an append from its own idea of the length. A page that comes from a
- * mapping is where it is. */
+/* The kernel derives the offset of an append from its cached length, which may be stale. A page written back from a
+ * mapping keeps its offset. */
 static bool is_append(const struct fuse_file_info *fi)
 {
     return (fi->flags & O_APPEND) != 0 && !fi->writepage;
@@ -178,7 +178,7 @@ static enum err write_to_patch(fuse_req_t req, const char *bytes, size_t size, u
     return err;
 }
 
-/* Behind a change by a write. */
+/* Bookkeeping after a successful write. */
 static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bool kills_privilege)
 {
     if (writepage) {
@@ -189,7 +189,7 @@ static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bo
         owner_guard(handle);
     }
     publish_made_by(handle->inode, handle->caller, fuse_req_ctx(req)->pid, fuse_req_ctx(req)->uid);
-    if (unnamed_is(handle->inode)) { /* with a name the replicas do it */
+    if (unnamed_is(handle->inode)) { /* for named files the replicas do this */
         (void)unnamed_set_xattr(handle->inode, "security.capability", NULL, 0);
     }
     if (kills_privilege) {
@@ -197,8 +197,8 @@ static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bo
     }
 }
 
-/* There may be less room than this write needs. One that is published at once need not be asked for;
- * of a page that comes from a mapping nobody hears. */
+/* True if the quota may be too small for this write. A synchronous write needs no check, because it is published at
+ * once. A page from a mapping gets none, because no program would see the error. */
 static bool may_lack_room(struct mount *mount, const struct inode *inode, size_t size,
                           uint64_t offset, const struct fuse_file_info *fi)
 {
@@ -206,7 +206,7 @@ static bool may_lack_room(struct mount *mount, const struct inode *inode, size_t
     return !fi->writepage && !is_synchronous(mount, fi) && room_may_lack(mount, inode, end);
 }
 
-/* Behind the attempt of a write that had to wait. */
+/* Finishes a write that had to wait. */
 static void write_end(struct task *task, enum err err)
 {
     if (err != ERR_OK) {
@@ -231,13 +231,13 @@ static enum err write_of_task(const struct io_task *io)
     return write_to_patch(io->task.req, io->bytes, io->size, io->offset, &io->task.fi);
 }
 
-/* The base, without which a patch of too many pieces cannot be made whole, is there now. */
+/* Retries after fetching the base content, which is needed to merge a patch of too many pieces. */
 static void write_again(struct task *task, enum err err)
 {
     write_end(task, err == ERR_OK ? write_of_task((void *)task) : err);
 }
 
-/* It is known how much room there is. */
+/* Continues after the quota check. */
 static void write_asked(struct task *task)
 {
     const struct io_task *io = (void *)task;
@@ -253,7 +253,7 @@ static void write_asked(struct task *task)
     }
 }
 
-/* The kernel has no pages of the file any more. */
+/* Continues after the kernel has dropped its pages of the file. */
 static void write_alone(struct task *task)
 {
     const struct io_task *io = (void *)task;
@@ -264,7 +264,7 @@ static void write_alone(struct task *task)
     }
 }
 
-/* The program is told that these bytes are not written. */
+/* Records that the program got an error for these bytes. */
 static void note_refused(struct handle *handle, size_t size, uint64_t offset,
                          const struct fuse_file_info *fi, enum err err)
 {
@@ -291,7 +291,7 @@ static struct task *write_task(fuse_req_t req, const struct fuse_file_info *fi, 
     return task;
 }
 
-/* A write that has to wait, with its bytes. */
+/* Defers a write, keeping a copy of its bytes. */
 static void write_later(fuse_req_t req, const struct fuse_file_info *fi, const char *bytes,
                         size_t size, uint64_t offset, void (*wait)(struct task *task))
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * LINK: a file gets one more name, in one log entry. Programs lock so: of many that link to the same name one
- * succeeds.
+ * LINK: a file gets one more name, in one log entry. Programs use it as a lock: if several link to the same name,
+ * only one succeeds.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -9,7 +9,7 @@
 
 #include "fs/mount/files/unnamed.h"
 
-/* As on Linux: what has no name left cannot get one, and a filesystem that has no links answers so. */
+/* As on Linux: ENOENT for a file that has no name left, and EPERM if the filesystem does not support links. */
 static enum err told(enum err err)
 {
     if (err == ERR_STALE) {
@@ -37,7 +37,7 @@ static void link_call(struct task *task, enum err err)
 {
     struct named_task *named = (void *)task;
     if (unnamed_is(task->inode)) {
-        ops_unnamed_link(named); /* Perhaps behind another name that was refused. */
+        ops_unnamed_link(named); /* An earlier link may have been refused. */
         return;
     }
     if (err != ERR_OK) {
@@ -76,7 +76,7 @@ void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *
         link_call(task, ERR_OK);
         return;
     }
-    /* As before a rename: under the new name others never see a file that is still being written. */
+    /* Publish first, as for a rename, so that other hosts never see a half-written file under the new name. */
     task->publish.deaf = true;
     task_publish(task, link_call);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * FLOCK, SETLK, SETLKW and GETLK. Without them the kernel would grant locks of this host alone.
- * Hands on to lock.c.
+ * FLOCK, SETLK, SETLKW and GETLK. Translates the requests for lock.c. Without these handlers the kernel would grant
+ * locks that hold on this host only.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -12,7 +12,7 @@
 
 #include "fs/mount/locks/lock.h"
 
-/* Else it has been answered. */
+/* False: the request has been answered. */
 static bool can_lock(fuse_req_t req, const struct fuse_file_info *fi)
 {
     if (task_mount(req)->options->nolock) {
@@ -51,8 +51,8 @@ void ops_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int
     }
 }
 
-/* The kernel has turned whence and negative lengths into a place: l_start from the beginning, l_len 0
- * to the highest number. False: answered with EINVAL. */
+/* The kernel has already resolved whence and negative lengths: l_start counts from the start of the file, and l_len
+ * 0 means up to the highest offset. False: answered with EINVAL. */
 static bool wanted_of(fuse_req_t req, const struct fuse_file_info *fi, const struct flock *lock,
                       struct lock_wanted *out)
 {
@@ -106,7 +106,7 @@ static void got_conflict(struct task *task, enum err err, const Wire__Answer *an
         lock.l_type = found->type == WIRE__LOCK_TYPE__LOCK_TYPE_READ ? F_RDLCK : F_WRLCK;
         lock.l_start = (off_t)found->start;
         lock.l_len = found->end >= INT64_MAX ? 0 : (off_t)(found->end - found->start + 1);
-        /* A process of another host has no number here. */
+        /* A process of another host has no pid here. */
         lock.l_pid = found->session == status.session ? (pid_t)found->pid : 0;
     }
     (void)fuse_reply_lock(task->req, &lock);

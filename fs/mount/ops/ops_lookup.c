@@ -2,8 +2,8 @@
  *
  * LOOKUP, FORGET, READDIR, READDIRPLUS, READLINK: from names to nodes.
  *
- * Cookies of a listing: 1 behind ".", 2 behind "..", 3 behind DATA_NAME, others as the replica gives
- * them (16 and up, stable as long as the entry lives).
+ * Cookies of a listing: 1 after ".", 2 after "..", 3 after DATA_NAME. The replica assigns all others (16 and up,
+ * stable as long as the entry exists).
  */
 #include "fs/mount/ops/ops.h"
 
@@ -21,7 +21,7 @@
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/replay/replay.h"
 
-/* What one page of a listing asks of the replica, in bytes. */
+/* The size of one page of a listing, as requested from the replica. */
 #define PAGE_BYTES (64u * KIB)
 
 #define COOKIE_SELF   1u
@@ -55,7 +55,7 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
     task_reply(task, ops_reply_found);
 }
 
-/* What the name means is known and promised: the task is as behind an answer of the replica. */
+/* True if the name is cached and promised. The task is then filled in as if the replica had answered. */
 static bool lookup_known(struct named_task *named)
 {
     struct mount *mount = named->task.mount;
@@ -84,11 +84,11 @@ static void lookup_send(struct task *task)
     task_look_up(task, named->parent->ino, named->name, named->name_len, lookup_done);
 }
 
-/* ---- "." and "..": of a file handle (open_by_handle_at(2), NFS), whose node the kernel has forgotten ---- */
+/* ---- "." and "..": for a file handle (open_by_handle_at(2), NFS) whose inode the kernel has forgotten ---- */
 
 struct number_task {
     struct task task;
-    uint64_t nodeid; /* that of the handle; 0: that of the directory which is found */
+    uint64_t nodeid; /* from the file handle; 0: use the nodeid of the directory found */
     bool wants_parent;
 };
 
@@ -211,7 +211,7 @@ struct fill {
     bool holds;   /* children come with attributes, and count as looked up */
 };
 
-/* Notes if an entry of this name does not fit any more. */
+/* True if an entry with this name still fits. Otherwise marks the reply as full. */
 static bool fill_has_room(struct fill *fill, const char *name)
 {
     const struct list_task *list = fill->list;
@@ -237,7 +237,7 @@ static void fill_add(struct fill *fill, const char *name, const struct fuse_entr
     fill->len += need;
 }
 
-/* ".", ".." and the data, which is no child: without a nodeid, so that they count as no lookup. */
+/* Adds ".", ".." and DATA_NAME, which are not children. They have no nodeid, so they do not count as lookups. */
 static void fill_own(struct fill *fill)
 {
     const struct list_task *list = fill->list;
@@ -261,7 +261,6 @@ static void fill_own(struct fill *fill)
     }
 }
 
-/* One child. */
 static void fill_child(struct fill *fill, const struct listing *listing, size_t index)
 {
     const struct listing_entry *child = &listing->entries[index];
@@ -276,7 +275,7 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
         fill_add(fill, child->name, &entry, cookie);
         return;
     }
-    /* Asked first: a node that is taken and not held would give its promise back. */
+    /* Check for room first: an inode that is created but never held would give up its promise. */
     struct inode *inode = fill_has_room(fill, child->name)
                               ? inode_take(mount, &child->attr, listing->grant, true /* make */)
                               : NULL;
@@ -300,7 +299,7 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
 /* Takes back the lookups of a reply that did not reach the kernel. */
 static void unhold(struct mount *mount, struct inode *parent, size_t from, size_t to)
 {
-    /* A child that goes would take the page with it. */
+    /* Detach the page: freeing a child would drop it. */
     struct listing *listing = parent->listing;
     parent->listing = NULL;
     for (size_t i = from; i < to; i++) {
@@ -314,11 +313,11 @@ static void unhold(struct mount *mount, struct inode *parent, size_t from, size_
     listing_drop(mount, parent);
 }
 
-/* Nothing follows, so the kernel goes on to use what its threads have left of the listing. */
+/* Reports the end of the listing. The kernel then starts to use the listing that its threads have cached. */
 static void reply_end(struct task *task)
 {
     struct inode *inode = task->inode;
-    /* The page and the promises that nobody needs can go. */
+    /* Drop the page and the promises that are no longer needed. */
     listing_drop(task->mount, inode);
     if (listing_ended(inode)) {
         order_inode(task->mount, inode_nodeid(task->mount, inode->ino, FACE_DIR),
@@ -329,7 +328,7 @@ static void reply_end(struct task *task)
     }
 }
 
-/* Answers from the page kept on the inode, which has the place. */
+/* Answers from the page cached on the inode, starting at index `from`. */
 static void readdir_reply(struct list_task *list, size_t from)
 {
     struct task *task = &list->task;
@@ -378,7 +377,7 @@ static void readdir_done(struct task *task, enum err err, const Wire__Answer *an
     struct list_task *list = (void *)task;
     uint64_t cookie = server_cookie(list->offset);
     if (err == ERR_STALE) {
-        task_reply_ok(task); /* It has just been removed. */
+        task_reply_ok(task); /* The directory has just been removed. */
         return;
     }
     if (err == ERR_OK && answer != NULL) {
@@ -396,7 +395,7 @@ static void readdir_done(struct task *task, enum err err, const Wire__Answer *an
     readdir_reply(list, from);
 }
 
-/* A listing that begins takes only what is promised to be as it is. */
+/* A new listing may start from a cached page only if the page is promised to be current. */
 static bool may_begin_with(const struct listing *listing, off_t offset)
 {
     return offset != 0 || (listing->grant != 0 && !listing->has_links);
@@ -415,7 +414,7 @@ static void list_names(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off
     list->size = size;
     list->plus = plus;
     if (inode->gone) {
-        task_reply_ok(&list->task); /* No page: it is empty. */
+        task_reply_ok(&list->task); /* A removed directory is empty. */
     } else if (inode->listing != NULL && may_begin_with(inode->listing, offset) &&
                listing_find(inode->listing, cookie, &from)) {
         readdir_reply(list, from);

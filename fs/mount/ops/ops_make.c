@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * MKNOD, MKDIR, SYMLINK, CREATE. One log entry each; the answer keeps the order of answers. What becomes of the
- * node, the policy of its directory says (lifetime.h).
+ * MKNOD, MKDIR, SYMLINK, CREATE. Each is one log entry, and its reply keeps the order of answers (order.h). The
+ * policy of the directory decides the lifetime of the new node (lifetime.h).
  */
 #include "fs/mount/ops/ops.h"
 
@@ -22,7 +22,7 @@ struct make_task {
     mode_t mode; /* with the type */
     dev_t rdev;
     char *target;        /* of a symlink, or NULL */
-    struct owned *owned; /* whom the node goes with, as long as it is being made; or NULL */
+    struct owned *owned; /* ties the node to its owner, until the node is created; or NULL */
     bool opens;          /* CREATE */
     unsigned tries;
 };
@@ -64,7 +64,7 @@ static void fill_create(const struct make_task *make, Wire__CreateOp *create)
     create->kind = kind_of(make->mode);
     create->mode = make->mode & 07777u;
     if (create->kind != WIRE__KIND__KIND_SYMLINK) {
-        /* The kernel leaves this to us, as it does not know whether there is a default ACL. */
+        /* The kernel leaves the umask to the mount, because it does not know whether there is a default ACL. */
         create->mode &= ~caller->umask;
         create->umasked = parent->has_xattrs ? make->mode & caller->umask & 0777u : 0;
     }
@@ -72,7 +72,7 @@ static void fill_create(const struct make_task *make, Wire__CreateOp *create)
     create->gid = caller->gid;
     create->rdev = (uint32_t)make->rdev;
     if ((parent->mode & S_ISGID) != 0) {
-        /* As everywhere: a setgid directory hands on its group, and itself to directories. */
+        /* A setgid directory passes its group to new nodes, and its setgid bit to new directories. */
         create->gid = parent->gid;
         create->mode |= create->kind == WIRE__KIND__KIND_DIR ? (uint32_t)S_ISGID : 0;
     }
@@ -83,7 +83,7 @@ static void fill_create(const struct make_task *make, Wire__CreateOp *create)
 
 static void made(struct task *task, enum err err, const Wire__Answer *answer);
 
-/* The directory is known as it is. */
+/* Creates the node. The cached attributes of the directory must be current. */
 static void make_in(struct make_task *make)
 {
     struct task *task = &make->at.task;
@@ -104,7 +104,7 @@ static void make_in(struct make_task *make)
     create->unfinished = make->opens && (task->fi.flags & O_ACCMODE) != O_RDONLY &&
                          ops_has_level(task->mount, FEATURE_NEW_FILES);
     if (create->kind == WIRE__KIND__KIND_DIR || create->ephemeral) {
-        /* Scripts lock with mkdir: who holds it is told on request. */
+        /* Scripts use mkdir as a lock, so record the holder for later queries. */
         process_describe(choice.holder, task->mount->options->name, holder, sizeof holder);
         create->holder = wire_bytes(holder, strlen(holder));
     }
@@ -117,12 +117,12 @@ static void parent_answered(struct task *task, enum err err, const Wire__Answer 
         (void)task_take_answer(task->mount, answer, false /* make */);
         make_in((void *)task);
     } else {
-        /* Nothing was changed: it is refused, not late. */
+        /* Nothing was changed, so report a refusal, not a timeout. */
         task_fail_in_order(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     }
 }
 
-/* A policy that is not ours to know any more must not decide: a lock would stay for ever. */
+/* Refreshes the directory first if its cached policy may be stale: a wrong lifetime could leave a lock for ever. */
 static void make_node(struct make_task *make)
 {
     const struct inode *parent = make->at.parent;
@@ -133,7 +133,7 @@ static void make_node(struct make_task *make)
     task_look_up(&make->at.task, parent->ino, "", 0, parent_answered);
 }
 
-/* Takes over the answer of a CreateOp. */
+/* Applies the answer of a CreateOp to the cache. */
 static enum err take_made(struct make_task *make, enum err err, const Wire__Answer *answer)
 {
     struct task *task = &make->at.task;
@@ -153,7 +153,7 @@ static enum err take_made(struct make_task *make, enum err err, const Wire__Answ
     return ERR_OK;
 }
 
-/* ---- opening what was made ---- */
+/* ---- opening the new file ---- */
 
 static void create_reply(struct task *task)
 {
@@ -172,7 +172,7 @@ void ops_create_open(struct task *task)
 {
     struct inode *inode = task->inode;
     if (inode->attr.data_bytes == 0) {
-        /* Known without asking, also when the name is removed before the first read. */
+        /* The empty content needs no fetch, and stays readable if the name is removed before the first read. */
         struct content *empty = content_new(NULL, 0, inode->attr.mzxid);
         if (empty != NULL) {
             content_set(task->mount, inode, empty);
@@ -190,12 +190,13 @@ void ops_create_open(struct task *task)
 
 /* ---- O_CREAT of a name that another host makes at the same time ----
  *
- * With ESTALE the kernel looks up again and opens what is there; but once only, and another host may have
- * removed it by then. */
+ * After ESTALE the kernel looks up the name again and opens the file that it finds. It retries only once, and
+ * another host may have removed the file by then. */
 
 #define CREATE_TRIES_MAX 20u
 
-/* The kernel checks no modes of what is made: so only what belongs to the caller is opened in its place. */
+/* The kernel checks no permissions on a file that CREATE returns. So an existing file is opened instead only if the
+ * caller owns it and its mode allows the access. */
 static bool may_open(const struct task *task, const struct inode *inode)
 {
     struct stat stat;
@@ -261,7 +262,7 @@ static void made(struct task *task, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* Begins to make a node of this mode. NULL: it has been answered. */
+/* Begins to make a node of this mode. NULL: the request has been answered. */
 static struct make_task *make_task(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     struct make_task *make = NULL;
@@ -321,7 +322,7 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
     if (make != NULL) {
         make->at.task.fi = *fi;
         make->opens = true;
-        (void)retry_take(make->at.task.mount, fuse_req_ctx(req)->pid); /* It ends here. */
+        (void)retry_take(make->at.task.mount, fuse_req_ctx(req)->pid); /* A second try ends here. */
         make_node(make);
     }
 }

@@ -2,11 +2,12 @@
  *
  * Keeps programs from getting ESTALE when they find a directory that another host has moved.
  *
- * The kernel has one name for a directory, and moves it when a lookup finds the directory elsewhere. For that it needs the
- * lock of all renames and that of the old parent. If one is taken, it gives up with ESTALE, and walks the path once more.
- * Replay workers and invalidations of names take those locks, and may be waiting for the program in turn, so the first try
- * can fail. The second must not: the next lookups of that thread wait until both are out of its way, and neither takes a
- * lock until the thread has come into the directory.
+ * The kernel keeps one dentry per directory, and moves it when a lookup finds the directory elsewhere. The move
+ * needs the filesystem's rename lock and the lock of the old parent. If either is taken, the kernel gives up with
+ * ESTALE and walks the path once more. Replay workers and invalidations of names take those locks and may in turn be
+ * waiting for the program, so the first try can fail. The second try must not fail. The thread's next lookups
+ * therefore wait until workers and invalidations have released the locks, and neither takes a lock (a "hold") until
+ * the thread has entered the directory.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -17,10 +18,11 @@
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
-/* The lock may be waiting for the program in a way that is not known here. */
+/* Bounds the wait: the lock's holder may be waiting for the program in a way that the mount cannot see. */
 #define PAUSES_MAX 100u
 
-/* A thread needs less for its next step. Many threads get no more than the maximum, and then leave some time to the others. */
+/* HOLD_MS is enough for a thread's next step. Many threads together extend a hold only for HOLD_MS_MAX; workers and
+ * invalidations then get GAP_MS. */
 #define HOLD_MS     20u
 #define HOLD_MS_MAX 200u
 #define GAP_MS      2u
@@ -50,7 +52,7 @@ bool ops_clear_way(const struct task *task, const struct inode *dir)
            (locked != 0 && (dir == NULL || locked != inode_nodeid(mount, dir->ino, FACE_DIR)));
 }
 
-/* The kernel may know the directory by another name: an old one, or that by which a worker has found it. */
+/* The kernel may know the directory by another name: an old one, or the name that a worker used. */
 static bool may_be_elsewhere(const struct mount *mount, const struct inode *dir)
 {
     return moved_itself_lately(mount, dir) ||
@@ -67,7 +69,7 @@ void ops_reply_found(struct task *task)
     bool is_moved = is_dir && may_be_elsewhere(mount, inode);
     bool may_be_second = retry_is_possible(mount, tid);
     if (may_be_second && !is_moved && moved_lately(mount, named->parent)) {
-        may_be_second = false; /* It has come into the directory. */
+        may_be_second = false; /* The thread has entered the directory. */
         if (mount->hold.tid == tid) {
             set_hold(mount, 0);
         }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * UNLINK, RMDIR, RENAME. One log entry each, atomic for the ensemble; the answer keeps the order of
- * answers.
+ * UNLINK, RMDIR, RENAME. Each is one log entry, atomic for the ensemble, and its reply keeps the order of answers
+ * (order.h).
  */
 #include "fs/mount/ops/ops.h"
 
@@ -22,7 +22,7 @@ void ops_name_changed(struct mount *mount, struct inode *parent, const char *nam
     replay_touch(mount, parent->ino, name, len);
 }
 
-/* The kernel has done the operation to the kinode that the name led to. NULL is fine. */
+/* The kernel itself updates only the kinode that the name led to. `inode` may be NULL. */
 static void tell_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind)
 {
     if (inode != NULL) {
@@ -33,7 +33,7 @@ static void tell_other_kinodes(struct mount *mount, struct inode *inode, enum re
 static void removed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct named_task *named = (void *)task;
-    /* Of a file that has other names. */
+    /* Set if the file still has other names. */
     struct inode *left =
         answer != NULL ? task_take_answer(task->mount, answer, false /* make */) : NULL;
     if (err != ERR_OK) {
@@ -92,7 +92,7 @@ static void rename_ended(struct task *task)
     ops_name_ended(task);
 }
 
-/* The other node of an exchange is known as it is now. */
+/* Updates the second node of an exchange from its lookup. */
 static void exchanged(struct task *task, enum err err, const Wire__Answer *answer)
 {
     const struct named_task *from = (void *)task;
@@ -123,15 +123,14 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
     if (names_know(mount, dir, rename->to_name, rename->to_name_len, &ino) &&
         ino != NAMES_NO_NODE) {
         struct inode *known = inode_find(mount, ino);
-        if (known != NULL &&
-            known->attr.links > 1) { /* The answer to a cancel does not tell of it. */
+        if (known != NULL && known->attr.links > 1) { /* A cancel's answer has no replaced_attr. */
             inode_lose_name(known, dir->ino, rename->to_name, rename->to_name_len);
         } else {
             lifetime_removed(mount, ino);
         }
         tell_other_kinodes(mount, inode_find(mount, ino), REPLAY_UNLINK);
     }
-    /* Names are as before the rename here: only what was replaced is called so. */
+    /* The cache still has the names from before the rename, so only the replaced file has this name. */
     handle_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
     lifetime_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
 }
@@ -158,7 +157,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
         tell_other_kinodes(mount, inode, REPLAY_RENAME);
     }
     if (exchange) {
-        /* The answer of a rename tells of one node only. */
+        /* The answer of a rename describes only one node. */
         task_look_up(task, from->parent->ino, from->name, from->name_len, exchanged);
     } else {
         task_reply(task, task_reply_ok);
@@ -207,11 +206,11 @@ static void publish_before(struct task *task, struct inode *inode,
     inode_ref(inode);
     inode_unref(task->mount, task->inode);
     task->inode = inode;
-    task->publish.deaf = true; /* The writer is to hear of a failure too. */
+    task->publish.deaf = true; /* The writer must get the error too. */
     task_publish(task, then);
 }
 
-/* Both files of an exchange get the place of another. */
+/* In an exchange each file replaces the other, so the second is published too. */
 static void first_published(struct task *task, enum err err)
 {
     const struct rename_task *rename = (void *)task;
@@ -225,8 +224,8 @@ static void first_published(struct task *task, enum err err)
     }
 }
 
-/* Programs that write a file and put it in the place of another may close it behind that. What they have
- * written goes first: else others see the new file empty, and the old one is lost if there is no room. */
+/* A program may rename a file over another before it closes the file. Publish its writes first: otherwise other
+ * hosts see the new file empty, and the old content is lost if there is no room for the new. */
 static void rename_start(struct task *task)
 {
     const struct named_task *from = (void *)task;

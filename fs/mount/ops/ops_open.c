@@ -2,14 +2,16 @@
  *
  * OPEN. An open goes through these steps:
  *
- * 1. The kernel opens the file that it knows by a name, which another host may just have removed or renamed. Data written
- *    to that file would be lost, and a lock on it would exclude nobody. So opening a file for writing, or an empty one as
- *    lock files are, is a read barrier. If the name has changed, the kernel tries again (retry.h). If that file is gone
- *    too, it was removed within the call, and is opened as it was (removed.h).
+ * 1. The kernel opens the file that it has cached for a name, which another host may just have removed or renamed.
+ *    Data written to that file would be lost, and a lock on it would exclude nobody. So opening a file for writing
+ *    is a read barrier, and so is opening an empty file, which may be a lock file. If the name has changed, the
+ *    kernel tries again (retry.h). If the second file is gone too, it was removed during the call, and is opened as
+ *    it was (removed.h).
  * 2. A reader waits a moment for content that is just being written.
  * 3. The content is fetched.
- * 4. If the kinode does not suit the program, the kernel tries again and gets another one. That fails for a path which
- *    ends in a bind mount. Then the open waits a moment for the other programs to leave, and else shares their kinode.
+ * 4. If the kinode does not suit the program, the kernel tries again and gets another one. This fails for a path
+ *    that ends in a bind mount. The open then waits a moment for the other programs to close the file, and shares
+ *    their kinode if they do not.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -30,10 +32,10 @@
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
-/* An empty file that is only read is opened as it is known if the leader says nothing for so long. */
+/* A read-only open of an empty file uses the cached state if the leader does not answer within this time. */
 #define LOCK_FILE_MS 1000u
 
-/* An open waits at most so long for other programs. */
+/* An open waits at most this long for other programs. */
 #define WAIT_NS_MAX 2000000000u
 
 struct open_task {
@@ -41,13 +43,14 @@ struct open_task {
     uint64_t nodeid;
     enum attempt attempt;
     uint64_t began_ns; /* CLOCK_MONOTONIC */
-    bool is_checked;   /* behind a read barrier, so that its name meant this file */
+    bool is_checked;   /* a read barrier has confirmed that the name refers to this file */
 };
 
 /* ---- the open file ---- */
 
-/* Writers pass the page cache by, unless they may map the file and the kernel cannot map it then (before Linux 6.6). A
- * change on condition of a version stays out of it too: other programs must not see it before it is committed. */
+/* Writers bypass the page cache, unless they may map the file and the kernel cannot map direct I/O files (before
+ * Linux 6.6). A change on condition of a version bypasses it too: other programs must not see the change before it
+ * is committed. */
 static bool is_direct(const struct mount *mount, const struct inode *inode, int flags)
 {
     if (lease_spoils_pages(inode) || (flags & O_ACCMODE) == O_WRONLY) {
@@ -60,7 +63,7 @@ static enum err empty_file(struct task *task, struct handle *handle)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(task->req);
     enum err err = writer_opens_empty(task->mount, handle);
-    if (err != ERR_OK || !handle->truncated) { /* Then the pending change is that of others. */
+    if (err != ERR_OK || !handle->truncated) { /* Any pending change is another writer's. */
         return err;
     }
     owner_guard(handle);
@@ -109,7 +112,7 @@ enum err ops_file_open(struct task *task, bool created)
     return open_file(task, kinode, created, clock_monotonic_ns());
 }
 
-/* Pages that programs have changed before O_TRUNC must not come behind it: the file would be longer again. */
+/* Dirty pages must be written back before O_TRUNC takes effect: a later writeback would extend the file again. */
 static void pages_are_back(struct task *task)
 {
     task->done(task, ERR_OK);
@@ -141,8 +144,7 @@ void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err 
     if ((flags & O_TRUNC) != 0 && mapped_write_back_of(task->mount, task->inode)) {
         task_reply(task, pages_are_back);
     } else if (!handle_may_change(flags) && mapped_write_back_of(task->mount, task->inode)) {
-        task_reply(task,
-                   fetch_content); /* The version has all that was written through mappings. */
+        task_reply(task, fetch_content); /* The version must include writes through mappings. */
     } else {
         fetch_content(task);
     }
@@ -169,7 +171,7 @@ static bool may_wait(const struct open_task *open)
     return clock_monotonic_ns() - open->began_ns < WAIT_NS_MAX;
 }
 
-/* The kinode does not suit the program. True: the task has ended or waits. */
+/* Handles a kinode that does not suit the program. True: the task has ended or waits. */
 static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
 {
     struct task *task = &open->task;
@@ -192,7 +194,7 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
         task_pause(task, open_start);
         return true;
     }
-    /* Else a program that keeps the file open would hide all changes from those who come later. */
+    /* Replace the old version; else a program that keeps the file open would hide all changes from later openers. */
     if (purpose == FOR_READING && open->attempt == ATTEMPT_SAME_PATH &&
         kinode->version.state == VERSION_OLD && !publish_is_being_replaced(task->inode)) {
         version_replace(task->mount, task->inode, kinode);
@@ -233,7 +235,7 @@ static void open_fetched(struct task *task, enum err err)
     task_reply(task, open_reply);
 }
 
-/* Another program of this host had begun to write a new content when the open began. */
+/* True if another program of this host had begun to write a new content when the open began. */
 static bool is_half_written(const struct open_task *open)
 {
     const struct inode *inode = open->task.inode;
@@ -254,8 +256,8 @@ static bool must_wait(const struct open_task *open)
            may_wait(open);
 }
 
-/* The path may lead to another file now. A reader does not try again while a directory moves to and fro, as the second
- * try could fail. */
+/* True if the path may now lead to another file. A reader does not retry while a directory is being moved back and
+ * forth, because the second try could fail. */
 static bool has_lost_path(const struct open_task *open)
 {
     const struct task *task = &open->task;
@@ -295,7 +297,7 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
 {
     (void)answer;
     if (err != ERR_OK && handle_may_change(task->fi.flags)) {
-        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* It has changed nothing. */
+        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* Nothing has changed. */
     } else {
         ((struct open_task *)(void *)task)->is_checked = err == ERR_OK;
         /* A reader can open the file without a leader, too. After a reconnect its turn comes when the mount knows which
@@ -304,7 +306,7 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
     }
 }
 
-/* A replica is connected that knows a leader. */
+/* True if the mount is connected to a replica that knows a leader. */
 static bool is_up_to_date(const struct mount *mount)
 {
     struct client_status status;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a replay worker asks. It may do exactly the operation that was announced to it (replay.h), and
- * that changes nothing: the answers are made of the state that is committed. Looking up, it sees the
- * names as they were before the oldest replay that waits. Anything else is EIO.
+ * Requests of replay workers. A worker may do only the operation that was announced to it (replay.h). The operation
+ * changes nothing: its answers are built from committed state. A worker's lookups see the names as they were before
+ * the oldest pending replay. Any other operation fails with EIO.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -19,7 +19,7 @@ static void refuse(fuse_req_t req)
     (void)fuse_reply_err(req, EIO);
 }
 
-/* The ino of a directory as operations name it. */
+/* The ino by which replay operations identify a directory. */
 static uint64_t dir_of(struct mount *mount, fuse_ino_t nodeid)
 {
     enum face face = FACE_FILE;
@@ -53,7 +53,7 @@ static void fill_entry(fuse_req_t req, struct inode *inode, uint64_t nodeid,
         return;
     }
     if (op->what.kind == REPLAY_UNLINK && !inode->gone) {
-        out->attr.st_nlink++; /* The kernel takes one away, and watches end with the last. */
+        out->attr.st_nlink++; /* The kernel subtracts one, and ends watches at zero. */
     }
     op->reached = inode == op->node ? nodeid : op->reached;
     op->other_reached = inode == op->other ? nodeid : op->other_reached;
@@ -93,7 +93,7 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         return true;
     }
     if (op != NULL && op->is_moved && is_place(&op->order->to, parent, name)) {
-        return false; /* as it is now: the kernel finds the directory itself there */
+        return false; /* use the current state: the kernel finds the real directory there */
     }
     struct inode *node = NULL;
     enum face face = FACE_FILE;
@@ -110,7 +110,7 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         return false;
     }
     if (node == NULL) {
-        (void)fuse_reply_err(req, ENOENT); /* really, so that the kernel keeps nothing */
+        (void)fuse_reply_err(req, ENOENT); /* an error, so that no negative dentry is cached */
     } else if (op != NULL && op->kinode != 0 && kinode_find(node, op->kinode) != NULL) {
         reply_nodeid(req, node, op->kinode);
     } else {
@@ -119,8 +119,8 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     return true;
 }
 
-/* The operation that the caller does, if it is of this kind and at this place; else NULL, and it has
- * been refused. */
+/* Returns the calling worker's operation if it was announced for this name. Otherwise refuses the request and
+ * returns NULL. */
 static struct replay_op *announced(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct mount *mount = task_mount(req);
@@ -230,7 +230,8 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
     (void)fuse_reply_err(req, fits ? 0 : EIO);
 }
 
-/* The operation that the caller does, if it is about this node; else NULL, and it has been refused. */
+/* Returns the calling worker's operation if it was announced for this node. Otherwise refuses the request and
+ * returns NULL. */
 static struct replay_op *announced_node(fuse_req_t req, fuse_ino_t nodeid)
 {
     struct mount *mount = task_mount(req);
@@ -289,7 +290,7 @@ static void replay_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_i
     }
 }
 
-/* By this a worker makes MODIFY (replayer.c). */
+/* A worker calls fallocate to generate a MODIFY event (replayer.c). */
 static void replay_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset,
                              off_t length, struct fuse_file_info *fi)
 {
@@ -297,8 +298,8 @@ static void replay_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t 
     (void)fuse_reply_err(req, 0);
 }
 
-/* Before a change of data the kernel removes the capabilities of a program. Whoever has made the change has done that,
- * and may have set new ones since. */
+/* The kernel removes file capabilities before a change of data. Ignore the removal: the original writer has already
+ * done it, and may have set new capabilities since. */
 static void replay_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 {
     (void)nodeid, (void)name;

@@ -16,7 +16,7 @@
 struct figures {
     struct statvfs known;
     bool asked;
-    uint64_t asked_ms; /* when it was last asked for */
+    uint64_t asked_ms; /* time of the last request */
 };
 
 static uint64_t rest(uint64_t max, uint64_t used)
@@ -24,8 +24,8 @@ static uint64_t rest(uint64_t max, uint64_t used)
     return used < max ? max - used : 0;
 }
 
-/* The root of the mount lies under a quota: its size is that of the mount, though the disk may end
- * earlier. */
+/* Applies the quota that covers the mount's root. The quota is shown as the size of the filesystem, though the disk
+ * may fill up earlier. */
 static void statfs_limit(struct statvfs *out, const Wire__Quota *quota)
 {
     if (quota->bytes_max != 0) {
@@ -41,7 +41,7 @@ static void statfs_limit(struct statvfs *out, const Wire__Quota *quota)
     }
 }
 
-/* Older replicas do not tell. */
+/* Older replicas do not report the maximum. */
 static unsigned long name_max(const Wire__Answer *answer)
 {
     if (answer->name_bytes_max < NAME_BYTES_OLD) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files without a name: O_TMPFILE makes them, link(2) gives them one (files/unnamed.h). They have no number in the
- * ensemble, so what it would store is kept here until then.
+ * Files without a name: O_TMPFILE makes them, link(2) gives them one (files/unnamed.h). Until then the ensemble does
+ * not know them, so the mount keeps their data and attributes.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -17,7 +17,7 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/nodes/virtual.h"
 
-/* The replicas are upgraded while the mount lasts. */
+/* The interval between queries of the feature level: replicas may be upgraded while the mount runs. */
 #define LEVEL_MS 1000u
 
 /* ---- open ---- */
@@ -104,7 +104,7 @@ bool ops_has_level(struct mount *mount, uint32_t level)
     return false;
 }
 
-/* Older replicas could not give it a name. */
+/* Older replicas could not give the file a name. */
 static void level_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     take_level(task->mount, err, answer);
@@ -126,8 +126,9 @@ void ops_tmpfile(fuse_req_t req, fuse_ino_t parent_nodeid, mode_t mode, struct f
         (void)fuse_reply_err(req, EPERM); /* as ext4 */
         return;
     }
-    /* An overlay tries this in its working directory when it is mounted, both without any permission. It would copy files
-     * up by such files, and keep their first names, which lead nowhere. Without them it copies by rename. */
+    /* overlayfs probes O_TMPFILE in its work directory at mount time, with mode 0 on both file and directory. If the
+     * probe succeeded, it would copy up through such files and keep their first dentries, which lead nowhere. After
+     * a refusal it copies up by rename. */
     if ((mode & 07777u) == 0 && parent->attr.mode == 0) {
         (void)fuse_reply_err(req, EOPNOTSUPP);
         return;
@@ -161,12 +162,12 @@ static void named_done(struct task *task, enum err err)
     task_reply(task, ops_reply_entry);
 }
 
-/* Its pages are part of the content now. */
+/* Runs once the file's mapped pages have been written back. */
 static void name_it(struct task *task)
 {
     const struct named_task *named = (void *)task;
     if (!unnamed_is(task->inode) || publish_is_under_way(task->inode)) {
-        task_fail(task, ERR_BUSY); /* Another thread gives it a name meanwhile. */
+        task_fail(task, ERR_BUSY); /* Another thread is linking the file. */
         return;
     }
     if (named->parent->attr.lifetime != WIRE__LIFETIME__LIFETIME_PERSISTENT) {
@@ -176,7 +177,7 @@ static void name_it(struct task *task)
     unnamed_name(task->inode, named->parent->ino, named->name, named->name_len);
     publish_made_by(task->inode, task->caller, fuse_req_ctx(task->req)->pid,
                     fuse_req_ctx(task->req)->uid);
-    task->uninterruptible = true; /* EINTR would say that it has no name. */
+    task->uninterruptible = true; /* EINTR would imply that the link failed. */
     task_publish(task, named_done);
 }
 
@@ -203,7 +204,7 @@ static const Wire__XattrOp *find(const struct inode *inode, const char *name)
     return xattr;
 }
 
-/* Asked with size 0 for the length alone. */
+/* Size 0 asks for the length only. */
 static void reply_bytes(fuse_req_t req, const void *bytes, size_t len, size_t size)
 {
     if (size == 0) {
@@ -249,7 +250,7 @@ static bool is_stored(const char *name)
            strncmp(name, "trusted.", 8) == 0 || strncmp(name, "security.", 9) == 0;
 }
 
-/* The mode becomes that of the ACL, and an ACL that says no more is not kept. */
+/* Sets the mode from the ACL. An ACL that is equivalent to a mode is not stored. */
 static enum err set_acl(fuse_req_t req, struct inode *inode, const char *acl, size_t len)
 {
     struct rights rights = rights_of(inode);
@@ -294,9 +295,9 @@ static void unnamed_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *n
     (void)fuse_reply_err(req, is_fine ? 0 : task_errno(err));
 }
 
-/* ---- what needs a node ---- */
+/* ---- operations that need a node in the ensemble ---- */
 
-/* Nothing of it is to outlast this host. */
+/* A file without a name need not survive this host, so there is nothing to sync. */
 static void unnamed_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync,
                           struct fuse_file_info *fi)
 {

@@ -2,8 +2,8 @@
  *
  * Requests about the version that readers keep (files/version.h).
  *
- * The kernel caches no attributes of a version that is not current, and asks for them before each read. So GETATTR is the
- * moment to compare the version with the file, and no content is fetched for a file that nobody looks at.
+ * The kernel caches no attributes of a version that is not current, and asks for them before each read. So GETATTR
+ * is the moment to compare the version with the file, and no content is fetched for a file that nobody reads.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -55,7 +55,8 @@ static void replace(struct task *task, enum err err)
     task_reply(task, reply_attr);
 }
 
-/* `tail -f` has read all of its version and would wait for ever. The version stays as long as others read it. */
+/* Moves `tail -f` on to the newest content: it has read all of its version and would wait for ever. The version
+ * stays as long as other programs read it. */
 static void follow_for_tail(struct task *task)
 {
     const struct kinode *kinode = kinode_of(task);
@@ -74,7 +75,7 @@ static void follow_for_tail(struct task *task)
     }
 }
 
-/* Without the content the version stays as it is. */
+/* If the fetch failed or was skipped, the version stays as it is. */
 static void check(struct task *task, enum err err)
 {
     struct kinode *kinode = kinode_of(task);
@@ -90,8 +91,8 @@ static void check(struct task *task, enum err err)
     }
 }
 
-/* True if the caller has asked for a lock through this kinode. fstat(2) names no open file, so every thread counts that
- * is not known as a reader. */
+/* True if the caller has asked for a lock through this kinode. fstat(2) names no open file, so any thread that is
+ * not known as a reader counts as a locker. */
 static bool is_asked_by_locker(struct task *task, const struct kinode *kinode)
 {
     const struct handle *handle = NULL;
@@ -125,8 +126,9 @@ static bool is_asked_by_nfs(struct task *task, struct kinode *kinode)
     return false;
 }
 
-/* A locker must see the newest content, and so must an NFS server, which keeps a file open for clients that come and go.
- * Readers that share their kinode get a moment to finish, and then lose their version. */
+/* A program that has asked for a lock must see the newest content, and so must an NFS server, which keeps a file
+ * open for clients that come and go. Readers that share their kinode get a moment to finish, and then lose their
+ * version. */
 static void getattr_start(struct task *task)
 {
     struct kinode *kinode = kinode_of(task);
@@ -167,7 +169,8 @@ static void reply_bytes(fuse_req_t req, const struct content *content, uint64_t 
     (void)fuse_reply_buf(req, (const char *)content->data + from, rest < size ? rest : size);
 }
 
-/* An earlier program had the version. It is lost if the file does not begin with it any more. */
+/* The version was inherited from an earlier mount process, without content. It is lost unless it is still a prefix
+ * of the file. */
 static void read_recovered(struct task *task, enum err err)
 {
     const struct version_task *read = (void *)task;

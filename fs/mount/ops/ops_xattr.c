@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * GETXATTR, LISTXATTR, SETXATTR, REMOVEXATTR. `user.znode` and `user.znode.*` are virtual
- * (virtual.h), and some of them can be set. All other `user.*`, those of root, and ACLs are stored with the
- * node (docs/filesystem.md, "Attributes").
+ * GETXATTR, LISTXATTR, SETXATTR, REMOVEXATTR. `user.znode` and `user.znode.*` are virtual (virtual.h), and some of
+ * them can be set. All other `user.*`, `trusted.*` and `security.*` attributes, and ACLs, are stored with the node
+ * (docs/filesystem.md, "Attributes").
  *
- * The kernel asks for the ACL of a node whenever it judges who may use it. So what is stored is kept here as long as
- * the node stays as it is.
+ * The kernel asks for a node's ACL at every permission check. So the mount caches stored attributes until the node
+ * changes.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -32,10 +32,10 @@
 #define SPACE_TRUSTED "trusted."
 #define CAPABILITY    "security.capability"
 
-/* Of one node, which are kept. */
+/* The most bytes of attributes that are cached for one node. */
 #define KEPT_XATTRS_BYTES_MAX 8192u
 
-/* Whether attributes of this name are stored. ERR_INVALID, ERR_UNSUPPORTED. */
+/* ERR_OK if attributes of this name can be stored; otherwise ERR_INVALID or ERR_UNSUPPORTED. */
 static enum err check_name(const char *name)
 {
     static const char *const spaces[] = {SPACE_USER, SPACE_TRUSTED, "security."};
@@ -58,9 +58,9 @@ struct xattr_task {
     struct task task;
     uint64_t nodeid;
     enum face face;
-    size_t size; /* room for the value; or its length */
+    size_t size; /* buffer size when reading; length of `value` when setting */
     int flags;
-    char *value; /* that is to be set behind a publish, or NULL */
+    char *value; /* a copy of the value while the change waits, or NULL */
     size_t name_len;
     char name[XATTR_NAME_BYTES_MAX + 1];
 };
@@ -72,7 +72,7 @@ static struct xattr_task *xattr_of(struct task *task)
 
 /* ---- replies ---- */
 
-/* A value or a list; asked with size 0 for its length alone. */
+/* Replies with a value or a list. Size 0 asks for the length only. */
 static void reply_bytes(struct task *task, const void *bytes, size_t len)
 {
     if (xattr_of(task)->size == 0) {
@@ -110,7 +110,7 @@ static void ask(struct task *task,
     task_call(task, REQUEST_XATTRS(AT_INO(task->inode->ino)), done);
 }
 
-/* Takes over the answer of an XattrsRead. False: the task has failed. */
+/* Applies the answer of an XattrsRead. False: the task has failed. */
 static bool take_answer(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_OK && (answer == NULL || answer->attr == NULL)) {
@@ -174,7 +174,7 @@ static void reply_value(struct task *task, const struct buffer *xattrs)
     task_fail(task, ERR_XATTR_NONE);
 }
 
-/* Only root sees the names of root's attributes. The kernel leaves that to each filesystem. */
+/* Only root sees the names of `trusted.*` attributes. The kernel leaves that to each filesystem. */
 static bool is_hidden(const struct task *task, const ProtobufCBinaryData *name)
 {
     size_t len = strlen(SPACE_TRUSTED);
@@ -199,7 +199,7 @@ static void reply_names(struct task *task, const struct buffer *xattrs)
     buffer_done(&out);
 }
 
-/* What was asked for: the value of an attribute, or with an empty name all names. */
+/* Replies with the value of the attribute, or with all names if the name is empty. */
 static void reply_stored(struct task *task, const struct buffer *xattrs)
 {
     if (xattr_of(task)->name_len != 0) {
@@ -230,7 +230,7 @@ static void stored_answered(struct task *task, enum err err, const Wire__Answer 
     }
     inode_ref(inode);
     err = take_stored(inode, answer);
-    /* What one user may see is not for all. */
+    /* An answer for one user must not be cached for all. */
     if (err == ERR_OK && inode->xattrs.len <= KEPT_XATTRS_BYTES_MAX && task->caller == NULL) {
         inode->xattrs_azxid = answer->attr->azxid;
     }
@@ -245,7 +245,7 @@ static void stored_answered(struct task *task, enum err err, const Wire__Answer 
     inode_unref(mount, inode);
 }
 
-/* Begins a request about an attribute (empty: all). NULL: it has been answered. */
+/* Begins a request about an attribute (empty: all). NULL: the request has been answered. */
 static struct task *xattr_task(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size)
 {
     enum face face = FACE_FILE;
@@ -272,7 +272,7 @@ static bool has_stored(struct task *task)
 
 static void get_stored(struct task *task)
 {
-    /* What is written here takes them away when it is published. */
+    /* Pending local writes remove the file's capabilities when they are published. */
     static const struct buffer none;
     bool is_over = task->inode->publish != NULL && strcmp(xattr_of(task)->name, CAPABILITY) == 0;
     if (is_over || !has_stored(task)) {
@@ -325,11 +325,11 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
         (void)task_take_answer(task->mount, answer, false /* make */);
     }
     if (xattr_of(task)->face == FACE_FILE && (err == ERR_STALE || err == ERR_NO_NODE)) {
-        removed_note(task->mount, task->inode); /* Another host was faster: nobody will read it. */
+        removed_note(task->mount, task->inode); /* Another host removed the file first. */
         err = ERR_OK;
     }
     if (err == ERR_LIMIT) {
-        err = ERR_XATTRS_FULL; /* setxattr(2) makes EOPNOTSUPP of EAGAIN (fs/xattr.c of Linux). */
+        err = ERR_XATTRS_FULL; /* setxattr(2) turns EAGAIN into EOPNOTSUPP (fs/xattr.c of Linux). */
     }
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
@@ -341,8 +341,8 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     task_reply(task, task_reply_ok);
 }
 
-/* Before a write the kernel looks for capabilities and removes them. If a writer elsewhere was faster in between, an
- * error would be that of write(2). */
+/* Before a write the kernel looks for capabilities and removes them. A writer on another host may remove them in
+ * between. Ignore that error, or write(2) would fail with it. */
 static void removed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_XATTR_NONE && is_capability(task) && task->inode->showed_capability) {
@@ -371,7 +371,7 @@ static enum err parse_number(const struct new_value *value, uint64_t max, uint64
     return parse_u64(text, 0, max, out);
 }
 
-/* The condition of the next change by this program: the data must have this version then, and has it now. */
+/* Sets the condition for this program's next change: the data must have this version both now and then. */
 static void set_if_version(struct task *task, const struct new_value *value)
 {
     struct inode *inode = task->inode;
@@ -395,7 +395,7 @@ static void set_if_version(struct task *task, const struct new_value *value)
     task_fail(task, err);
 }
 
-/* The owner as it is shown, as for chmod(2), or root. */
+/* True if the caller is root or, as for chmod(2), the owner that stat shows. */
 static bool is_owner(struct task *task)
 {
     struct stat shown;
@@ -404,7 +404,7 @@ static bool is_owner(struct task *task)
     return uid == 0 || uid == shown.st_uid;
 }
 
-/* For what is made in a directory from now on. */
+/* Sets the lifetime of nodes that are created in the directory from now on. */
 static void set_lifetime(struct task *task, const struct new_value *value)
 {
     Wire__Lifetime lifetime = WIRE__LIFETIME__LIFETIME_PERSISTENT;
@@ -424,8 +424,8 @@ static void set_lifetime(struct task *task, const struct new_value *value)
               changed);
 }
 
-/* Of all that lies below a directory; 0 or removed: no limit. The ensemble takes all that comes through
- * a mount of root for root's, so who asks is looked at here. */
+/* Sets the quota of a directory's subtree; 0 or removed: no limit. The caller's uid is checked here, because the
+ * ensemble treats every request from a mount run by root as root's. */
 static void set_quota(struct task *task, const struct new_value *value)
 {
     uint64_t limit = 0;
@@ -448,7 +448,7 @@ static void set_quota(struct task *task, const struct new_value *value)
               changed);
 }
 
-/* The ACL for ZooKeeper's clients. Removed: the default of the replica. */
+/* Sets the ACL for ZooKeeper clients. Removing it restores the replica's default. */
 static void set_acl(struct task *task, const struct new_value *value)
 {
     struct buffer acl = {0};
@@ -476,7 +476,7 @@ static const struct settable {
     {VIRTUAL_QUOTA_BYTES, set_quota},
 };
 
-/* True: the attribute is virtual, and the task is on its way. */
+/* True: the attribute is virtual, and the task has been handled. */
 static bool change_virtual(struct task *task, const struct new_value *value)
 {
     if (!virtual_is_name(xattr_of(task)->name)) {
@@ -494,7 +494,7 @@ static bool change_virtual(struct task *task, const struct new_value *value)
 
 /* ---- storing ---- */
 
-/* Begins a change. NULL: it has been answered. */
+/* Begins a change. NULL: the request has been answered. */
 static struct task *change_task(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 {
     if (!ops_name_fits(req, name)) {
@@ -503,7 +503,7 @@ static struct task *change_task(fuse_req_t req, fuse_ino_t nodeid, const char *n
     return xattr_task(req, nodeid, name, 0);
 }
 
-/* The attribute can be stored with the node. Else the task has failed. */
+/* True if the attribute can be stored with the node. Otherwise fails the task. */
 static bool can_store(struct task *task)
 {
     enum err err = inode_is_data(task->inode, xattr_of(task)->face)
@@ -537,7 +537,7 @@ static void remove_stored(struct task *task)
               removed);
 }
 
-/* value NULL: the attribute is removed; so below. */
+/* A NULL value removes the attribute, here and in the functions below. */
 static void change(struct task *task, const struct new_value *value, int flags)
 {
     if (change_virtual(task, value) || !can_store(task)) {
@@ -550,7 +550,7 @@ static void change(struct task *task, const struct new_value *value, int flags)
     }
 }
 
-/* ---- behind something else ---- */
+/* ---- changes that wait for a publish or for deferred rights ---- */
 
 static void kept_ended(struct task *task)
 {
@@ -571,7 +571,7 @@ static void change_kept(struct task *task, enum err err)
 static void publish_first(struct task *task)
 {
     task->publish.deaf = true;
-    task_publish(task, change_kept); /* The writer hears of a failure, too. */
+    task_publish(task, change_kept); /* The writer gets the error too. */
 }
 
 static void rights_are_set(struct task *task, enum err err, const Wire__Answer *answer)
@@ -585,7 +585,7 @@ static void rights_are_set(struct task *task, enum err err, const Wire__Answer *
     change_kept(task, err);
 }
 
-/* Those that wait for a content (rights.h): an ACL may take some of them away. */
+/* Sends deferred rights (rights.h) first, because an ACL may revoke some of them. */
 static void set_rights_first(struct task *task)
 {
     struct rights_op rights;
@@ -616,7 +616,7 @@ static void change_later(struct task *task, const struct new_value *value, int f
     }
 }
 
-/* It comes behind rights that are not committed yet (rights.h). */
+/* True if the change must wait for rights that are not committed yet (rights.h). */
 static bool is_behind_rights(struct task *task)
 {
     const char *name = xattr_of(task)->name;
@@ -624,7 +624,7 @@ static bool is_behind_rights(struct task *task)
            (strcmp(name, ACL_OF_USERS) == 0 || strcmp(name, VIRTUAL_ACL) == 0);
 }
 
-/* cp(1) and install(1) set the mode of a new file by an ACL that says no more. */
+/* cp(1) and install(1) set the mode of a new file with an ACL that is equivalent to a mode. */
 static bool waits_as_mode(struct task *task, const struct new_value *value)
 {
     struct rights rights = rights_of(task->inode);
@@ -645,8 +645,8 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const cha
     if (waits_as_mode(task, &new_value)) {
         task_reply(task, task_reply_ok);
     } else if (is_capability(task) || is_behind_rights(task)) {
-        /* What is written takes the capabilities of a program away: so what was written before goes first, also
-         * through mappings. cp(1) sets them before it closes the file. */
+        /* A write removes file capabilities, so earlier writes, including those through mappings, are published
+         * first. cp(1) sets capabilities before it closes the file. */
         change_later(task, &new_value, flags);
     } else {
         change(task, &new_value, flags);
