@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by process.c. One thread does all jobs, one after the other. If one takes too long, the thread is left alone
- * with it and ends behind it; the next job gets a new thread.
+ * One worker thread runs all jobs in turn. If a job takes too long, its thread is abandoned and exits after the
+ * job; the next job gets a new thread.
  */
 #include "fs/mount/base/aside.h"
 
@@ -20,23 +20,23 @@
 
 #define NS_PER_S 1000000000u
 
-/* A job is given up when its thread was asleep at so many looks in a row. */
+/* A job is abandoned when this many checks in a row find its thread asleep. */
 #define LOOK_NS          2000000u
 #define ASLEEP_LOOKS_MAX 5u
 
 struct job {
     void (*run)(void *data);
     bool is_done;
-    bool is_left; /* nobody waits for it any more: the thread frees it */
+    bool is_left; /* abandoned by the caller: the thread frees the job */
     _Alignas(max_align_t) unsigned char data[];
 };
 
-/* A thread and the job that it has; on the heap, as a thread may stay behind. */
+/* A thread and its job. On the heap, because an abandoned thread outlives the call. */
 struct worker {
     atomic_int tid;         /* 0: it has not started yet */
-    pid_t process;          /* it is not there in one that was forked later */
+    pid_t process;          /* owner of the thread; a forked child has no thread */
     pthread_cond_t changed; /* a job has come, or is done */
-    struct job *job;        /* NULL: it waits for one */
+    struct job *job;        /* NULL: idle */
 };
 
 static pthread_mutex_t one_by_one = PTHREAD_MUTEX_INITIALIZER; /* held for a whole job */
@@ -97,7 +97,7 @@ static struct worker *worker_new(void)
     return new;
 }
 
-/* True if the worker waits for something else than a processor: probably for this mount. */
+/* True if the worker is blocked, probably on this mount, and not just waiting for a CPU. */
 static bool is_asleep(void)
 {
     char path[64];
@@ -114,7 +114,7 @@ static bool is_asleep(void)
     return state != NULL && strncmp(state, ") R", 3) != 0;
 }
 
-/* Called with the mutex, which the worker gets meanwhile. */
+/* The caller holds the mutex; it is released during the wait. */
 static void wait_a_moment(const struct job *job)
 {
     uint64_t until_ns = clock_monotonic_ns() + LOOK_NS;
@@ -131,7 +131,7 @@ static bool wait_for(const struct job *job)
     unsigned asleep = 0;
     wait_a_moment(job);
     while (!job->is_done && asleep < ASLEEP_LOOKS_MAX && clock_monotonic_ms() < until_ms) {
-        (void)pthread_mutex_unlock(&mutex); /* Else the worker might sleep for that. */
+        (void)pthread_mutex_unlock(&mutex); /* Else the worker might sleep on the mutex. */
         asleep = is_asleep() ? asleep + 1 : 0;
         (void)pthread_mutex_lock(&mutex);
         wait_a_moment(job);
@@ -139,7 +139,7 @@ static bool wait_for(const struct job *job)
     return job->is_done;
 }
 
-/* The same; frees the job, or leaves it to the worker. */
+/* Called with the mutex; returns true if the job is done. Frees the job or leaves that to the worker. */
 static bool hand_over(struct job *job, void *data, size_t data_bytes)
 {
     bool is_there = worker != NULL && worker->process == getpid();

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Made by task.c for each request of the kernel; open files and unpublished changes keep theirs.
+ * Reference-counted caller identities. Each kernel request gets one; open files and unpublished changes keep
+ * theirs.
  */
 #include "fs/mount/base/caller.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * On whose behalf a mount asks. Replicas want to know it if the key of the host may not speak for root; else there
- * are no callers: they are NULL, and all functions do nothing.
+ * The user on whose behalf the mount sends a request. Replicas need this identity if the host's key may not act as
+ * root. Otherwise callers are NULL and all functions do nothing.
  */
 #ifndef QUORUMFS_CALLER_H
 #define QUORUMFS_CALLER_H
@@ -13,26 +13,26 @@
 #include "common/wire.h"
 #include "fs/mount/base/mount.h"
 
-/* A user and the groups that his process had. Does not change once it is shared. */
+/* A user and the groups of the calling process. Immutable once shared. */
 struct caller {
     uint32_t refs;
-    Wire__Identity identity; /* its groups are those below */
+    Wire__Identity identity; /* identity.groups points to the array below */
     uint32_t groups[GROUPS_MAX];
 };
 
-/* With one reference and without groups; NULL: no memory. */
+/* Returns a caller with one reference and no groups; NULL: no memory. */
 struct caller *caller_new(uint32_t uid, uint32_t gid);
 struct caller *caller_ref(struct caller *caller);
 void caller_unref(struct caller *caller);
 
-/* Names the caller in a request; without one, the owner of the node that the mount itself wants to know. */
+/* The identity to put in a request. Without a caller the mount asks for itself, as the node's owner. */
 #define CALLER_IDENTITY(mount, caller, attr)                                                     \
     ((caller) != NULL         ? &(caller)->identity                                              \
      : (mount)->names_callers ? WIRE(Identity, identity, .uid = (attr)->uid, .gid = (attr)->gid) \
                               : NULL)
 
-/* The kernel lets root pass, whom replicas take for nobody: whether nobody may not read or write the file. What
- * is cached, and what others write at the same time, is safe from root by this. */
+/* True if the caller is root and the user `nobody` lacks the requested access. The kernel lets root pass, but
+ * replicas treat root as `nobody`. This check protects cached data and others' concurrent writes from root. */
 bool caller_is_shut_out(const struct caller *caller, const Wire__Attr *attr, bool reads,
                         bool writes);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Three tables of records in a sparse file in memory, as large as they may ever be: nothing has to grow, or to move,
- * while somebody may be killed. Filled by inode.c, opened.c and device.c; read by adopt.c.
+ * Three tables of records in a sparse memfd. Each has its maximum size from the start, so a kill never interrupts a
+ * table that is growing or moving.
  */
 #include "fs/mount/base/handover.h"
 
@@ -28,14 +28,14 @@ int handover_create(void)
 
 void handover_clear(struct handover *handover)
 {
-    /* Gives the pages back: all of it is zero then. */
+    /* Frees the pages; they read as zero afterwards. */
     (void)madvise(handover->head, ALL_BYTES, MADV_REMOVE);
     handover->head->layout = HANDOVER_LAYOUT;
     handover->free_node = 0;
     handover->free_file = 0;
 }
 
-/* Makes lists of the free records, which the program before had in its own memory. */
+/* Rebuilds the free lists, whose heads were in the previous program's private memory. */
 static void find_free(struct handover *handover)
 {
     for (uint64_t i = 0; i < handover->head->node_count; i++) {
@@ -63,7 +63,7 @@ static void convert_layout_3(struct handover *handover)
 struct handover *handover_open(int fd)
 {
     struct handover *handover = calloc(1, sizeof *handover);
-    /* The holder may be an earlier program with fewer tables. */
+    /* The holder may be an older program with fewer tables. */
     void *memory = handover != NULL && ftruncate(fd, ALL_BYTES) == 0
                        ? mmap(NULL, ALL_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0)
                        : MAP_FAILED;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the next program needs to go on with the kernel's connection if this one is killed: the nodes that the kernel
- * holds, and its open files. It lies in memory that the holder has, too (holder.h), and is right at any moment, as
- * nobody tells us when the end comes.
+ * The state that a new mount process needs to take over the FUSE connection if this one is killed: the nodes that
+ * the kernel references, and the open files. The memory is shared with the holder process (holder.h).
  *
- * Thread of the loop.
+ * Invariant: the state is valid at every moment, because a kill comes without warning.
+ *
+ * Event loop thread only.
  */
 #ifndef QUORUMFS_HANDOVER_H
 #define QUORUMFS_HANDOVER_H
@@ -13,18 +14,18 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* To be raised with each change of the structs below that an earlier program would misread or fill wrongly: then the next
- * program mounts afresh. */
+/* Raise this with each change to the structs below that an older program would misread or fill wrongly. If the
+ * layouts differ, the next program mounts afresh. */
 #define HANDOVER_LAYOUT 4u
 
-/* INIT as it was agreed, with its header; the kernel does not say it twice. */
+/* Room for the negotiated INIT with its header; the kernel sends it only once. */
 #define HANDOVER_INIT_BYTES 128u
 
 /* Workers of the replay (replayer.h). */
 #define HANDOVER_WORKERS_MAX 8u
 
 enum remounted {
-    REMOUNTED_NOT, /* it is as the command line says */
+    REMOUNTED_NOT, /* the command line applies */
     REMOUNTED_READ_ONLY,
     REMOUNTED_READ_WRITE,
 };
@@ -32,24 +33,23 @@ enum remounted {
 /* A known node, or a further kinode of one (kinode.c). */
 struct handover_node {
     uint64_t ino;         /* 0: the record is free */
-    uint64_t nlookup[2];  /* by face: how often the kernel holds it */
-    uint32_t is_layer;    /* of an overlay (overlay.h) */
-    uint32_t unpublished; /* programs have written what is not published */
+    uint64_t nlookup[2];  /* the kernel's lookup count, per enum face */
+    uint32_t is_layer;    /* an overlay uses it as a layer (overlay.h) */
+    uint32_t unpublished; /* the node has unpublished writes */
 };
 
-/* The version that the readers of a kinode keep (version.h). It has the index of the kinode's record. */
+/* The version that the readers of a kinode keep (version.h). Same index as the kinode's record. */
 struct handover_version {
     uint64_t bytes;
     uint64_t hash; /* 0: there is none */
 };
 
-/* An open file. The kernel knows it by the number of its record + 1. */
+/* An open file. Its FUSE file handle is the record's index + 1. */
 struct handover_file {
-    uint64_t nodeid; /* by which it was opened; 0: the record is free */
-    uint64_t
-        thing; /* what the operations know it by: an address of the program that runs now; 0: it is lost */
+    uint64_t nodeid;     /* used to open it; 0: the record is free */
+    uint64_t thing;      /* the operations' handle, an address in this process; 0: lost */
     int32_t flags;       /* of open(2) */
-    uint32_t open_flags; /* of our answer */
+    uint32_t open_flags; /* of the reply to OPEN */
     int32_t opener_tid;
     uint32_t locked;
 };
@@ -57,12 +57,12 @@ struct handover_file {
 struct handover_head {
     uint32_t layout;
     uint32_t init_bytes;
-    uint8_t init[HANDOVER_INIT_BYTES]; /* what the kernel has offered, as far as it was taken */
+    uint8_t init[HANDOVER_INIT_BYTES]; /* the accepted part of the kernel's offer */
     uint64_t node_count;               /* records that were ever used */
     uint64_t file_count;
-    uint64_t session;                      /* of the program that serves */
+    uint64_t session;                      /* of the serving process */
     uint64_t zxid_seen;                    /* newest state that programs of this host may know */
-    uint64_t nodeids;                      /* temporary ones that were given until now (kinode.c) */
+    uint64_t nodeids;                      /* temporary nodeids issued so far (kinode.c) */
     int32_t workers[HANDOVER_WORKERS_MAX]; /* 0: none */
     enum remounted remounted;
     uint32_t has_layers; /* overlay.h */
@@ -73,22 +73,21 @@ struct handover {
     struct handover_node *nodes;
     struct handover_file *files;
     struct handover_version *versions;
-    uint64_t
-        free_node; /* number of the first free record + 1; 0: none. The next one stands in its second field */
+    uint64_t free_node; /* first free record + 1, or 0; a record's second field links to the next */
     uint64_t free_file;
 };
 
-/* The memory for a holder: a descriptor, or -1. */
+/* Creates the shared memory for a holder. Returns a descriptor, or -1. */
 int handover_create(void);
 
-/* Maps it. What another program has left in it stays, if it has our layout. NULL: no memory. */
+/* Maps the memory. Keeps a previous program's state if the layout matches. NULL: no memory. */
 struct handover *handover_open(int fd);
 void handover_close(struct handover *handover);
 
-/* Forgets all that is in it: for a new connection. */
+/* Erases all state, for a new FUSE connection. */
 void handover_clear(struct handover *handover);
 
-/* NULL: there are too many. */
+/* The _new functions return NULL if the table is full. */
 struct handover_node *handover_node_new(struct handover *handover, uint64_t ino);
 void handover_node_free(struct handover *handover, struct handover_node *node);
 struct handover_version *handover_version_of(const struct handover *handover,

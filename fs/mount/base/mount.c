@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What all files of this room ask about the mount as a whole. Pure but for the client's status.
+ * Queries about the mount as a whole. Pure, except that they read the client's status.
  */
 #include "fs/mount/base/mount.h"
 
@@ -38,10 +38,10 @@ bool mount_is_without_replica(struct mount *mount)
 void mount_note_outage(struct mount *mount, enum err err)
 {
     if (err == ERR_NO_LEADER || err == ERR_TIMEOUT) {
-        /* Whether it is so is asked of the client each time. */
+        /* Only hints: each query checks them against the client's status. */
         mount->no_leader = true;
         mount->no_replica = err == ERR_TIMEOUT;
-    } else { /* In the next outage calls wait again. */
+    } else { /* Clear outdated flags, so that calls wait again in the next outage. */
         (void)mount_is_without_leader(mount);
         (void)mount_is_without_replica(mount);
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One mounted tree: what all files of this room share. Everything on the thread of the loop but
- * the two threads inside inval.c.
+ * One mounted tree: the state that all of fs/mount shares. Everything runs on the event loop thread, except the two
+ * threads in inval.c.
  */
 #ifndef QUORUMFS_MOUNT_H
 #define QUORUMFS_MOUNT_H
@@ -15,7 +15,7 @@
 #include "fs/client/client.h"
 #include "fs/mount/base/mount_options.h"
 
-/* Whatever is promised may be cached this long: changes are pushed. */
+/* Cache timeout for anything under a promise: the replica pushes its changes. */
 #define CACHE_SECONDS 1e6
 
 /* The bits of a nodeid that tell the kinodes of one file apart (nodes/kinode.h). */
@@ -71,31 +71,31 @@ struct mount {
     struct replay *replay; /* NULL: inotify=off */
     struct figures *figures;
 
-    /* Tables and lists, each kept by the file with its name. */
+    /* Tables and lists, each maintained by the file of the same name. */
     struct inode *inodes;          /* by ino */
     struct handle *handles;        /* all open files */
     struct condition *conditions;  /* the newest first */
-    struct watched *watched;       /* processes, by number */
+    struct watched *watched;       /* processes, by pid */
     struct stream *streams;        /* open `.quorumfs/events` */
     struct renumbered *renumbered; /* kinode.c: temporary nodeids of files that have a name */
-    struct retry *retries;         /* threads that the kernel lets try once more */
+    struct retry *retries;         /* threads whose call the kernel retries once */
     struct listing *listings;      /* pages of directories that are being listed */
 
     uint64_t root_ino;
-    bool names_callers;  /* replicas judge who asks (caller.h) */
+    bool names_callers;  /* replicas check the caller's rights (caller.h) */
     uint64_t grant_seen; /* newest grant on this connection */
 
     /* changes.c */
-    uint64_t change_count; /* changes seen; a mark in time for held answers */
+    uint64_t change_count; /* changes seen; a logical clock for delayed answers */
     bool reclaiming;       /* promises are being reclaimed: answers are held back */
     bool events_missing;   /* no replica pushes changes at the moment */
 
     /* device.c */
-    uint64_t requests;   /* of the kernel, without FORGET and INTERRUPT, which are no questions */
+    uint64_t requests;   /* from the kernel, not counting FORGET and INTERRUPT */
     bool names_promised; /* the kernel knows FUSE_NOTIFY_INC_EPOCH and may keep names */
     bool direct_maps;    /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
 
-    /* ops_moved.c: workers and invalidations of names are held back */
+    /* ops_moved.c: replay workers and name invalidations are paused */
     struct hold {
         pid_t tid; /* the thread that they wait for; -1: several */
         uint64_t since_ms;
@@ -104,11 +104,11 @@ struct mount {
 
     /* ops_unnamed.c */
     uint32_t feature_level; /* of the ensemble, as far as is known */
-    uint64_t level_due_ms;  /* not before then it is asked for again */
+    uint64_t level_due_ms;  /* earliest time to ask for the level again */
 
     /* mount.c */
-    bool no_leader;  /* a write has failed for want of a leader; until one is seen */
-    bool no_replica; /* a call has timed out for want of a replica; until there is one */
+    bool no_leader;  /* a write failed without a leader; cleared when one is seen */
+    bool no_replica; /* a call timed out without a replica; cleared on reconnect */
 };
 
 /* How long the kernel may keep what a promise covers, in seconds. */
@@ -117,7 +117,7 @@ static inline double mount_timeout(const struct mount *mount, bool promised)
     return promised && !mount->options->linearizable ? CACHE_SECONDS : 0.0;
 }
 
-/* Deadline of a call for client_call: 0 is for ever. */
+/* Timeout for client_call; 0: none. */
 static inline uint32_t mount_call_timeout_ms(const struct mount *mount)
 {
     return mount->options->hard ? 0 : mount->options->timeo_ms;
@@ -126,14 +126,13 @@ static inline uint32_t mount_call_timeout_ms(const struct mount *mount)
 /* Largest file, in bytes. */
 uint64_t mount_file_bytes_max(const struct mount *mount);
 
-/* No leader is known and a write has already failed for it: what changes the tree fails at once. */
+/* True if no leader is known and a write has already failed for that reason. Changes then fail at once. */
 bool mount_is_without_leader(struct mount *mount);
 
-/* No replica answers and a call has already waited for one in vain: reads that are not cached fail
- * at once. */
+/* True if no replica answers and a call has already timed out. Uncached reads then fail at once. */
 bool mount_is_without_replica(struct mount *mount);
 
-/* To be told of the outcome of each call: both states above begin with it. */
+/* Call this with the outcome of every call: it starts the two states above. */
 void mount_note_outage(struct mount *mount, enum err err);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * From argv to struct mount_options, for main.c. An option once released keeps its meaning.
+ * Parses argv into struct mount_options. An option once released keeps its meaning.
  *
- * `mount -t quorumfs` and fstab call this program as mount.quorumfs SOURCE TARGET -o OPTIONS and
- * hand over options that are not ours; those that mean something to nobody here are accepted.
+ * `mount -t quorumfs` and fstab call this program as mount.quorumfs SOURCE TARGET -o OPTIONS and also pass generic
+ * options. The parser accepts those that have no effect here.
  */
 #include "fs/mount/base/mount_options.h"
 
@@ -61,16 +61,15 @@ const char mount_options_help[] =
     "  [no]suid [no]dev [no]exec [no]atime\n"
     "                         as for mount(8)\n";
 
-/* Options of fstab and mount(8) that ask nothing of us. Reading sets no time here, names are always changed
- * in sync, and there are no mandatory locks. */
+/* Options of fstab and mount(8) that need no action: reads update no timestamp, directory changes are always
+ * synchronous, and there are no mandatory locks. */
 static const char *const options_ignored[] = {
     "defaults", "auto",       "noauto",      "user",     "nouser",     "users",
     "owner",    "group",      "_netdev",     "nofail",   "relatime",   "norelatime",
     "lazytime", "nolazytime", "strictatime", "diratime", "nodiratime", "nostrictatime",
     "dirsync",  "nomand",     "iversion",    "silent",   "noiversion", "loud"};
 
-/* The same with a value. The last ones are what the kernel says of a mount, which comes back to us when it is
- * mounted anew. */
+/* Ignored options with a value. The kernel reports the last ones for a mount, and a remount passes them back. */
 static const char *const options_ignored_value[] = {"comment", "user",    "users",    "helper",
                                                     "uhelper", "user_id", "group_id", "max_read"};
 
@@ -87,7 +86,7 @@ static const struct kernel_option {
 static const char *const options_kernel_value[] = {"context", "fscontext", "defcontext",
                                                    "rootcontext"};
 
-/* What cannot be done here, and what can instead. */
+/* Unsupported options and their alternatives. */
 static const struct {
     const char *name;
     const char *remedy;
@@ -126,7 +125,7 @@ static enum err refuse_option(const struct mount_options *out, const char *name,
     return ERR_INVALID;
 }
 
-/* libfuse parts its list at commas, too. */
+/* Escapes the value, because libfuse also splits its list at commas. */
 static enum err add_kernel_value(struct mount_options *out, const char *name, const char *value)
 {
     enum err err = buffer_printf(&out->kernel, ",%s=", name);
@@ -208,7 +207,7 @@ static enum err parse_cache(const char *value, struct mount_options *out, struct
     return ERR_OK;
 }
 
-/* What all files are shown as. */
+/* The options that override the displayed owner, group and mode. */
 static enum err take_shown(struct mount_options *out, const char *name, const char *value,
                            bool *out_known, struct buffer *error)
 {
@@ -276,7 +275,7 @@ static enum err take_with_value(struct mount_options *out, const char *name, con
     return IS_ONE_OF(options_ignored_value, name) ? ERR_OK : refuse_option(out, name, error);
 }
 
-/* Comments of fstab, and what systemd and mount(8) read there. */
+/* True for x-* options: fstab comments and settings for systemd and mount(8). */
 static bool is_for_others(const char *word)
 {
     return strncasecmp(word, "x-", 2) == 0;
@@ -319,8 +318,8 @@ static enum err take_word(struct mount_options *out, const char *word, struct bu
                : refuse_option(out, word, error);
 }
 
-/* Copies the next word of the list; returns what is behind it. `\,` is a comma in a value, and so is one
- * between quotes, in which mount(8) puts a context. */
+/* Copies the next option to `word` and returns the rest of the list. A comma is part of a value if written `\,` or
+ * inside quotes; mount(8) quotes a context that way. */
 static const char *copy_option(const char *list, char *word)
 {
     const char *quote_end = NULL;
@@ -337,7 +336,7 @@ static const char *copy_option(const char *list, char *word)
     return *list == ',' ? list + 1 : list;
 }
 
-/* Words and name=value, parted by commas. */
+/* Parses a comma-separated list of words and name=value pairs. */
 static enum err take_list(struct mount_options *out, const char *list, struct buffer *error)
 {
     enum err err = ERR_OK;
@@ -397,7 +396,7 @@ static enum err check_subtree(struct mount_options *out, struct buffer *error)
     return ERR_OK;
 }
 
-/* The process leaves the working directory, and quorumctl finds the file in the name of the source. */
+/* Makes the path absolute: the process changes directory later, and quorumctl takes the path from the source name. */
 static enum err check_key_file(struct mount_options *out, struct buffer *error)
 {
     if (out->key_file == NULL) {
@@ -410,7 +409,7 @@ static enum err check_key_file(struct mount_options *out, struct buffer *error)
     }
     char *folder = out->key_file[0] != '/' ? getcwd(NULL, 0) : NULL;
     if (folder == NULL) {
-        return ERR_OK; /* What is wrong is told when the file is read. */
+        return ERR_OK; /* Errors are reported when the file is read. */
     }
     struct buffer path = {0};
     enum err err = buffer_printf(&path, "%s/%s", folder, out->key_file);
@@ -420,7 +419,7 @@ static enum err check_key_file(struct mount_options *out, struct buffer *error)
     return err;
 }
 
-/* What /proc/mounts shows is a source again, by which quorumctl finds ensemble, key and subtree. */
+/* Builds the name for /proc/mounts. It is a valid source, from which quorumctl gets ensemble, key and subtree. */
 static enum err name_source(struct mount_options *out)
 {
     struct buffer name = {0};
@@ -446,7 +445,7 @@ static bool is_helper(const char *program)
     return strncmp(slash != NULL ? slash + 1 : program, "mount.", 6) == 0;
 }
 
-/* One of the options that mount(8) gives to its helpers. -n, -v and -t ask nothing of us. */
+/* Handles an option that mount(8) passes to its helpers. -n, -v and -t need no action. */
 static enum err take_helper_option(struct mount_options *out, int option)
 {
     out->fake = out->fake || option == 'f';
@@ -478,7 +477,7 @@ static enum err take_option(struct mount_options *out, int option, struct buffer
     return ERR_OK;
 }
 
-/* `lists`: what was behind each -o. */
+/* `lists` collects the argument of each -o. */
 static enum err take_arguments(int argc, char *const *argv, struct mount_options *out,
                                struct buffer *lists, struct buffer *error)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The command line of quorumfs, as NFS and fuse users know it. Pure but for the working directory.
+ * The command line of quorumfs, in the style of NFS and FUSE. Pure, except that it reads the working directory.
  */
 #ifndef QUORUMFS_MOUNT_OPTIONS_H
 #define QUORUMFS_MOUNT_OPTIONS_H
@@ -23,7 +23,7 @@ struct mount_options {
     bool debug;
     bool help;
     bool version;
-    bool fake;    /* all but the mount itself: mount(8) -f */
+    bool fake;    /* do everything but mount: mount(8) -f */
     bool remount; /* change how it is mounted (remount.h) */
     bool sloppy;  /* ignore unknown mount options: mount(8) -s */
     bool read_only;
@@ -46,12 +46,12 @@ struct mount_options {
     char *name;                 /* of this host in user.znode.holder, NULL: its host name; owned */
     struct buffer kernel;       /* options handed on to the kernel: ",nosuid,noexec" */
     unsigned long kernel_flags; /* the same as flags of mount(2) */
-    char *mount_namespace;      /* file of the namespace of mounts to work in, or NULL; owned */
+    char *mount_namespace;      /* mount namespace file to enter, or NULL; owned */
 };
 
-/* `root`: the defaults of a mount by root. Called as mount.quorumfs, argv is what mount(8) hands to its
- * helpers: -f means `fake` then, and with -s unknown options are ignored. ERR_INVALID: `error` has one
- * sentence. With help or version set, nothing else is checked. Free with mount_options_done in any case. */
+/* `root` selects the defaults for a mount by root. If the program is called as mount.quorumfs, argv follows the
+ * helper convention of mount(8): -f means `fake`, and -s ignores unknown options. ERR_INVALID: `error` has one
+ * sentence. If help or version is set, nothing else is checked. Always free *out with mount_options_done. */
 enum err mount_options_parse(int argc, char *const *argv, bool root, struct mount_options *out,
                              struct buffer *error);
 
@@ -60,7 +60,7 @@ enum err mount_options_enter(struct mount_options *options, const char *subtree)
 
 void mount_options_done(struct mount_options *options);
 
-/* What --help prints: at most 80 columns. */
+/* The text of --help; at most 80 columns. */
 extern const char mount_options_help[];
 
 #endif

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by handle.c and lifetime.c: a FUSE request names the thread that called; publishes and
- * lifetimes are decided by process.
+ * Inspects processes through /proc and pidfds. A FUSE request names only the calling thread, but publishing and
+ * lifetimes are decided per process.
  *
- * A number of a process may be given to another one as soon as it is free. So a relative is watched
- * first and believed when /proc names it still: then it was it all the time.
+ * A pid can be reused as soon as it is free. So a relative's pidfd is opened first and trusted only if /proc still
+ * names that pid afterwards.
  *
- * Who reads about another process holds its memory (get_task_mm in fs/proc) or an open file for that moment. If it ends
- * just then, the reader is the one who gives up its mappings, and waits until changed pages of this mount are written. So
- * only threads that wait for an answer of ours, which keep all that themselves, are looked at directly; others by way of
- * aside.h.
+ * Reading /proc briefly takes a reference to the other process's memory (get_task_mm in fs/proc) or open file. If
+ * the process exits just then, the reader tears down its mappings and waits for writeback of this mount's dirty
+ * pages. So only threads blocked on this mount, which keep their own references, are inspected directly. Others are
+ * inspected on a helper thread (aside.h).
  */
 #include "fs/mount/base/process.h"
 
@@ -32,25 +32,25 @@
 #include "common/clock.h"
 #include "fs/mount/base/aside.h"
 
-#define STAT_FLAGS        7u /* so many blanks behind the name of the program in /proc/PID/stat */
+#define STAT_FLAGS        7u /* spaces after the program name in /proc/PID/stat */
 #define STAT_START        20u
 #define STAT_EXIT_CODE    50u
 #define KERNEL_PF_EXITING 0x4u /* include/linux/sched.h; the same since Linux 2.6 */
 #define FALL_ASLEEP_MS    20u
-#define DESCRIPTORS_MAX   256u /* are looked at: the loop waits for that */
+#define DESCRIPTORS_MAX   256u /* per scan; the event loop waits for the scan */
 
 static int pidfd_open(pid_t pid)
 {
     return (int)syscall(SYS_pidfd_open, pid, 0);
 }
 
-/* Why pidfd_open has failed: not for want of such a process. */
+/* True if pidfd_open failed for lack of resources, not because the process is gone. */
 static bool has_no_descriptor(void)
 {
     return errno == EMFILE || errno == ENFILE || errno == ENOMEM;
 }
 
-/* Whether /proc counts processes as we do. */
+/* True if /proc belongs to this process's pid namespace. */
 static bool is_proc_ours(void)
 {
     char text[32];
@@ -59,7 +59,7 @@ static bool is_proc_ours(void)
     return strtoul(text, NULL, 10) == (unsigned long)getpid();
 }
 
-/* The beginning of /proc/TID/FILE as a C string; false: no such thread, or the number is another's there. */
+/* Reads the start of /proc/TID/FILE as a C string. False: no such thread, or /proc is of another pid namespace. */
 static bool read_proc(pid_t tid, const char *file, char *text, size_t text_bytes)
 {
     char path[64];
@@ -74,7 +74,7 @@ static bool read_proc(pid_t tid, const char *file, char *text, size_t text_bytes
     return len > 0;
 }
 
-/* A number in /proc/TID/status, by what stands before it; 0: none. */
+/* Returns the number after `key` in the text of /proc/TID/status; 0: none. */
 static pid_t status_number(const char *status, const char *key)
 {
     const char *line = strstr(status, key);
@@ -96,7 +96,7 @@ pid_t process_tgid(pid_t tid)
     return process_family(tid).tgid;
 }
 
-/* A question about a process that does not wait for us, and its answer. */
+/* A query about a process that is not blocked on this mount, and its result. */
 struct question {
     pid_t tid;
     unsigned blanks; /* in /proc/TID/stat */
@@ -104,7 +104,7 @@ struct question {
     uint64_t answer;
 };
 
-/* `unknown`: the answer if there is none in time. */
+/* Returns `unknown` if no result comes in time. */
 static uint64_t ask_aside(void (*find)(void *question), struct question question, uint64_t unknown)
 {
     return aside_run(find, &question, sizeof question) ? question.answer : unknown;
@@ -133,7 +133,7 @@ static void find_stat(void *arg)
     question->answer = stat_number(question->tid, question->blanks);
 }
 
-/* A number in /proc/TID/stat behind so many blanks; 0: there is no such thread, or it is a zombie. */
+/* Returns the field of /proc/TID/stat that is `blanks` spaces after the name; 0: no such thread, or a zombie. */
 static uint64_t read_stat(pid_t tid, unsigned blanks)
 {
     return tid == 0 ? 0 : ask_aside(find_stat, (struct question){.tid = tid, .blanks = blanks}, 0);
@@ -188,7 +188,7 @@ bool process_goes_on(pid_t tid)
     if (tid == 0 || !read_proc(tid, "status", status, sizeof status)) {
         return false;
     }
-    /* What waits for the thread, and is neither handled nor ignored nor held back. Ignored by default is not there. */
+    /* Pending signals that are not caught, ignored or blocked. Signals ignored by default are not pending. */
     fatal = status_bits(status, "\nSigPnd:") | status_bits(status, "\nShdPnd:");
     fatal &= ~(status_bits(status, "\nSigCgt:") | status_bits(status, "\nSigIgn:") |
                status_bits(status, "\nSigBlk:"));
@@ -198,7 +198,7 @@ bool process_goes_on(pid_t tid)
     return fatal == 0;
 }
 
-/* proc(5): the flags of open(2) in octal; the inode since Linux 5.14, without it any may be meant. */
+/* proc(5): fdinfo has the open(2) flags in octal and, since Linux 5.14, the inode. Without it any file matches. */
 static bool is_writer(pid_t tgid, const char *descriptor, uint64_t st_ino)
 {
     char file[64];
@@ -213,7 +213,7 @@ static bool is_writer(pid_t tgid, const char *descriptor, uint64_t st_ino)
            (ino == NULL || strtoull(ino + 5, NULL, 10) == st_ino);
 }
 
-/* Takes the descriptors that were looked at from *left; SIZE_MAX: those were not all. */
+/* Subtracts the examined descriptors from *left. SIZE_MAX: not all could be examined. */
 static size_t count_writers(pid_t tgid, uint64_t st_ino, size_t *left)
 {
     char path[64];
@@ -234,7 +234,7 @@ static size_t count_writers(pid_t tgid, uint64_t st_ino, size_t *left)
     return *left > 0 ? writers : SIZE_MAX;
 }
 
-/* The same of that child of one thread which has the most. */
+/* Returns the largest count_writers among the children of one thread. */
 static size_t count_writers_below(pid_t tgid, const char *thread, uint64_t st_ino, size_t *left)
 {
     char file[64];
@@ -293,10 +293,10 @@ pid_t process_parent(pid_t tgid)
     return tgid == 0 ? 0 : (pid_t)ask_aside(find_parent, (struct question){.tid = tgid}, 0);
 }
 
-/* proc(5): the number of the system call, then its arguments in hexadecimal. An empty text if it cannot be told. */
+/* proc(5): the number of the system call, then its arguments in hexadecimal. The text is empty if unknown. */
 static void read_system_call(pid_t tid, char *text, size_t text_bytes)
 {
-    /* The thread may not have gone to sleep yet since it has sent its request. */
+    /* The thread has sent its request but may not be asleep yet. */
     uint64_t until_ms = clock_monotonic_ms() + FALL_ASLEEP_MS;
     while (tid != 0 && read_proc(tid, "syscall", text, text_bytes)) {
         if (strncmp(text, "running", 7) != 0 || clock_monotonic_ms() > until_ms) {
@@ -307,7 +307,7 @@ static void read_system_call(pid_t tid, char *text, size_t text_bytes)
     text[0] = '\0';
 }
 
-/* -1: it cannot be told. */
+/* -1: unknown. */
 static long system_call_of(pid_t tid)
 {
     char text[256];
@@ -342,7 +342,7 @@ bool process_opens(pid_t tid)
 bool process_serves_nfs(pid_t tid)
 {
     char text[512];
-    /* Any user can give a program such a name. */
+    /* The uid is checked too, because any user can give a program such a name. */
     return read_proc(process_tgid(tid), "status", text, sizeof text) &&
            (strncmp(text, "Name:\tnfsd\n", 11) == 0 ||
             strncmp(text, "Name:\tganesha.nfsd\n", 19) == 0) &&
@@ -425,17 +425,17 @@ bool process_has_ended(pid_t tgid)
     return ended;
 }
 
-/* Who is called the parent of a process whose own one has ended has only adopted it: init, or another
- * reaper of orphans. Seen by the session, which a child has of its parent unless it begins one itself.
- * An adopter of the same session, as tini(1) may be one in a container, is not told from a parent. */
+/* True if `parent` (init or a subreaper) has only adopted the process. The session shows this: a child shares its
+ * parent's session unless it starts its own. An adopter in the same session, such as tini(1) in a container, is
+ * mistaken for the real parent. */
 static bool is_adopter(pid_t parent, pid_t tgid)
 {
     pid_t session = getsid(tgid);
     return getsid(parent) != session && (session != tgid || parent == 1);
 }
 
-/* The number of this relative, which may be the process itself; 0: it cannot be told, as it is in a
- * namespace above, or /proc hides the process (hidepid). */
+/* Returns the pid of the relative, which may be the process itself. 0: unknown, because the relative is in an
+ * outer namespace or /proc hides the process (hidepid). */
 static pid_t kin_of(pid_t tgid, enum process_kin kin)
 {
     switch (kin) {
@@ -497,7 +497,7 @@ void process_author(pid_t tid, uint32_t uid, struct author *author)
     }
     *author = (struct author){.tid = tid, .uid = uid};
     if (read_proc(tid, "comm", author->name, sizeof author->name)) {
-        char *end = strrchr(author->name, '\n'); /* One in the name is a part of it. */
+        char *end = strrchr(author->name, '\n'); /* The name itself may contain newlines. */
         *(end != NULL ? end : author->name) = '\0';
     }
 }

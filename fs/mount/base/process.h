@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Who the callers are: processes behind the thread ids that the kernel gives. Any thread.
+ * Information about calling processes, starting from the thread ids in FUSE requests. Any thread.
+ *
+ * A "blocked" thread waits for a reply from this mount. "Needs ptrace access" refers to the checks of ptrace(2).
  */
 #ifndef QUORUMFS_PROCESS_H
 #define QUORUMFS_PROCESS_H
@@ -14,110 +16,105 @@
 
 #define PROGRAM_NAME_BYTES 32u
 
-/* A process that is watched for its end. */
+/* A process that is watched for its exit. */
 struct process {
     pid_t tgid; /* 0: unknown */
-    int pidfd;  /* -1: none, the end cannot be seen; readable when it has ended */
+    int pidfd;  /* readable after the exit; -1: the exit cannot be detected */
 };
 
-/* The process of this thread. tgid 0: unknown (tid 0: another pid namespace; or gone). */
+/* Returns the process of this thread; 0: unknown (the thread is gone, or tid is 0: another pid namespace). */
 pid_t process_tgid(pid_t tid);
 
-/* A process and who has made or adopted it, as numbers; 0: unknown. */
+/* The pids of a process and of its current parent; 0: unknown. */
 struct process_family {
     pid_t tgid;
     pid_t parent;
 };
 
-/* Those of the process of this thread. */
+/* Returns the process of this thread and its parent. */
 struct process_family process_family(pid_t tid);
 
-/* Begins to watch; release with process_close. */
+/* Starts watching the process of this thread; release with process_close. */
 struct process process_open(pid_t tid);
 void process_close(struct process *process);
 
-/* Whom what a process makes may go with. */
+/* The relative ("kin") of a process whose exit can remove the nodes that the process creates. */
 enum process_kin {
     PROCESS_ITSELF,
     PROCESS_PARENT,
     PROCESS_LEADER, /* of its process group */
 };
 
-/* Begins to watch this relative of the process of this thread; where there is none that lives (its
- * parent has ended, and init or another one has adopted it; the leader is gone), the process itself.
- * tgid 0: it cannot be told, as the thread, the relative or /proc is of another pid namespace, or /proc
- * hides it, or it is gone; pidfd -1: no descriptor is left. */
+/* Starts watching the given relative of this thread's process. Watches the process itself if the relative has
+ * exited (init or a subreaper has adopted the process, or the group leader is gone). tgid 0: unknown, because the
+ * thread, the relative or /proc is in another pid namespace, or the process is hidden in /proc or gone. pidfd -1:
+ * out of descriptors. */
 struct process process_open_kin(pid_t tid, enum process_kin kin);
 
-/* Whether this thread, which waits for us, is on its way out: what it closes now is all that its process has open. */
+/* True if this blocked thread is exiting, and so is closing all files of its process. */
 bool process_is_ending(pid_t tid);
 
-/* The same of one that does not wait for us. */
+/* Like process_is_ending, for a thread that is not blocked on this mount. */
 bool process_other_is_ending(pid_t tid);
 
-/* When it was started, in ticks since the boot: with its number that is unique. 0: it has ended, or cannot be
- * seen. */
+/* Returns the start time in ticks since boot, which is unique together with the pid. 0: exited or not visible. */
 uint64_t process_started(pid_t tgid);
 
-/* The same, and it is a signal that ends it. False if it cannot be told, which needs what ptrace(2) needs. */
+/* True if this blocked thread is exiting because of a signal. False if unknown; needs ptrace access. */
 bool process_is_killed(pid_t tid);
 
-/* Descriptors that write to the file with this st_ino: of the process, or of that child of it which has
- * the most. SIZE_MAX: it cannot be told. */
+/* Counts the descriptors open for writing to the file with this st_ino, in the process and in each of its
+ * children. Returns the largest count; SIZE_MAX: unknown. */
 size_t process_writers(pid_t tgid, uint64_t st_ino);
 
-/* Who has made this process, or has adopted it. 0: it cannot be told. */
+/* Returns the current parent of this process; 0: unknown. */
 pid_t process_parent(pid_t tgid);
 
-/* Whether this thread, which waits for us, will go on when it has its answer: no signal has killed it meanwhile.
- * False if it cannot be told. */
+/* True if this blocked thread will continue after the reply: no fatal signal is pending. False if unknown. */
 bool process_goes_on(pid_t tid);
 
-/* Whether this thread, whose fcntl(2) waits for us, asks for a lock of its process: not for one of the
- * open file description (F_OFD_SETLK). False if it cannot be told, which needs what ptrace(2) needs. */
+/* True if this thread, blocked in fcntl(2), requests a process-associated lock and not an open file description
+ * lock (F_OFD_SETLK). False if unknown; needs ptrace access. */
 bool process_locks_for_itself(pid_t tid);
 
-/* Whether this thread, which waits for us, is making a mount. Its system call tells, which needs what ptrace(2) needs; else
- * only mount(8) is recognized. */
+/* True if this blocked thread is creating a mount. Without ptrace access only mount(8) is recognized. */
 bool process_mounts(pid_t tid);
 
-/* Whether this thread waits for us in read(2). False if it cannot be told, which needs what ptrace(2) needs. */
+/* True if this thread is blocked in read(2). False if unknown; needs ptrace access. */
 bool process_reads(pid_t tid);
 /* The same for openat(2). */
 bool process_opens(pid_t tid);
 
-/* Whether this thread, which waits for us, belongs to an NFS server of root: that of the kernel, or NFS-Ganesha. */
+/* True if this blocked thread belongs to an NFS server that runs as root: the kernel's nfsd or NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);
 
-/* Whether this thread, which waits for us in fstat(2), polls the end of a file as `tail -f` does: the descriptor is that of
- * this st_ino, has O_NONBLOCK, and is at this offset or behind it. False if it cannot be told, which needs what ptrace(2)
- * needs. */
+/* True if this thread, blocked in fstat(2), polls the end of a file as `tail -f` does: its descriptor refers to
+ * st_ino, has O_NONBLOCK and is at or past `end`. False if unknown; needs ptrace access. */
 bool process_polls_end(pid_t tid, uint64_t st_ino, uint64_t end);
 
-/* Whether this thread is root to the kernel: it has CAP_SYS_ADMIN, and not in a user namespace of its own. False
- * if it cannot be told. */
+/* True if this thread has CAP_SYS_ADMIN and is in the mount process's user namespace. False if unknown. */
 bool process_is_admin(pid_t tid);
 
 /* `host pid command` of the process of this thread, as a C string; host NULL: the host name. */
 #define PROCESS_TEXT_BYTES 160u
 void process_describe(pid_t tid, const char *host, char *text, size_t text_bytes);
 
-/* Has surely exited. */
+/* True if the process is known to have exited. */
 bool process_is_gone(const struct process *process);
 
-/* The same of one that was not watched, by its number; false for 0. */
+/* Like process_is_gone, by pid, for a process that is not watched. False for 0. */
 bool process_has_ended(pid_t tgid);
 
-/* Who changes data, as user.znode.writer tells it. */
+/* The program that changes data, as user.znode.writer shows it. */
 struct author {
-    pid_t tid; /* 0: nobody is known */
+    pid_t tid; /* 0: unknown */
     uint32_t uid;
     char name[PROGRAM_NAME_BYTES]; /* of the program */
 };
 
-/* Of this thread; nothing if *author is of it already. */
+/* Fills *author for this thread, unless it already describes the thread. */
 void process_author(pid_t tid, uint32_t uid, struct author *author);
-/* Says so in a request, which points at it. `author` may be NULL. */
+/* Adds the author to the request, which then points into *author. `author` may be NULL. */
 void process_tell(const struct author *author, Wire__Request *request);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See timer.h.
+ * A repeating libuv timer that is freed by its close callback.
  */
 #include "fs/mount/base/timer.h"
 

@@ -16,11 +16,11 @@ struct timer;
 /* ERR_MEMORY. */
 enum err timer_new(uv_loop_t *loop, void (*fired)(void *arg), void *arg, struct timer **out);
 
-/* Calls `fired` every so many ms until timer_stop. Nothing for one that runs. */
+/* Calls `fired` every `ms` until timer_stop. Does nothing if the timer is running. */
 void timer_start(struct timer *timer, uint64_t ms);
 void timer_stop(struct timer *timer);
 
-/* Freed from the loop, which must run once more. NULL is fine. */
+/* The loop frees the timer, so it must run once more. Accepts NULL. */
 void timer_free(struct timer *timer);
 
 #endif
