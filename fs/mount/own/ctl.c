@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lines that are carried out, one after the other, and their answers. Hands on to ctl_change.c what changes something.
+ * Executes the lines written to `.quorumfs/ctl` in order and collects their answers. ctl_change.c executes the
+ * lines that change the tree.
  *
- * Invariant: one write at a time is under way on an open file (ctl->task).
+ * Invariant: an open file has at most one write in progress (ctl->task).
  */
 #include "fs/mount/own/ctl.h"
 
@@ -18,7 +19,7 @@
 
 #define LINES_MIN 8u
 
-/* Takes over the line. ERR_TOO_BIG: more than one entry holds. */
+/* Takes ownership of the line. ERR_TOO_BIG: the transaction would not fit in one log entry. */
 static enum err lines_add(struct ctl *ctl, struct ctl_line *line)
 {
     size_t bytes = line->path.len + line->data.len;
@@ -43,7 +44,7 @@ static enum err lines_add(struct ctl *ctl, struct ctl_line *line)
 
 /* ---- answers ---- */
 
-/* Where all tasks of writes end: an error is told here. */
+/* Runs at the end of every write task, and adds any error to the answer. */
 static void write_ended(struct task *task)
 {
     struct ctl *ctl = ctl_of(&task->fi);
@@ -59,7 +60,7 @@ static void write_ended(struct task *task)
     }
     const char *name = strerrorname_np(task_errno(err));
     const char *text = ctl->reason != NULL ? ctl->reason : err_text(err);
-    /* Without memory the errno of the write has to do. */
+    /* If memory runs out, only the errno of the write reports the error. */
     if (ctl->failed_part != 0) {
         (void)buffer_printf(&ctl->answer, "error %s line %zu: %s\n", name, ctl->failed_part, text);
     } else {
@@ -81,7 +82,7 @@ static void synced(struct task *task, enum err err, const Wire__Answer *answer)
     if (err == ERR_OK) {
         err = buffer_printf(&ctl->answer, "ok %llu\n", (unsigned long long)answer->zxid);
     } else if (err == ERR_NO_LEADER) {
-        err = ERR_TIMEOUT; /* It changes nothing: it is late, not refused. */
+        err = ERR_TIMEOUT; /* A sync changes nothing: report a timeout, not a refusal. */
     }
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
@@ -103,7 +104,7 @@ static enum err refuse(struct ctl *ctl, const char *reason)
     return ERR_INVALID;
 }
 
-/* A line that changes or checks something. *out_waits: it is on its way. */
+/* Handles a line that changes or checks a node. *out_waits: execution has started and will end the write. */
 static enum err take_change(struct ctl *ctl, struct ctl_line *line, bool *out_waits)
 {
     if (ctl->mount->options->read_only && line->verb != CTL_CHECK) {
@@ -141,7 +142,7 @@ static enum err take_commit(struct ctl *ctl, bool *out_waits)
     return ERR_OK;
 }
 
-/* Only for those who may mount: root, and who has mounted this. */
+/* Allowed only for root and for the user who mounted. */
 static enum err set_read_only(struct ctl *ctl, bool read_only)
 {
     static struct mount_options changed; /* A process has one mount. */
@@ -180,7 +181,7 @@ static enum err take_line(struct ctl *ctl, struct ctl_line *line, bool *out_wait
     return buffer_printf(&ctl->answer, "ok\n");
 }
 
-/* Takes the next line of the text; empty ones are passed over. False: there is none. */
+/* Returns the next non-empty line of the text. False: there is none. */
 static bool next_line(struct ctl *ctl, const char **out, size_t *out_len)
 {
     while (ctl->at < ctl->text.len) {
@@ -197,7 +198,6 @@ static bool next_line(struct ctl *ctl, const char **out, size_t *out_len)
     return false;
 }
 
-/* Carries out lines until one has to wait, or fails, or all are done. */
 void ctl_go_on(struct ctl *ctl)
 {
     const char *text = NULL;

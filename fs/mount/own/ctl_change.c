@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lines that change something, carried out: every change is a transaction, of one part or of those between `multi` and
- * `commit`. Handed them by ctl.c; hands on to the client of the mount.
+ * Executes the ctl lines that change the tree. Every change is a transaction: a single line, or the lines between
+ * `multi` and `commit`.
  *
- * What is created lives as the policy of its directory says, as if the writer had made it there
- * (docs/filesystem.md, "Lifetimes"): the policies are asked for before the transaction is sent.
+ * A new node gets the lifetime policy of its directory, as if the writer had created it there
+ * (docs/filesystem.md, "Lifetimes"). The policies are fetched before the transaction is sent.
  */
 #include "fs/mount/own/ctl_internal.h"
 
@@ -31,7 +31,7 @@ void ctl_lines_clear(struct ctl *ctl)
 
 /* ---- answers ---- */
 
-/* The path of a node that was created: as it was asked for, with the name that it got. */
+/* Appends the path of a new node: the requested directory and the name that the node got. */
 static enum err append_created(struct ctl *ctl, const struct ctl_line *line,
                                const Wire__PartResult *result)
 {
@@ -43,7 +43,7 @@ static enum err append_created(struct ctl *ctl, const struct ctl_line *line,
                          : err;
 }
 
-/* ` RESULT` of a line that was carried out. */
+/* Appends ` RESULT` for an executed line. */
 static enum err append_result(struct ctl *ctl, const struct ctl_line *line,
                               const Wire__PartResult *result)
 {
@@ -54,7 +54,7 @@ static enum err append_result(struct ctl *ctl, const struct ctl_line *line,
         return err == ERR_OK ? append_created(ctl, line, result) : err;
     case CTL_SET:
     case CTL_CHECK:
-        /* An answer that was given again does not know a node that has gone since. */
+        /* A repeated answer has no attributes for a node that was removed since. */
         if (result->attr != NULL) {
             return buffer_printf(&ctl->answer, " %u", result->attr->version);
         }
@@ -84,7 +84,7 @@ static enum err append_results(struct ctl *ctl, const Wire__Answer *answer)
     return err == ERR_OK ? buffer_append(&ctl->answer, "\n", 1) : err;
 }
 
-/* Which of the parts is the reason. */
+/* Returns the number, from 1, of the part that caused the failure; 0: none. */
 static size_t failed_part(const Wire__Answer *answer)
 {
     for (size_t i = 0; i < answer->n_parts; i++) {
@@ -98,8 +98,8 @@ static size_t failed_part(const Wire__Answer *answer)
 
 /* ---- calls ---- */
 
-/* A node that a line has made or changed. The promise is for what goes with somebody: we must hear if
- * others remove it. */
+/* Records a node that a line created or changed. A node whose lifetime is tied to an owner needs the promise: the
+ * mount must learn if others remove it. */
 static void take_node(struct ctl *ctl, struct ctl_line *line, const Wire__Attr *attr,
                       uint64_t grant)
 {
@@ -119,7 +119,7 @@ static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
         if (part->attr != NULL) {
             take_node(ctl, &ctl->lines[i], part->attr, answer->grant);
         }
-        /* No event has told of what a line before has made. */
+        /* No event reports the removal of a node that an earlier line created. */
         lifetime_removed(ctl->mount, part->removed_ino);
     }
 }
@@ -141,7 +141,7 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* Sends what stands in ctl->lines as one transaction. */
+/* Sends ctl->lines as one transaction. */
 static void send_lines(struct ctl *ctl)
 {
     struct task *task = ctl->task;
@@ -162,7 +162,7 @@ static void send_lines(struct ctl *ctl)
     }
     Wire__Request *request = REQUEST_MULTI(pointers, ctl->line_count);
     request->identity = &ctl->caller->identity;
-    /* The kernel has not done it: it learns of it as of others' changes. */
+    /* The change bypasses the kernel, so the kernel must be notified as for a remote change. */
     request->tell_me = true;
     task_call(task, request, changed);
 out:
@@ -185,7 +185,7 @@ static void ask_policy(struct ctl *ctl)
     task_call(ctl->task, request, policy_answered);
 }
 
-/* Asks about the next line that needs a policy; with all known the transaction is sent. */
+/* Fetches the policy for the next line that needs one. Sends the transaction when all are known. */
 static void ask_policies(struct ctl *ctl)
 {
     for (; ctl->policy_at < ctl->line_count; ctl->policy_at++) {
@@ -219,10 +219,10 @@ static void policy_answered(struct task *task, enum err err, const Wire__Answer 
         (void)task_take_answer(ctl->mount, answer, false /* make */);
         err = answer->attr != NULL ? take_policy(ctl, answer->attr->lifetime) : ERR_MALFORMED;
     } else if (err == ERR_NO_NODE) {
-        /* A line before makes the directory, and what is in it goes or stays with it. Or it fails. */
+        /* Either an earlier line creates the directory, and the node shares its lifetime, or the create will fail. */
         err = ERR_OK;
     } else if (err == ERR_TIMEOUT) {
-        err = ERR_NO_LEADER; /* Nothing was changed: it is refused, not late. */
+        err = ERR_NO_LEADER; /* Nothing changed: report a refusal, not a timeout. */
     }
     if (err != ERR_OK) {
         ctl->failed_part = ctl->multi ? ctl->policy_at + 1 : 0;
@@ -233,7 +233,7 @@ static void policy_answered(struct task *task, enum err err, const Wire__Answer 
     ask_policies(ctl);
 }
 
-/* From here on the paths are those of the tree. */
+/* Converts the paths of the lines from mount paths to tree paths. */
 static void placed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct ctl *ctl = ctl_of(&task->fi);
@@ -242,7 +242,7 @@ static void placed(struct task *task, enum err err, const Wire__Answer *answer)
         err = ctl_line_place(&ctl->lines[i], (const char *)root.data, root.len);
     }
     if (err != ERR_OK) {
-        /* Nothing was changed: it is refused, not late. */
+        /* Nothing changed: report a refusal, not a timeout. */
         task_fail_in_order(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     } else {
         ask_policies(ctl);

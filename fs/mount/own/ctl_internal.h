@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What ctl.c, which reads lines, and ctl_change.c, which carries out those that change something, share.
+ * State shared by ctl.c, which reads lines, and ctl_change.c, which executes the lines that change the tree.
  */
 #ifndef QUORUMFS_CTL_INTERNAL_H
 #define QUORUMFS_CTL_INTERNAL_H
@@ -11,24 +11,24 @@
 struct ctl {
     struct mount *mount;
     struct buffer answer;
-    size_t read; /* of the answer */
+    size_t read; /* bytes of the answer already read */
 
     struct task *task;     /* the write that is under way, or NULL */
-    struct caller *caller; /* who made it, as the replicas judge him: only root is spared */
+    struct caller *caller; /* the writer; replicas check all but root */
     struct buffer text;
     size_t at; /* in text: the next line */
     const char *reason;
     size_t failed_part; /* 1 ..; 0: none */
 
-    /* A transaction, or the one line that is being carried out. */
+    /* A transaction, or the single line being executed. */
     bool multi;
-    bool refused; /* one of its lines was: it will not be committed */
+    bool refused; /* a line was refused: the commit will fail */
     struct ctl_line *lines;
     size_t line_count;
     size_t line_capacity;
     size_t line_bytes;
-    bool carrying;    /* they are being carried out: whatever comes of it, they are over then */
-    size_t policy_at; /* the line for whose directory the policy is asked for */
+    bool carrying;    /* the lines are executing; any outcome clears them */
+    size_t policy_at; /* the line whose directory policy is being fetched */
 };
 
 static inline struct ctl *ctl_of(const struct fuse_file_info *fi)
@@ -36,13 +36,13 @@ static inline struct ctl *ctl_of(const struct fuse_file_info *fi)
     return (struct ctl *)(uintptr_t)fi->fh;
 }
 
-/* Carries out what stands in ctl->lines as one transaction, and then what follows in the text. */
+/* Executes ctl->lines as one transaction, then continues with the rest of the text. */
 void ctl_change(struct ctl *ctl);
 
-/* Forgets them, and the transaction. */
+/* Discards ctl->lines and ends the transaction. */
 void ctl_lines_clear(struct ctl *ctl);
 
-/* Carries out lines until one has to wait, or fails, or all are done. */
+/* Executes lines until one has to wait or fails, or all are done. */
 void ctl_go_on(struct ctl *ctl);
 
 #endif

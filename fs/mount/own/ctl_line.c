@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lines of `.quorumfs/ctl`. Handed them by ctl.c.
+ * The parser for lines of `.quorumfs/ctl`. A new command is a row in `verbs`.
  */
 #include "fs/mount/own/ctl_line.h"
 
@@ -61,7 +61,7 @@ static void skip_blanks(struct rest *rest)
     }
 }
 
-/* The next word, empty at the end, with one blank behind it taken too. */
+/* Returns the next word, empty at the end of the line. Also consumes one blank after it. */
 static struct word take_word(struct rest *rest)
 {
     struct word word = {.text = NULL};
@@ -100,7 +100,7 @@ static bool word_is_version(struct word word, uint32_t *out)
     return true;
 }
 
-/* An option of the verb. Returns why not, or NULL. */
+/* Parses an option of the verb. Returns the reason for refusing it, or NULL. */
 static const char *take_option(const struct verb *verb, struct word word, struct rest *rest,
                                struct ctl_line *out)
 {
@@ -128,7 +128,7 @@ static enum err take_path(struct word word, struct buffer *out)
                                                 : text_unescape(out, word.text, word.len);
 }
 
-/* A create may end its path in a slash, with the name a number. So only its directory is judged here. */
+/* Checks only the directory: the path of a create may end in a slash, with a sequence number as the whole name. */
 static enum err check_created(const char *path, size_t len, bool sequential)
 {
     const char *slash = memrchr(path, '/', len);
@@ -142,8 +142,8 @@ static enum err check_created(const char *path, size_t len, bool sequential)
     return dir_len == 1 ? ERR_BAD_NAME : path_check(path, dir_len, NAME_BYTES_MAX);
 }
 
-/* The wall of the mount: whatever a line does, it does it at or below the root of the mount, and the root
- * itself neither comes nor goes, as these are changes of the directory above. */
+/* Confines a line to the mount's root and below. The root itself cannot be created or deleted, because that would
+ * change its parent directory. */
 static enum err keep_inside(const struct ctl_line *line, const struct buffer *name,
                             const char **out_reason)
 {
@@ -152,7 +152,7 @@ static enum err keep_inside(const struct ctl_line *line, const struct buffer *na
     enum err err = line->verb == CTL_CREATE ? check_created(path, len, line->sequential)
                                             : path_check(path, len, NAME_BYTES_MAX);
     if (err == ERR_OK && len > PATH_BYTES_MAX) {
-        err = ERR_NAME_TOO_LONG; /* with the name of a create */
+        err = ERR_NAME_TOO_LONG; /* counting the name of a create */
     }
     *out_reason = err_text(err);
     if (err == ERR_OK && len == 1 && line->verb == CTL_DELETE) {
@@ -221,7 +221,7 @@ static enum err place(struct buffer *path, bool is_created, const char *root, si
         return ERR_NAME_TOO_LONG;
     }
     enum err err = buffer_append(&placed, root, root_len);
-    /* A directory has no slash behind its name; a create names what is in it. */
+    /* "/" becomes the root's path without a trailing slash, except for create, which names an entry inside. */
     if (err == ERR_OK && (path->len > 1 || is_created)) {
         err = buffer_append(&placed, path->data, path->len);
     }
@@ -237,7 +237,7 @@ static enum err place(struct buffer *path, bool is_created, const char *root, si
 enum err ctl_line_place(struct ctl_line *line, const char *root, size_t root_len)
 {
     if (root_len <= 1) {
-        return ERR_OK; /* It is that of the tree. */
+        return ERR_OK; /* The whole tree is mounted. */
     }
     enum err err = place(&line->path, line->verb == CTL_CREATE, root, root_len);
     if (err == ERR_OK && line->to.len > 0) {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A line of `.quorumfs/ctl`, read and turned into a message. Pure.
+ * Parses a line of `.quorumfs/ctl` and turns it into a message. Pure.
  *
  *     create [-s] [-e] [-d] PATH [DATA]    set [-v VERSION] PATH [DATA]    delete [-v VERSION] PATH
  *     check [-v VERSION] PATH              link PATH NEW                    multi    commit    abort
  *     sync                                 read-only    read-write          (remount.c)
  *
- * PATH and NEW begin with `/` and are from the root of the mount; DATA is the rest of the line. In both
+ * PATH and NEW begin with `/` and are relative to the mount's root; DATA is the rest of the line. In both
  * \xNN stands for a byte, \n for the end of a line and \\ for a backslash; a blank in a path is \x20.
  */
 #ifndef QUORUMFS_CTL_LINE_H
@@ -45,36 +45,34 @@ struct ctl_line {
     bool directory;
     bool if_version;
     uint32_t version;
-    struct buffer
-        path;         /* from the root of the mount; behind ctl_line_place from that of the tree */
-    size_t root_len;  /* then so many bytes of it lead to the root of the mount */
-    struct buffer to; /* a path as well */
+    struct buffer path; /* from the mount's root; after ctl_line_place, from the tree's */
+    size_t root_len;    /* length of the prefix that ctl_line_place added */
+    struct buffer to;   /* NEW of link; a path like `path` */
     struct buffer data;
 
-    /* Of what is created, when the policy of its directory is known (ctl.c). */
-    pid_t holder;        /* whom user.znode.holder names */
-    struct owned *owned; /* whom it goes with; NULL: nobody */
+    /* For create; set once the directory's lifetime policy is known. */
+    pid_t holder;        /* the process that user.znode.holder names */
+    struct owned *owned; /* ties the node's lifetime to an owner, or NULL */
 };
 
-/* Reads a line without its end. A line that is let through changes nothing above or beside the root of the
- * mount. *out is to be released also on errors. ERR_INVALID, ERR_EXISTS (the root), ERR_BAD_NAME,
- * ERR_NAME_TOO_LONG: *out_reason says why (static); ERR_MEMORY. */
+/* Parses a line without its newline. An accepted line changes nothing outside the mount's root. Release *out on
+ * errors too. ERR_INVALID, ERR_EXISTS (the root), ERR_BAD_NAME, ERR_NAME_TOO_LONG: *out_reason says why (static);
+ * ERR_MEMORY. */
 enum err ctl_line_parse(const char *text, size_t len, struct ctl_line *out,
                         const char **out_reason);
 
-/* The root of the mount has this path in the tree now, at most PATH_BYTES_MAX long. ERR_NAME_TOO_LONG,
- * ERR_MEMORY. */
+/* Prefixes the line's paths with `root`, the current tree path of the mount's root (at most PATH_BYTES_MAX).
+ * ERR_NAME_TOO_LONG, ERR_MEMORY. */
 enum err ctl_line_place(struct ctl_line *line, const char *root, size_t root_len);
 void ctl_line_done(struct ctl_line *line);
 
-/* Who makes what the lines create. */
+/* The owner of the nodes that the lines create. */
 struct ctl_maker {
     uint32_t uid;
     uint32_t gid;
 };
 
-/* The message of a line that changes or checks something, in memory of its own; it points into the
- * line. */
+/* Storage for the message of a line that changes or checks a node. The message points into the line. */
 struct ctl_part {
     Wire__Part part;
     Wire__Address at;
@@ -84,12 +82,12 @@ struct ctl_part {
     Wire__CheckOp check;
     Wire__Address to;
     Wire__LinkOp link;
-    char holder[PROCESS_TEXT_BYTES]; /* of what is created; filled in by the caller, before */
+    char holder[PROCESS_TEXT_BYTES]; /* of the new node; set it before ctl_line_part */
 };
 void ctl_line_part(const struct ctl_line *line, const struct ctl_maker *maker,
                    struct ctl_part *out);
 
-/* Whether it changes or checks a node: has a part in a transaction. */
+/* True if the line changes or checks a node, and so becomes a part of a transaction. */
 bool ctl_line_has_part(const struct ctl_line *line);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Called by own.c, which keeps the text for the reader. Each value names the mount point: the collector of a host joins
- * the files of all its mounts.
+ * Builds the text of `.quorumfs/metrics`. Each value is labelled with the mount point, because a host's collector
+ * merges the files of all its mounts.
  */
 #include "fs/mount/own/metrics.h"
 
@@ -66,7 +66,7 @@ static enum err put_numbers(const struct mount *mount, const char *label, struct
     return err;
 }
 
-/* One value for each kind of request that there was. */
+/* Writes one value for each kind of request seen so far. */
 static enum err put_kinds(const struct mount *mount, const char *label, bool is_time,
                           struct buffer *out)
 {

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The folder of the mount's own files. Handed requests by dispatch.c; hands them on to the file that they are
- * about. A new file is a row in `files`.
+ * The directory of the mount's own files. Routes each request to its file. A new file is a row in `files`.
  */
 #include "fs/mount/own/own.h"
 
@@ -23,9 +22,9 @@
 struct own_file {
     const char *name;
     mode_t mode;
-    void (*text)(struct task *task); /* gives its text by own_reply_text when it is opened */
+    void (*text)(struct task *task);            /* called on open; ends with own_reply_text */
     const struct fuse_lowlevel_ops *operations; /* on its open files */
-    bool is_private;                            /* each lookup finds an inode of its own */
+    bool is_private;                            /* each lookup returns a new inode */
 };
 
 static const struct own_file files[] = {
@@ -33,16 +32,16 @@ static const struct own_file files[] = {
     {.name = "status", .mode = S_IFREG | 0444, .text = status_text},
     {.name = "metrics", .mode = S_IFREG | 0444, .text = metrics_text},
     {.name = "members", .mode = S_IFREG | 0444, .text = members_text},
-    /* It shows changes in directories that the reader may not be allowed to read. */
+    /* Mode 0600: it shows changes in directories that other users may not be allowed to read. */
     {.name = "events", .mode = S_IFREG | 0600, .operations = &stream_operations},
-    /* Everybody may use it: each line is checked. A write lasts as long as what it asks for, and the kernel
-     * locks the inode meanwhile. */
+    /* Open to all users, because each line is checked. Private, because the kernel locks the inode during a write,
+     * which lasts until its command is done. */
     {.name = "ctl", .mode = S_IFREG | 0666, .operations = &ctl_operations, .is_private = true},
 };
 
 #define FILE_COUNT (sizeof files / sizeof files[0])
 
-/* `events` from a zxid on: this and the number. */
+/* This prefix plus a zxid names `events` starting after that zxid. */
 #define SINCE_NAME "events?since="
 
 /* A nodeid is OWN_NODEID with the index of the file and a number above it. */
@@ -122,8 +121,8 @@ static void own_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
     (void)fuse_reply_attr(req, &stat_buffer, CACHE_SECONDS);
 }
 
-/* The n-th entry has the cookie n + 1: ".", "..", the files. With `plus` they stand there without a
- * nodeid, so that they count as no lookup. */
+/* Entry n has the cookie n + 1: ".", "..", then the files. With `plus` the entries carry no nodeid, so the kernel
+ * does not count them as lookups. */
 static void list(fuse_req_t req, size_t size, off_t offset, bool plus)
 {
     static const char *const dots[] = {".", ".."};
@@ -230,7 +229,7 @@ const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid)
     return file->operations != NULL ? file->operations : &text_operations;
 }
 
-/* ---- what all files do ---- */
+/* ---- operations common to all files ---- */
 
 static void own_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {

@@ -12,18 +12,18 @@
 #include "common/buffer.h"
 #include "fs/mount/tasks/task.h"
 
-/* Operations on nodeids for which inode_is_own() holds: those of this file alone, and behind them those of
- * all. What both lack is refused. */
+/* Operations on nodeids for which inode_is_own() is true. The file's own operations come first; own_files is the
+ * fallback for all files. An operation that both lack is refused. */
 const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid);
 extern const struct fuse_lowlevel_ops own_files;
 
-/* The number that this nodeid carries beside its file; 0: none. */
+/* Returns the number that the nodeid encodes besides the file's index; 0: none. */
 uint64_t own_number(fuse_ino_t nodeid);
 
-/* An empty directory, for a number that is not 0. */
+/* Returns the nodeid of an empty directory; `number` must not be 0. */
 fuse_ino_t own_folder(uint64_t number);
 
-/* Ends the OPEN of a text file: the reader gets this text, which is taken over; or the error. */
+/* Replies to the OPEN of a text file with this text, or with the error. Takes ownership of the text. */
 void own_reply_text(struct task *task, struct buffer *text, enum err err);
 
 #endif

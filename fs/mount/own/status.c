@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What stands in the text files of the folder `.quorumfs`. Called by own.c, which keeps the text for the reader.
+ * Builds the text of `.quorumfs/status` and `.quorumfs/members`.
  */
 #include "fs/mount/own/status.h"
 

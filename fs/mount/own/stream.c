@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Streams of changes for programs that read. Handed batches by fs/client/watch.c, and asks for the
- * next one when all lines have been read.
+ * Turns the batches of a client watch (fs/client/watch.c) into lines for a reader. The next batch is requested when
+ * all lines have been read.
  */
 #include "fs/mount/own/stream.h"
 
@@ -28,17 +28,16 @@ struct stream {
     struct stream *prev; /* in mount->streams */
     struct stream *next;
     struct client_watch *watch; /* NULL: ended, or not begun */
-    struct buffer
-        root; /* path in the tree of the mount's root, as of the last change; a C string */
+    struct buffer root; /* tree path of the mount's root as of the last change; a C string */
     uint64_t since;
-    bool read;   /* where to begin has been settled */
-    bool asks;   /* where the root of the mount is */
-    bool closed; /* meanwhile: freed when that is answered */
+    bool read;   /* the starting point is fixed */
+    bool asks;   /* the request for the root's path is in flight */
+    bool closed; /* released during that request; freed on its answer */
     struct buffer text;
-    size_t at; /* in text: what has been read */
+    size_t at; /* bytes of text already read */
     enum err err;
     struct task *reader; /* waits for a line, or NULL */
-    size_t reader_size;  /* what it has room for */
+    size_t reader_size;  /* size of the reader's buffer */
     struct fuse_pollhandle *poll;
 };
 
@@ -49,7 +48,7 @@ static struct stream *stream_of(const struct fuse_file_info *fi)
 
 /* ---- lines ---- */
 
-/* Gives the reader whole lines, as many as fit, or a part of one that is longer. */
+/* Replies with as many whole lines as fit, or with part of a line that is longer than the buffer. */
 static void reply_lines(struct stream *stream, fuse_req_t req, size_t size)
 {
     const char *text = (const char *)stream->text.data + stream->at;
@@ -75,7 +74,7 @@ static bool has_lines(const struct stream *stream)
     return stream->at < stream->text.len;
 }
 
-/* Something has come, or the watch has ended. */
+/* Wakes the reader and the poller after new lines or the end of the watch. */
 static void wake(struct stream *stream)
 {
     struct task *reader = stream->reader;
@@ -97,7 +96,7 @@ static void wake(struct stream *stream)
 
 static enum err begin(struct stream *stream, uint64_t zxid, uint32_t skip);
 
-/* Whether `path` is the root of the mount or a directory above it. */
+/* True if `path` is the root of the mount or one of its ancestors. */
 static bool leads_to_root(const struct stream *stream, const ProtobufCBinaryData *path)
 {
     const struct buffer *root = &stream->root;
@@ -106,7 +105,7 @@ static bool leads_to_root(const struct stream *stream, const ProtobufCBinaryData
            (path->len == root->len || root->data[path->len] == '/');
 }
 
-/* The way to the root of the mount has another name now: what comes next is told by that. */
+/* The mount's root or an ancestor was renamed. Restarts the watch at the new path. */
 static enum err follow_root(struct stream *stream, const Wire__Change *change)
 {
     bool forth = leads_to_root(stream, &change->path);
@@ -127,21 +126,21 @@ static enum err follow_root(struct stream *stream, const Wire__Change *change)
     return begin(stream, change->zxid - 1, change->number);
 }
 
-/* False: the changes behind it are not those of this mount. */
+/* Handles one change. False: the rest of the batch must be skipped. */
 static bool take_change(struct stream *stream, const Wire__Change *change)
 {
     const struct inode *root = inode_find(stream->mount, stream->mount->root_ino);
     bool renamed = change->kind == WIRE__EVENT_KIND__EVENT_RENAMED;
     bool leaves = leads_to_root(stream, &change->path);
     if (root != NULL && change->zxid < root->attr.czxid) {
-        return true; /* Another directory was there. */
+        return true; /* The change concerns an earlier directory at this path. */
     }
     if (renamed && (leaves || leads_to_root(stream, &change->to_path))) {
         if (leaves || change->exchanged) {
             stream->err = follow_root(stream, change);
             return false;
         }
-        return true; /* It came here before we did. */
+        return true; /* The root was moved here before it was mounted. */
     }
     stream->err = watch_text_change(change, (const char *)stream->root.data, &stream->text);
     if (leaves && change->kind == WIRE__EVENT_KIND__EVENT_REMOVED) {
@@ -159,7 +158,7 @@ static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
     for (size_t i = 0; i < count && take_change(stream, changes[i]); i++) {
     }
     if (!has_lines(stream) && stream->watch != NULL) {
-        client_watch_more(stream->watch); /* All of it was outside. */
+        client_watch_more(stream->watch); /* The whole batch was outside the mount. */
     }
     wake(stream);
 }
@@ -239,7 +238,7 @@ static void ask_root(struct stream *stream)
                                &stream->err) != NULL;
 }
 
-/* From here on the start is settled. */
+/* Fixes the starting point and starts the watch, on the first call only. */
 static void settle(struct stream *stream)
 {
     if (stream->read) {

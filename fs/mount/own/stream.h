@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `.quorumfs/events`: a stream of lines, one for each change below the mount (fs/client/watch_text.h),
- * with paths from the root of the mount. Each open file is a stream of its own that begins where it was
- * opened, or behind the zxid that its name or its first write says.
+ * `.quorumfs/events`: a stream of lines, one for each change below the mount (fs/client/watch_text.h), with paths
+ * relative to the mount's root. Each open file is a separate stream. It starts at the time of the open, or after
+ * the zxid given in the file name or the first write.
  *
- * A reader waits for the next line as long as it takes. One that is slow holds a batch of lines in
- * memory and at last gets a line of what it has missed.
+ * A read blocks until the next line, without a timeout. A slow reader holds one batch of lines in memory and
+ * eventually gets a line that reports the gap.
  */
 #ifndef QUORUMFS_STREAM_H
 #define QUORUMFS_STREAM_H
@@ -17,7 +17,7 @@
 
 extern const struct fuse_lowlevel_ops stream_operations;
 
-/* Ends all watches; readers are left to task_fail_all. Behind client_close, before its `done`. */
+/* Ends all watches; task_fail_all fails the waiting readers. Call after client_close and before its `done`. */
 void stream_end_all(struct mount *mount);
 
 #endif

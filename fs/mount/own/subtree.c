@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by ctl.c and stream.c, which name nodes by path; everything else goes by ino.
+ * Finds the path of the mount's root. Only `ctl` and `events` address nodes by path; all else uses inos.
  */
 #include "fs/mount/own/subtree.h"
 
