@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The queue of replays. Handed operations by replay_event.c; hands them to replay_worker.c; asked by
- * the ops what a name was and whether it may be cached.
+ * The queue of replay operations, and the table of names that they will change.
  *
- * Invariant 1: the queue is in commit order; an operation starts when no older one that is left
- * shares a node or a directory with it.
- * Invariant 2: an operation of the queue holds its inodes, so that their numbers stay.
- * Invariant 3: a worker sees the tree as it was before the operations that wait: their names mean what they meant
- * then (replay_old_name), and a path leads through those (replay_place.c).
+ * Invariant 1: the queue is in commit order. An operation starts when no older queued operation shares a node or a
+ * directory with it.
+ * Invariant 2: a queued operation holds references to its inodes, so their numbers stay valid.
+ * Invariant 3: a worker sees the tree as it was before the queued operations. Their names resolve to the old nodes
+ * (replay_old_name), and paths use the old names (replay_place.c).
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -23,9 +22,9 @@
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/kernel/order.h"
 
-#define LOOK_MAX 64u /* operations of the queue that are looked at for one that may start */
+#define LOOK_MAX 64u /* queued operations searched for one that may start */
 
-/* A name of some operations of the queue. */
+/* A name that `count` queued operations change. */
 struct pending {
     UT_hash_handle hh;
     size_t count;
@@ -104,7 +103,7 @@ void replay_op_free(struct replay *replay, struct replay_op *op)
     free(op);
 }
 
-/* Out of the queue; its names may be cached again. */
+/* Dequeues and frees the operation; its names may be cached again. */
 static void op_end(struct replay *replay, struct replay_op *op)
 {
     CHECK(op->order == NULL);
@@ -145,7 +144,7 @@ static bool op_names(const struct replay_op *op, uint64_t ino)
            (replay_has_two_places(op->what.kind) && op->to.parent == ino);
 }
 
-/* The one must wait for the other. What moves a directory changes all paths through it. */
+/* True if `op` must wait for `older`. A directory move conflicts with everything: it changes all paths through it. */
 static bool op_conflicts(const struct replay_op *op, const struct replay_op *older)
 {
     return replay_moves_dir(op) || replay_moves_dir(older) || op_names(older, op->at.parent) ||
@@ -154,7 +153,6 @@ static bool op_conflicts(const struct replay_op *op, const struct replay_op *old
            (replay_has_two_places(op->what.kind) && op_names(older, op->to.parent));
 }
 
-/* The first operation that may start now, or NULL. */
 struct replay_op *replay_next(const struct replay *replay)
 {
     uint64_t done = inval_inodes_done(replay->mount->inval);
@@ -205,7 +203,7 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error)
         return;
     }
     repeat_on_other_kinodes(replay->mount,
-                            op); /* It still counts as started, so no worker takes it. */
+                            op); /* Still marked as started, so no worker takes it. */
     op->order = NULL;
     if (error == 0 && !op->touched) {
         replay->figures.done++;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * From events to operations of the queue. Handed events by changes.c, when the tables show the new
- * state and the kernel's caches are being told; hands operations to replay.c.
+ * Turns events into replay operations. An event arrives here when the tables show the new state and the kernel
+ * invalidations are queued.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -20,7 +20,7 @@ bool replay_is_held_dir(struct mount *mount, uint64_t ino)
     return dir != NULL && dir->nlookup[FACE_DIR] > 0;
 }
 
-/* Whether somebody can watch the name, or the node itself. */
+/* True if the name or the node itself may have a watcher. */
 static bool can_be_heard(struct mount *mount, uint64_t parent, const struct inode *node)
 {
     return replay_is_held_dir(mount, parent) || inode_is_held(node);
@@ -50,7 +50,7 @@ static void set_name(struct replay_name *name, const struct replay_subject *subj
     name->name[len] = '\0';
 }
 
-/* A new operation about this node (NULL: lost), with references. */
+/* Returns a new operation with a reference to the node. NULL: no memory; the event counts as dropped. */
 static struct replay_op *op_new(struct replay *replay, enum replay_kind kind, struct inode *node,
                                 enum face face)
 {
@@ -80,8 +80,8 @@ void replay_queue_one(struct replay *replay, enum replay_kind kind,
     }
 }
 
-/* A second change of what waits already needs no second replay. Nor does the same change by another name of the file, if
- * nobody can watch one of the two names. */
+/* Merges a change into a queued operation of the same kind on the same node; true if merged. Changes through names
+ * in different directories are merged only if one of the directories cannot be watched. */
 static bool join(struct replay *replay, enum replay_kind kind, const struct replay_subject *subject)
 {
     struct replay_op *op = NULL;
@@ -154,8 +154,8 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
 void replay_published(struct mount *mount, struct inode *file)
 {
     replay_on_other_kinodes(mount, file, REPLAY_WRITE, file->written_nodeid);
-    /* A reader has taken the name from the writer's kinode. With IN_EXCL_UNLINK a watcher of the directory hears nothing of
-     * a kinode without a name. */
+    /* A reader has taken the name from the writer's kinode. With IN_EXCL_UNLINK a watcher of the directory gets no
+     * events from a kinode without a name. */
     if (has_other_kinodes(mount->replay, file, file->written_nodeid) && file->writer_is_unnamed &&
         file->name != NULL && !file->gone && !inode_is_data(file, FACE_FILE)) {
         const struct replay_subject subject = {.parent = file->attr.parent,
@@ -195,8 +195,8 @@ enum replay_kind replay_making_of(const struct inode *inode)
 
 /* ---- events ---- */
 
-/* The node of an event, with a reference; made if a directory that the kernel holds shows it. NULL:
- * nobody can watch. */
+/* Returns the event's node with a reference. Creates the inode if the kernel holds its directory. NULL: no watcher
+ * is possible. */
 static struct inode *node_of(struct mount *mount, uint64_t parent, uint64_t ino,
                              const Wire__Attr *attr)
 {
@@ -219,7 +219,7 @@ static struct replay_subject subject_of(const Wire__Event *event, struct inode *
                                    .face = inode_face(&node->attr)};
 }
 
-/* A file has a name more or less than before: that is a change of the file itself, not of its other names. */
+/* The link count changed: this raises an event on the file itself, not on its other names. */
 static void replay_links(struct replay *replay, struct inode *node)
 {
     const struct replay_subject subject = {
@@ -231,7 +231,7 @@ static void replay_created(struct replay *replay, const Wire__Event *event, stru
 {
     inode_set_name(node, event->parent, event->name.data, event->name.len);
     struct replay_subject subject = subject_of(event, node);
-    /* Nobody opens and writes a file by giving it another name. */
+    /* A new hard link must not raise open and write events. */
     bool is_link = event->zxid != node->attr.czxid && subject.face == FACE_FILE &&
                    replay_making_of(node) == REPLAY_CREATE;
     replay_queue_one(replay, is_link ? REPLAY_NODE : replay_making_of(node), &subject);
@@ -263,7 +263,7 @@ void replay_face_change(struct replay *replay, uint64_t ino, enum face was)
     replay_queue_one(replay, replay_making_of(node), &subject);
 }
 
-/* The data of a directory is a file in it, which comes and goes. */
+/* A directory's data appears as a file inside it, which exists only while there is data. */
 static void replay_data_of_dir(struct replay *replay, struct inode *dir, bool had_data)
 {
     const struct replay_subject subject = {.parent = dir->ino,
@@ -322,7 +322,7 @@ static struct inode *other_of(struct mount *mount, const Wire__Event *event)
     return other;
 }
 
-/* A rename of op->node. */
+/* Queues a rename of op->node, or frees `op` if no watcher is possible. */
 static void queue_move(struct replay *replay, struct replay_op *op,
                        const struct replay_subject *from, const struct replay_subject *to)
 {
@@ -372,8 +372,8 @@ static void replay_renamed(struct replay *replay, const Wire__Event *event, stru
     }
 }
 
-/* The kernel knows no directory of a rename, but somebody may watch the node that was replaced, or exchanged with one that
- * is unknown here. */
+/* Handles a rename whose target directory the kernel does not hold. The other node may still have a watcher if it
+ * was replaced, or exchanged with a node that is unknown here. */
 static void replay_other(struct replay *replay, const Wire__Event *event, bool is_node_known)
 {
     struct mount *mount = replay->mount;
@@ -407,7 +407,7 @@ struct replay_before replay_before(struct mount *mount, const Wire__Event *event
     };
 }
 
-/* A file with its first child is a directory now, a directory with data without its last one a file. */
+/* A file becomes a directory with its first child. A directory with data becomes a file when its last child goes. */
 static void replay_parents(struct replay *replay, const Wire__Event *event,
                            const struct replay_before *before)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of replay share: replay.c the queue, replay_worker.c the processes, replay_event.c
- * from events to operations. Included by fs/mount/replay*.c only.
+ * State shared by the replay files: replay.c has the queue, replay_worker.c the processes, and replay_event.c turns
+ * events into operations. Private to fs/mount/replay.
  */
 #ifndef QUORUMFS_REPLAY_INTERNAL_H
 #define QUORUMFS_REPLAY_INTERNAL_H
@@ -11,10 +11,10 @@
 #include "fs/mount/replay/replay.h"
 
 #define REPLAY_WORKERS      2u
-#define REPLAY_QUEUE_MAX    4096u /* operations that wait; above, events are lost */
+#define REPLAY_QUEUE_MAX    4096u /* queued operations; further events are lost */
 #define REPLAY_GIVEN_UP_MAX 64u   /* workers that were killed and have not gone yet */
 #define REPLAY_TRIES        3u    /* of one operation */
-/* Further tries if the kernel could not move its name of a directory, as a program has found it at the same time. */
+/* Extra tries if the kernel could not move a directory's dentry because a program looked it up at the same time. */
 #define REPLAY_COLLISIONS_MAX 100u
 
 struct lost;
@@ -24,19 +24,18 @@ struct pending;
  *
  *   started --pidfd--> greeting --its request--> known: takes operations
  *
- * The number by which requests name their caller depends on the namespaces of processes that the mount, this
- * daemon and the worker are in. So it is learnt from a request, and holds as long as the process lives. */
+ * The pid in a FUSE request depends on the pid namespaces of the mount, this daemon and the worker. So the
+ * daemon learns it from a request (the "greeting"). It is valid as long as the process lives. */
 struct worker {
     struct replay *replay;
-    struct process
-        process; /* pidfd -1: has not told it yet; tgid 0: has not been heard on the mount */
+    struct process process; /* pidfd -1: not received yet; tgid 0: no greeting seen yet */
     int fd;
     uv_poll_t poll;
     struct replay_op *op;
     struct replay_order order; /* of op */
-    uint64_t greeting;         /* the number in the name that it looks up; 0: was not asked to */
-    bool greets;               /* is under way */
-    uint64_t since_ms;         /* of op or greeting */
+    uint64_t greeting;         /* number in the name it looks up; 0: not requested yet */
+    bool greets;               /* the greeting is in progress */
+    uint64_t since_ms;         /* start of op or greeting */
 };
 
 struct replay {
@@ -49,14 +48,14 @@ struct replay {
     struct process given_up[REPLAY_GIVEN_UP_MAX];
     size_t given_up_count;
     struct replay_op *queue;
-    struct pending *pending; /* names of the queue */
+    struct pending *pending; /* names that queued operations change */
     struct lost *lost;       /* replay_lost.c: inodes whose watchers have missed events */
-    uint64_t last_moved;     /* of stand-ins: names, and directories */
+    uint64_t last_moved;     /* last number given to a stand-in name or directory */
     uint64_t held_until_ms;  /* see replay_hold */
     size_t moves;            /* renames of directories in the queue */
     struct inode **kept;     /* replay_resync.c: with a reference each, or NULL */
     size_t kept_count;
-    unsigned listings; /* under way */
+    unsigned listings; /* directory listings in progress */
     bool reclaiming;
     struct replay_figures figures;
     bool is_closing;
@@ -67,16 +66,16 @@ struct replay {
 
 /* ---- replay.c ---- */
 
-/* Takes over; starts it when its turn has come. */
+/* Takes ownership of the operation and starts it when its turn comes. */
 void replay_queue(struct replay *replay, struct replay_op *op);
 /* The first operation that may start now, or NULL. */
 struct replay_op *replay_next(const struct replay *replay);
-/* A worker has done it; an errno or 0. */
+/* Handles a worker's result: an errno or 0. */
 void replay_answered(struct replay *replay, struct replay_op *op, int error);
 void replay_op_free(struct replay *replay, struct replay_op *op);
-/* It waits in the queue, and nobody will be told. */
+/* Removes an operation that has not started from the queue, and records its event as lost. */
 void replay_op_drop(struct replay *replay, struct replay_op *op, const char *reason);
-/* A handle of libuv is closed: the last one ends the closing. */
+/* Call when a libuv handle has closed. The last one completes replay_close. */
 void replay_handle_closed(struct replay *replay);
 
 static inline bool replay_has_two_places(enum replay_kind kind)
@@ -90,14 +89,14 @@ static inline bool replay_makes_node(enum replay_kind kind)
            kind == REPLAY_SYMLINK;
 }
 
-/* Whether the operation is about the name itself, not the node behind it. */
+/* True if the operation changes a name, not the node that it refers to. */
 static inline bool replay_changes_names(enum replay_kind kind)
 {
     return kind != REPLAY_WRITE && kind != REPLAY_ATTR && kind != REPLAY_TOUCH &&
            kind != REPLAY_CLOSE;
 }
 
-/* Whether it moves a directory: that changes all paths through it. */
+/* True if the operation moves a directory, which changes all paths through it. */
 static inline bool replay_moves_dir(const struct replay_op *op)
 {
     return replay_has_two_places(op->what.kind) && S_ISDIR(op->what.mode);
@@ -107,15 +106,15 @@ static inline bool replay_moves_dir(const struct replay_op *op)
 
 /* The path of a directory below the mount point, as far as it is known. */
 void replay_path(const struct replay *replay, uint64_t ino, char *path, size_t path_bytes);
-/* The order for an operation that starts now. */
+/* Fills in the worker's order for an operation that starts now. */
 void replay_order_fill(struct replay *replay, const struct replay_op *op,
                        struct replay_order *order);
-/* The kernel may forget the names by which the worker has reached its places. */
+/* Invalidates the names in the mount's own folder that the worker used for this order. */
 void replay_order_ended(struct replay *replay, const struct replay_order *order);
 
 /* ---- replay_event.c ---- */
 
-/* What is to be replayed about one name. */
+/* The name and node that a replay is about. */
 struct replay_subject {
     uint64_t parent;
     const void *name;
@@ -125,17 +124,18 @@ struct replay_subject {
 };
 
 bool replay_is_held_dir(struct mount *mount, uint64_t ino);
-/* Queues the operation, unless nobody can watch it; the second joins it to one that waits already. */
+/* Both queue an operation unless no watcher is possible. replay_queue_change first tries to merge it into a queued
+ * one. */
 void replay_queue_one(struct replay *replay, enum replay_kind kind,
                       const struct replay_subject *subject);
 void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject);
-/* A rename of from->node; the name of a directory that the kernel does not hold means nothing. */
+/* Queues a rename of from->node. A name in a directory that the kernel does not hold is ignored. */
 void replay_queue_move(struct replay *replay, const struct replay_subject *from,
                        const struct replay_subject *to);
-/* If a node is shown with another face now than it was, what was there is removed and the other made. */
+/* If the node's face is no longer `was`, queues removal of the old face and creation of the new one. */
 void replay_face_change(struct replay *replay, uint64_t ino, enum face was);
-/* How a node of this kind is made. */
+/* Returns the kind of operation that creates this node. */
 enum replay_kind replay_making_of(const struct inode *inode);
 
 /* Queues ATTRIB for the node itself. */
@@ -143,7 +143,7 @@ void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face 
 
 /* ---- replay_lost.c ---- */
 
-/* An event about this name of the node is lost, for a reason of one word. */
+/* Records that an event about this name of the node was lost. `reason` is one word. */
 void replay_note_lost(struct replay *replay, const struct replay_name *name, struct inode *node,
                       const char *reason);
 /* Queues the events that make up for lost ones; when the replay is closing, only frees them. */
@@ -151,13 +151,13 @@ void replay_catch_up(struct replay *replay);
 
 /* ---- replay_resync.c ---- */
 
-/* Lets go of the nodes that are kept. */
+/* Releases the nodes in replay->kept. */
 void replay_resync_done(struct replay *replay);
 
 /* ---- replay_worker.c ---- */
 
 void replay_workers_open(struct replay *replay);
-/* Gives each free worker what may start. */
+/* Gives each idle worker an operation that may start. */
 void replay_workers_start(struct replay *replay);
 void replay_workers_close(struct replay *replay);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Events that could not be replayed. Each is counted. The first one in a directory is logged with its path, and within a
- * second after the queue has room again the directory and the file get ATTRIB, so that their watchers look again.
+ * Handles events that could not be replayed. Each is counted, and the first in a directory is logged with its path.
+ * Within a second after the queue has room again, the directory and the file get ATTRIB, so that their watchers
+ * look again.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -37,7 +38,7 @@ static void log_lost(const struct replay *replay, const struct replay_name *name
     buffer_done(&word);
 }
 
-/* False: it is noted already. */
+/* Adds the inode to replay->lost. False: it was there already. */
 static bool note(struct replay *replay, struct inode *watched, enum face face)
 {
     struct lost *lost = NULL;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * From names in the tree to places that a worker reaches. Asked by replay_worker.c when an operation starts.
+ * Converts names in the tree to paths that a worker can open.
  *
- * A directory is reached by its path, so that everything stays where programs have it. The kernel may have forgotten
- * directories on that path: an inotify watch holds only what is watched. Another host may have moved one to where this
- * host knows nothing. Then the path begins in the mount's own folder, in which a worker finds each node by its nodeid.
+ * A worker reaches a directory by its path, so that the dentries stay where programs see them. That path may be
+ * unknown: the kernel may have forgotten ancestors, as an inotify watch pins only the watched inode, or another
+ * host may have moved one into a directory unknown here. The path then starts in the mount's own folder, where a
+ * worker finds each node by its nodeid.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -33,7 +34,7 @@ bool replay_parse_node_name(const char *name, uint64_t *out_nodeid)
            parse_u64(name + len, 0, UINT64_MAX, out_nodeid) == ERR_OK;
 }
 
-/* The name that workers find for a directory: that before the moves which wait. NULL: unknown. */
+/* Returns the name that workers see for a directory: its name before the queued moves. NULL: unknown. */
 static const char *name_of(const struct replay *replay, const struct inode *dir,
                            uint64_t *out_parent)
 {
@@ -55,13 +56,13 @@ static const char *name_of(const struct replay *replay, const struct inode *dir,
     return dir->name;
 }
 
-/* Writes the path of a directory. `by_node`: no name is to be used. */
+/* Writes the path of a directory. `by_node`: address it by nodeid, without names. */
 static void set_path(const struct replay *replay, uint64_t ino, bool by_node, char *path,
                      size_t path_bytes)
 {
     struct mount *mount = replay->mount;
     const size_t room = path_bytes - sizeof OWN_NAME - NODE_NAME_BYTES; /* for names */
-    size_t at = path_bytes - 1; /* where the path begins, which grows to the front */
+    size_t at = path_bytes - 1; /* start of the path, which is built backwards */
     path[at] = '\0';
     while (ino != mount->root_ino) {
         const struct inode *dir = inode_find(mount, ino);
@@ -95,7 +96,7 @@ void replay_path(const struct replay *replay, uint64_t ino, char *path, size_t p
     set_path(replay, ino, false /* by_node */, path, path_bytes);
 }
 
-/* `node`: what has the name, or NULL. */
+/* `nodeid`: the node that has the name, or 0. */
 static void set_place(struct replay *replay, const struct replay_name *name, uint64_t nodeid,
                       bool by_node, struct replay_place *out)
 {
@@ -149,7 +150,7 @@ void replay_order_fill(struct replay *replay, const struct replay_op *op,
     }
 }
 
-/* Kept, it would be in the way of whoever finds the directory by its path. */
+/* Invalidates a place's name in the own folder. A cached dentry there would obstruct lookups by the real path. */
 static void forget_own_name(const struct replay *replay, const struct replay_place *place)
 {
     const char *name = place->path + sizeof OWN_NAME;

@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replay after a time in which no replica pushed changes: what the kernel holds is compared with what
- * it is now, and the difference is replayed. The newest state counts, not the way to it. Handed the
- * old attributes of each node that differs by changes.c.
+ * Replay after a period in which no replica pushed changes. The nodes that the kernel holds are compared with their
+ * current state, and only the net difference is replayed.
  *
- * What has come into a directory meanwhile is found by listing it: a node that is younger than the
- * last state seen was made, another one was moved there. What has gone is told by the node itself, if
- * the kernel holds it; of names that it does not hold nobody can say anything.
+ * Listing a directory finds its new entries: a node younger than the last state seen was created, any other was
+ * moved there. A removal is detected on the node itself, so only if the kernel holds that node.
  *
- * The kernel drops what nobody uses as soon as its names are declared old. So all nodes are kept from
- * the reconnect on until the comparison is done.
+ * The kernel drops unused nodes as soon as their names are invalidated. So all nodes are kept from the reconnect
+ * until the comparison is done.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -26,7 +24,7 @@
 struct resync {
     struct mount *mount;
     struct inode *dir;  /* one reference */
-    uint64_t zxid_seen; /* names up to here are known to the kernel */
+    uint64_t zxid_seen; /* the kernel knows the names up to this zxid */
     uint64_t cookie;
 };
 
@@ -55,7 +53,7 @@ void replay_reclaiming(struct mount *mount)
     }
     replay->reclaiming = true;
     if (replay->kept != NULL) {
-        return; /* of the reconnect before, which did not come to its end */
+        return; /* still kept from an earlier, unfinished reconnect */
     }
     replay->kept = calloc(HASH_COUNT(mount->inodes) + 1, sizeof(struct inode *));
     for (struct inode *inode = mount->inodes; inode != NULL && replay->kept != NULL;
@@ -92,7 +90,7 @@ static void entry_came(struct resync *resync, const Wire__Entry *entry)
     bool here = known != NULL && known->name != NULL && strlen(known->name) == entry->name.len &&
                 memcmp(known->name, entry->name.data, entry->name.len) == 0 &&
                 known->moved_from == 0;
-    /* Whether a known file had this name among others is not known. */
+    /* For a known file with several links, there is no record of which names it had. */
     bool is_one_of_many = known != NULL && entry->attr->links > 1;
     if (here || is_one_of_many || entry->attr->azxid <= resync->zxid_seen) {
         return;
@@ -183,7 +181,7 @@ static bool attr_differs(const Wire__Attr *old, const Wire__Attr *now)
            old->gid != now->gid;
 }
 
-/* The node is there, and is another than before. */
+/* Replays the changes of a node that still exists. */
 static void replay_difference(struct replay *replay, struct inode *node, const Wire__Attr *old,
                               const struct replay_subject *subject)
 {
@@ -196,7 +194,7 @@ static void replay_difference(struct replay *replay, struct inode *node, const W
         replay_queue_change(replay, REPLAY_ATTR, subject);
     }
     if (old->parent != node->attr.parent && old->links <= 1 && node->attr.links <= 1) {
-        node->moved_from = old->parent; /* Its new directory, if that is held, finds it. */
+        node->moved_from = old->parent; /* The listing of its new directory, if held, finds it. */
     }
     if (replay_is_held_dir(replay->mount, node->ino) && old->pzxid != node->attr.pzxid) {
         list(replay->mount, node, old->pzxid);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The worker processes: asks the zygote for them, hands them operations of the queue, gives up those
- * that hang. The zygote and the processes themselves are in replayer.c.
+ * Manages the worker processes: requests them from the zygote, gives them queued operations and abandons those that
+ * hang. The code of the zygote and the workers is in replayer.c.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -34,7 +34,7 @@ static void on_worker_closed(uv_handle_t *handle)
     replay_handle_closed(replay);
 }
 
-/* No more is heard of this worker; the timer sees to another one. */
+/* Disconnects the worker; the timer starts a replacement. */
 static void worker_end(struct worker *worker)
 {
     struct replay *replay = worker->replay;
@@ -51,7 +51,7 @@ static void worker_end(struct worker *worker)
     }
 }
 
-/* The first message of a worker. */
+/* Receives a worker's first message, its pidfd. */
 static void take_process(struct worker *worker)
 {
     worker->process.pidfd = replayer_receive(worker->fd);
@@ -117,7 +117,7 @@ static void worker_want(struct replay *replay, size_t slot)
     CHECK(uv_poll_start(&worker->poll, UV_READABLE, on_result) == 0);
 }
 
-/* Those that have gone by now are dropped. */
+/* Records an abandoned worker, and forgets earlier ones that have exited. */
 static void note_given_up(struct replay *replay, const struct process *process)
 {
     size_t count = 0;
@@ -136,7 +136,7 @@ static void note_given_up(struct replay *replay, const struct process *process)
     }
 }
 
-/* It hangs in the kernel, behind somebody's lock. Its requests are answered with EIO until it is gone
+/* Kills a worker that hangs in the kernel on another process's lock. Its requests get EIO until it is gone
  * (replay_op_of). */
 static void worker_give_up(struct worker *worker)
 {
@@ -151,7 +151,7 @@ static void worker_give_up(struct worker *worker)
     worker_end(worker);
 }
 
-/* The zygote says nothing: it is gone. */
+/* The zygote never writes, so a readable socket means that it has exited. */
 static void on_control(uv_poll_t *poll, int status, int events)
 {
     (void)status;
@@ -171,7 +171,7 @@ static void on_timer(uv_timer_t *timer)
         if (is_busy && now_ms - worker->since_ms > STUCK_MS) {
             worker_give_up(worker);
         } else if (worker != NULL && !is_busy && worker->process.tgid == 0) {
-            worker->greeting = 0; /* It did not find the mount: perhaps it does now. */
+            worker->greeting = 0; /* The greeting did not reach the mount: try again. */
         }
         if (replay->worker[i] == NULL) {
             worker_want(replay, i);
@@ -192,7 +192,7 @@ static void greet(struct worker *worker)
 {
     struct replay_order *greeting = &worker->order;
     if (getrandom(&worker->greeting, sizeof worker->greeting, 0) < 0 || worker->greeting == 0) {
-        return; /* The timer comes again. */
+        return; /* The timer retries. */
     }
     memset(greeting, 0, sizeof *greeting);
     greeting->what.kind = REPLAY_GREETING;
@@ -204,7 +204,7 @@ static void greet(struct worker *worker)
     order(worker);
 }
 
-/* No worker can be told from other callers: nobody is told of these changes. */
+/* Drops the operations that could start, because workers cannot be told apart from other callers. */
 static void give_up_all(struct replay *replay)
 {
     struct replay_op *op = NULL;
@@ -213,7 +213,6 @@ static void give_up_all(struct replay *replay)
     }
 }
 
-/* Gives each free worker what may start. */
 void replay_workers_start(struct replay *replay)
 {
     if (replay->device == 0 || replay->is_closing) {
@@ -225,7 +224,7 @@ void replay_workers_start(struct replay *replay)
             continue;
         }
         if (worker->greeting == 0) {
-            /* Not before it has something to do: who unmounts would find the mount busy. */
+            /* Greet only when there is work: an unmount during the greeting would find the mount busy. */
             if (replay_next(replay) != NULL) {
                 greet(worker);
             }
@@ -304,7 +303,7 @@ void replay_workers_close(struct replay *replay)
     uv_close((uv_handle_t *)&replay->timer, on_closed);
 }
 
-/* ---- who asks ---- */
+/* ---- identifying workers ---- */
 
 void replay_greeted(const struct mount *mount, const char *name, pid_t pid)
 {
@@ -319,8 +318,8 @@ void replay_greeted(const struct mount *mount, const char *name, pid_t pid)
     }
 }
 
-/* Who waits for the answer to a request lives. So a number that a worker had is that of another caller as
- * soon as the worker has ended. 0 is a caller of another namespace. */
+/* A process that waits for a reply is alive. So once the worker has exited, its pid belongs to another caller. Pid
+ * 0 is a caller in another namespace. */
 static bool is_caller(const struct process *process, pid_t pid)
 {
     return pid != 0 && process->tgid == pid && !process_is_gone(process);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The zygote and its workers. Handed orders by replay.c over sockets; acts on the mount as any
- * program does, and the daemon answers it without changing anything.
+ * The zygote and its workers. A worker receives orders over a socket and acts on the mount like any program. The
+ * daemon answers its requests without changing anything.
  *
- * A replay comes later than the change: meanwhile somebody may have put a link or another file
- * system in its way, and this runs as root. So no path is followed but below the mount point, on its
- * device, without links, and the directory that is reached must be the one that was announced.
+ * Workers run as root, and a symlink or another filesystem may have appeared on the path since the change. So a
+ * worker resolves paths only below the mount point, on its device and without symlinks. The directory that it
+ * reaches must be the one named in the order.
  */
 #include "fs/mount/replay/replayer.h"
 
@@ -87,7 +87,7 @@ static int open_beneath(int dir, const char *path, int flags)
     return (int)syscall(SYS_openat2, dir, path, &how, sizeof how);
 }
 
-/* What is open here is this node of the mount. Else closed. */
+/* Returns fd if it is on this device and has this nodeid (0: any). Otherwise closes it and returns -1. */
 static int checked(int fd, dev_t device, uint64_t nodeid)
 {
     struct stat found;
@@ -100,7 +100,7 @@ static int checked(int fd, dev_t device, uint64_t nodeid)
     return fd;
 }
 
-/* The root of the mount. `apart`: of a copy of it that is no mount point and that can be written to. */
+/* Opens the root of the mount. With `apart`, opens a detached, writable clone of the mount instead. */
 static int open_root(const char *mountpoint, const struct replay_order *order, bool apart)
 {
     struct mount_attr writable = {.attr_clr = MOUNT_ATTR_RDONLY};
@@ -126,7 +126,7 @@ static struct timespec time_of(int64_t ns)
     return (struct timespec){.tv_sec = (ns - rest) / NS_PER_S, .tv_nsec = rest};
 }
 
-/* Sets times of the node itself, whatever it is: with both it is ATTRIB, with mtime alone MODIFY. */
+/* Sets the times of the node itself, of any type. Setting both raises ATTRIB, mtime alone MODIFY. */
 static int touch(int dir, const struct replay_order *order, bool both)
 {
     struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, time_of(order->what.mtime_ns)};
@@ -145,14 +145,15 @@ static int touch(int dir, const struct replay_order *order, bool both)
     return result;
 }
 
-/* MODIFY. No length goes through the kernel: it would take that of the answer for the newest, although another
- * event may have come since. */
+/* Raises MODIFY without passing a size through the kernel. The kernel would take the size in the reply as the
+ * newest, although another event may have come since. */
 static int modify(int fd)
 {
     return fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1);
 }
 
-/* Makes the events of a program that opens the file for writing. Of a running program it makes those that need no open. */
+/* Raises the events of a program that opens the file for writing. For a running executable, raises only the events
+ * that need no open. */
 static int do_write(int dir, const struct replay_order *order)
 {
     enum replay_kind kind = order->what.kind;
@@ -171,8 +172,8 @@ static int do_write(int dir, const struct replay_order *order)
     return result;
 }
 
-/* A new file is empty at first, and CLOSE_WRITE would say that it is whole: only what was made with its
- * content at once is opened and closed. */
+/* Opens and closes the file only if it was created with content. Other new files are still empty, and CLOSE_WRITE
+ * would announce them as complete. */
 static int do_create(int dir, const struct replay_order *order)
 {
     if (order->what.size == 0) {
@@ -195,14 +196,14 @@ static int do_rename(int root, int dir, const struct replay_order *order)
     if (to < 0) {
         return -1;
     }
-    /* So that the kernel knows the node that moves. */
+    /* Look up the node first, so that the kernel knows it. */
     (void)fstatat(dir, order->at.name, &found, AT_SYMLINK_NOFOLLOW);
     int result = renameat2(dir, order->at.name, to, order->to.name,
                            order->what.kind == REPLAY_EXCHANGE ? FLAG_EXCHANGE : 0);
     int error = errno;
     if (result == 0 && S_ISDIR(order->what.mode)) {
-        /* What was moved may have been a stand-in (replay.h). Programs that are in the directory itself have a path
-         * again when it is looked up. */
+        /* The moved directory may have been a stand-in (replay.h). Looking up the real one restores the path of
+         * programs that are inside it. */
         (void)fstatat(to, order->to.name, &found, AT_SYMLINK_NOFOLLOW);
     }
     (void)close(to);
@@ -210,7 +211,7 @@ static int do_rename(int root, int dir, const struct replay_order *order)
     return result;
 }
 
-/* The name is never there: that it was asked for is all. */
+/* The name never exists; only the lookup matters. */
 static int do_greeting(int dir, const struct replay_order *order)
 {
     struct stat found;
@@ -235,7 +236,7 @@ static int do_in(int root, int dir, const struct replay_order *order)
     case REPLAY_DIR:
         return mkdirat(dir, name, order->what.mode & 07777u);
     case REPLAY_SYMLINK:
-        return symlinkat("-", dir, name); /* The daemon knows where it really leads. */
+        return symlinkat("-", dir, name); /* The daemon knows the real target. */
     case REPLAY_UNLINK:
         return unlinkat(dir, name, 0);
     case REPLAY_RMDIR:
@@ -262,7 +263,7 @@ static int work_below(int root, const struct replay_order *order)
     return error;
 }
 
-/* A mount point that was made read-only (remount.c) is not for us. */
+/* If the mount point was made read-only (remount.c), switches to a writable clone. */
 static int work_on(const char *mountpoint, const struct replay_order *order)
 {
     static bool apart;
@@ -278,7 +279,7 @@ static int work_on(const char *mountpoint, const struct replay_order *order)
     return error;
 }
 
-/* Until the daemon closes its end. Nothing is kept open on the mount between two orders. */
+/* Runs until the daemon closes its end. Keeps nothing open on the mount between orders. */
 static _Noreturn void worker_run(const char *mountpoint)
 {
     static struct replay_order order;
@@ -301,11 +302,11 @@ static _Noreturn void worker_run(const char *mountpoint)
 
 /* ---- zygote ---- */
 
-/* A worker that cannot be forked is one whose socket is closed. */
+/* If fork fails, the daemon sees the worker's socket close. */
 static _Noreturn void zygote_run(const char *mountpoint)
 {
     int end = -1;
-    (void)signal(SIGCHLD, SIG_IGN); /* Nobody waits for them. */
+    (void)signal(SIGCHLD, SIG_IGN); /* The kernel reaps the workers. */
     while ((end = replayer_receive(CONTROL_FD)) >= 0) {
         if (fork() == 0) {
             (void)dup2(end, CONTROL_FD);
@@ -327,7 +328,7 @@ static bool write_file(const char *path, const char *text)
     return done;
 }
 
-/* Root of a namespace that knows only this user. */
+/* Becomes root in a new user namespace that maps only this user. */
 static bool become_mapped_root(void)
 {
     char uids[64];
