@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handed conditions by ops_xattr.c; asked by writer.c before each change. Costs nothing while there are
- * none.
+ * Stores version conditions and finds the one that applies to a change. Costs nothing while there are none.
  *
- * Invariant: a process is its number and the time of its start, as numbers are given again.
+ * Invariant: a process is identified by its pid and start time, because pids are reused.
  */
 #include "fs/mount/files/condition.h"
 
@@ -19,9 +18,9 @@
 
 #define CONDITIONS_MAX 4096u
 #define KIN_MAX        4u  /* setfattr, two processes of sudo, the shell */
-#define ABOVE_MAX      32u /* processes above a writer that are looked at */
+#define ABOVE_MAX      32u /* ancestors of a writer that are checked */
 
-/* So long a condition that somebody else has used judges its own thread. */
+/* How long a condition still applies to its own thread after another has consumed it. */
 #define LENT_MS 10000u
 
 struct kin {
@@ -34,9 +33,9 @@ struct condition {
     struct condition *next;
     uint64_t ino;
     uint32_t version;
-    struct kin thread;       /* tgid: its number; 0: unknown, in another pid namespace */
+    struct kin thread;       /* tgid holds the tid; 0: unknown, in another pid namespace */
     struct kin kin[KIN_MAX]; /* the process of this thread, its parent, and so on */
-    uint64_t lent_ms;        /* CLOCK_MONOTONIC; 0: nobody else has used it */
+    uint64_t lent_ms;        /* CLOCK_MONOTONIC when another thread consumed it; else 0 */
     uint64_t parent;
     char name[NAME_BYTES_SHOWN + 1]; /* in `parent`; empty: unknown */
 };
@@ -47,7 +46,7 @@ static void condition_free(struct mount *mount, struct condition *condition)
     free(condition);
 }
 
-/* ---- whose it is ---- */
+/* ---- owners ---- */
 
 static void kin_find(pid_t tid, struct kin *kin)
 {
@@ -76,8 +75,8 @@ static const struct kin *owner_of(const struct condition *condition)
     return NULL;
 }
 
-/* Nobody can use it any more: the thread has ended and not its process, or all processes that it could belong
- * to. */
+/* True if the condition has expired: LENT_MS has passed, its thread has exited while the process lives, or all
+ * possible owners have exited. */
 static bool is_over(const struct condition *condition)
 {
     const struct kin *owner = owner_of(condition);
@@ -88,7 +87,7 @@ static bool is_over(const struct condition *condition)
            (owner == NULL || (owner == &condition->kin[0] && !is_alive(&condition->thread)));
 }
 
-/* This process, or one above it, is `above`. */
+/* True if `above` is this process or one of its ancestors. */
 static bool is_below(pid_t tgid, pid_t above)
 {
     for (size_t i = 0; i < ABOVE_MAX && tgid != 0; i++) {
@@ -100,11 +99,11 @@ static bool is_below(pid_t tgid, pid_t above)
     return false;
 }
 
-/* How near a condition is to who writes; the highest is used. */
+/* How closely a condition is related to the writing thread; the highest wins. */
 enum nearness {
     NEAR_NOT,
-    NEAR_LENT,    /* of this thread, and used by somebody else */
-    NEAR_FAMILY,  /* of a process above */
+    NEAR_LENT,    /* of this thread, but consumed by another */
+    NEAR_FAMILY,  /* of an ancestor */
     NEAR_PROCESS, /* of another thread */
     NEAR_THREAD,
 };
@@ -124,7 +123,7 @@ static enum nearness nearness_of(const struct condition *condition, pid_t tid, p
     return is_below(tgid, owner->tgid) ? NEAR_FAMILY : NEAR_NOT;
 }
 
-/* ---- which file it is about ---- */
+/* ---- matching files ---- */
 
 static bool has_its_name(const struct condition *condition, const struct inode *inode)
 {
@@ -139,8 +138,8 @@ static bool is_about(const struct condition *condition, const struct inode *inod
 
 /* ---- use ---- */
 
-/* `condition` takes the place of `old`: of the same thread; or of a program that has ended, which was
- * started by one that is above the thread, too. */
+/* True if `condition` replaces `old`: the same thread set both, or the setter of `old` has exited and its present
+ * owner is the new thread's process or an ancestor of it. */
 static bool replaces(const struct condition *condition, const struct condition *old)
 {
     const struct kin *owner = owner_of(old);

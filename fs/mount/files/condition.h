@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Conditions of `user.znode.if-version`: who may change which file only if its data has this version.
+ * Conditions set with `user.znode.if-version`: the next change of a file succeeds only if its data has that version.
  *
- * The attribute is set by path, and a little later the same program opens the file and writes. So a
- * condition belongs to the thread that set it. Two cases need more:
- * - Some languages move their work from thread to thread. A change by a thread that has set nothing is
- *   judged by the newest condition of its process.
- * - setfattr(1) has ended when a shell writes. Then the condition belongs to the process that started it,
- *   or if that has ended too, as sudo(8), to the next one above; and holds for what that starts.
+ * A program sets the attribute by path, then opens the file and writes. So a condition belongs to the thread that
+ * set it, with two extensions:
+ * - Some languages move work between threads. A thread without a condition uses the newest one of its process.
+ * - setfattr(1) has exited by the time the shell writes. The condition then passes to the nearest living ancestor
+ *   (sudo(8) has exited too) and also applies to that ancestor's descendants.
  *
- * A condition is used up by one change. One that another thread or a child has used still judges its own
- * thread for a while, as it may be that the other one has interfered.
+ * One change consumes a condition. If another thread or a child consumed it, it still applies to its own thread for
+ * a while, because the other change may have been unrelated.
  */
 #ifndef QUORUMFS_CONDITION_H
 #define QUORUMFS_CONDITION_H
@@ -25,19 +24,19 @@
 enum condition_found {
     CONDITION_NONE,
     CONDITION_VERSION,
-    CONDITION_REPLACED, /* it was set on a file that had this name before */
+    CONDITION_REPLACED, /* set on an earlier file of the same name */
 };
 
-/* Set by this thread; replaces the one that it has set on this file before. ERR_XATTRS_FULL: there are too
- * many; ERR_MEMORY. */
+/* Sets a condition for thread `tid`, replacing its previous one on this file. ERR_XATTRS_FULL: too many conditions;
+ * ERR_MEMORY. */
 enum err condition_set(struct mount *mount, const struct inode *inode, pid_t tid, uint32_t version);
 
-/* Takes the condition for a change by this thread; `only_own`: the change has one, which only a newer one of
- * the thread itself replaces. */
+/* Consumes the condition that applies to a change by thread `tid`. `only_own`: the change already has a condition,
+ * which only a newer one of the same thread replaces. */
 enum condition_found condition_take(struct mount *mount, const struct inode *inode, pid_t tid,
                                     bool only_own, uint32_t *out_version);
 
-/* At the end of the mount. */
+/* Call at unmount. */
 void condition_free_all(struct mount *mount);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Made by ops_open.c at OPEN and CREATE, ended at RELEASE. Knows what publish_when.c needs.
+ * Tracks open files from OPEN or CREATE to RELEASE, and collects the facts that decide when to publish.
  */
 #include "fs/mount/files/handle.h"
 
@@ -15,7 +15,7 @@
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/version.h"
 
-/* A program that only reads or replaces a file needs less time for that. */
+/* A program that only reads or replaces a file closes it within this time. */
 #define SHORT_USE_MS 200u
 
 #define FLAG_EXEC 0x20 /* __FMODE_EXEC of Linux */
@@ -31,7 +31,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
     handle->opened_ms = uv_now(mount->loop);
     handle->opened_mark = mount->change_count;
     handle->opened_mzxid = inode->attr.mzxid;
-    /* One request less for most readers. Locks on bytes go at the first close(2) of their process. */
+    /* Most readers need no FLUSH. Byte-range locks do: the first close(2) of their process releases them. */
     handle->flushes = handle_may_change(flags) || inode->has_range_locks;
     handle->opener_tid = tid;
     handle->opener.pidfd = -1;
@@ -159,7 +159,7 @@ void handle_note_write(struct handle *handle, pid_t tid)
     if (tid == 0) {
         return;
     }
-    /* Most callers are the leader of their thread group: its id needs no look into /proc. */
+    /* Most callers lead their thread group, so try the tid before reading /proc. */
     for (size_t i = 0; i < handle->writer_count; i++) {
         if (handle->writers[i].tgid == tid) {
             return;
@@ -197,7 +197,7 @@ void handle_note_page(struct inode *inode)
     }
 }
 
-/* This process, or a child of it, has a copy of the descriptor, as far as can be told. */
+/* True if this process or one of its children appears to have a copy of the descriptor. */
 static bool has_copy(const struct mount *mount, const struct handle *handle, pid_t tgid)
 {
     const struct inode *inode = handle->inode;
@@ -210,8 +210,8 @@ static bool has_copy(const struct mount *mount, const struct handle *handle, pid
     return process_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE)) > others;
 }
 
-/* Of those who can have a copy of the descriptor nobody has: the opener and its children; if another
- * process has closed it, that one with its children, its parent and its siblings too. */
+/* True if no process that could have inherited the descriptor still has it open. Checks the opener and its children;
+ * if the flusher is another process, also the flusher, its children, its parent and its siblings. */
 static bool is_closed_for_good(const struct mount *mount, const struct handle *handle,
                                pid_t flusher)
 {
@@ -224,8 +224,8 @@ static bool is_closed_for_good(const struct mount *mount, const struct handle *h
            (parent == opener || (parent != 0 && !has_copy(mount, handle, parent)));
 }
 
-/* Not if it is ending, or has closed the file. Whether it has ended is asked last: then /proc says nothing of it any
- * more. */
+/* False if the writer is exiting or has closed the file. Its exit is checked last, because /proc shows nothing about
+ * a process that has exited. */
 static bool may_write_more(const struct mount *mount, const struct handle *handle,
                            const struct process *writer)
 {
@@ -250,7 +250,7 @@ struct publish_question handle_question(const struct mount *mount, struct handle
             question.writers_alive++;
         }
     }
-    /* Where that is enough to know, /proc is not asked. */
+    /* Skip /proc if the answer is already clear. */
     bool is_decided = handle->written && question.flusher == question.opener;
     question.closed = !is_decided && !question.opener_gone && question.writers_alive == 0 &&
                       is_closed_for_good(mount, handle, question.flusher);
@@ -332,7 +332,7 @@ void handle_changes_dropped(struct inode *inode, enum err err, enum err lost)
         if (handle_has_changes(handle) && lost != ERR_OK) {
             handle->lost = lost;
         } else if (handle_has_changes(handle) && !handle->dead) {
-            handle->failed = err; /* A dead one is told EIO for good. */
+            handle->failed = err; /* A dead handle always returns EIO. */
         }
         handle->written = false;
         handle->truncated = false;

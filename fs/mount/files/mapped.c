@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Told by handle.c about open files and by ops_file.c about pages; asked by settle.c. What was changed goes
- * to publish.c, what is to be forgotten to order.c.
+ * Turns written-back pages of mappings into pending changes, and forces their writeback.
  *
- * Invariant: inode->mapped exists while an open file can be mapped for writing, and knows what the kernel
- * was given since then. What it had before is taken away from it first. Without memory there is none, and
- * whole pages are published.
+ * Invariant: inode->mapped exists while an open file can be mapped for writing, and records the pages given to the
+ * kernel since then. Pages cached earlier are invalidated first. If its allocation fails, whole pages are published.
  */
 #include "fs/mount/files/mapped.h"
 
@@ -63,7 +61,7 @@ void mapped_written(struct inode *inode, uint64_t offset, const void *bytes, siz
     }
 }
 
-/* ---- what comes back ---- */
+/* ---- writeback ---- */
 
 struct place {
     struct mount *mount;

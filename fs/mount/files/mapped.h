@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files that programs have mapped to write to them. The kernel tells nobody about such writes: it gives pages
- * back when it likes, or when it is told to forget them.
+ * Files with writable mappings. The kernel does not report writes to a mapping: it writes dirty pages back at a time
+ * of its choice, or when they are invalidated.
  */
 #ifndef QUORUMFS_MAPPED_H
 #define QUORUMFS_MAPPED_H
@@ -15,28 +15,28 @@
 
 struct mapped;
 
-/* An open file that can be mapped for writing comes and goes. */
+/* Call at the open and the close of a handle that can be mapped for writing. */
 void mapped_open(struct mount *mount, struct inode *inode);
 void mapped_close(struct inode *inode);
 
-/* A READ for the page cache asked for `size` bytes and is answered with these. */
+/* Records the `len` bytes that answer a page cache READ of `size` bytes. */
 void mapped_read(struct inode *inode, uint64_t offset, const void *bytes, size_t len, size_t size);
 
-/* Bytes of a write(2) that the kernel has in its pages, too. */
+/* Records the bytes of a write(2) that also went into the page cache. */
 void mapped_written(struct inode *inode, uint64_t offset, const void *bytes, size_t len);
 
-/* The kernel gives back a page that a program has changed: what differs from what it was given becomes
- * part of the next publish. As publish_write. */
+/* Handles the writeback of a dirty page: the bytes that differ from those given to the kernel join the next publish.
+ * Errors as publish_write. */
 enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset, const void *bytes,
                       size_t len);
 
-/* Bytes of pages are part of what is not published. */
+/* True if the unpublished changes include written-back pages. */
 bool mapped_is_written(const struct inode *inode);
 void mapped_is_published(struct inode *inode);
 
-/* Makes the kernel give back the pages of this file that programs may have changed, and forget them: answers
- * and waiters of order.h wait for that. False: there are none, and none is on its way. The first one: also those that
- * are only read; the last one: of all files. */
+/* These make the kernel write back and drop cached pages; answers and the waiters of order.h wait for that. False:
+ * there are no such pages and no invalidation is in flight. mapped_forget acts on any file, mapped_write_back_of
+ * only on one that may have a writable mapping, mapped_write_back on all files that may have one. */
 bool mapped_forget(struct mount *mount, struct inode *inode);
 bool mapped_write_back_of(struct mount *mount, struct inode *inode);
 void mapped_write_back(struct mount *mount);

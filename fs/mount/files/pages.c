@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by mapped.c.
+ * Keeps copies of cached pages and compares written-back pages with them.
  *
- * The bytes of all pages lie in one block as long as the file. Memory of the machine is used only for those
- * that were touched.
+ * All pages lie in one block as long as the file. Only pages that were touched use physical memory.
  */
 #include "fs/mount/files/pages.h"
 
@@ -11,11 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Pages of other sizes are multiples of this. */
+/* Every other page size is a multiple of this. */
 #define PAGE_SIZE 4096u
 
-/* Of a page that was changed nearly everywhere all is taken from the first change to the last: bytes that
- * are the same by chance would cut it into many runs. */
+/* A page with this many changed bytes is taken as one run from the first change to the last. Otherwise bytes that
+ * match by chance would split it into many runs. */
 #define DENSE_BYTES (PAGE_SIZE / 8 * 7)
 
 void pages_done(struct pages *pages)
@@ -25,7 +24,7 @@ void pages_done(struct pages *pages)
     *pages = (struct pages){0};
 }
 
-/* Room for the pages before `end`. */
+/* Makes room for the pages before `end`. */
 static bool reserve(struct pages *pages, uint64_t end)
 {
     size_t count = (size_t)((end + PAGE_SIZE - 1) / PAGE_SIZE);
@@ -52,7 +51,7 @@ static size_t smaller(size_t a, size_t b)
     return a < b ? a : b;
 }
 
-/* Takes over what a page holds: all of it, or its beginning, behind which there are zeros. */
+/* Stores a page, padded with zeros after `len`. */
 static void keep(struct pages *pages, size_t page, const uint8_t *bytes, size_t len)
 {
     uint8_t *to = pages->bytes + page * PAGE_SIZE;
@@ -88,21 +87,21 @@ void pages_written(struct pages *pages, uint64_t offset, const void *bytes, size
         if (pages->known[page] != 0 || there == PAGE_SIZE) {
             memcpy(pages->bytes + offset, from, there);
             pages->known[page] = 1;
-        } /* Else the kernel asks for the rest of it first, and it is known then. */
+        } /* Else the kernel first reads the rest of the page, which makes it known. */
         from += there;
         offset += there;
         len -= there;
     }
 }
 
-/* ---- what comes back ---- */
+/* ---- writeback ---- */
 
 struct run {
     size_t start;
     size_t end;
 };
 
-/* The first run of bytes that differ from `start` on; empty at the end. */
+/* The first run of differing bytes from `start` on; empty if there is none. */
 static struct run next_run(const uint8_t *old, const uint8_t *new, size_t start, size_t len)
 {
     while (start < len && old[start] == new[start]) {

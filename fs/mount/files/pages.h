@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the kernel was given of the pages of one file, so that of a page that comes back changed only what a
- * program has changed is taken: the rest may be older than what other hosts have written since. Pure.
+ * A copy of the pages of one file as they were given to the kernel. Pure.
  *
- * A zeroed struct pages knows nothing. Not thread safe.
+ * At writeback only the bytes that differ from the copy are taken, because the rest of the page may be older than
+ * writes of other hosts.
+ *
+ * A zeroed struct pages is empty. Not thread safe.
  */
 #ifndef QUORUMFS_PAGES_H
 #define QUORUMFS_PAGES_H
@@ -14,22 +16,22 @@
 #include "common/err.h"
 
 struct pages {
-    uint8_t *bytes; /* of all pages from the start of the file on; only known ones mean something */
+    uint8_t *bytes; /* all pages from offset 0; only known pages are valid */
     uint8_t *known; /* 1 for each known page */
-    size_t count;   /* pages for which there is room */
+    size_t count;   /* capacity in pages */
 };
 
 void pages_done(struct pages *pages);
 
-/* The kernel has asked for `size` bytes at `offset` and got `len` of them, behind which the file ends.
- * Without memory the pages are not known. */
+/* Records a read of `size` bytes at `offset` that returned `len` bytes; the file ends after those. If memory runs
+ * out, the pages stay unknown. */
 void pages_given(struct pages *pages, uint64_t offset, const void *bytes, size_t len, size_t size);
 
-/* A program has written these bytes by write(2), and the kernel has put them into its pages as well. */
+/* Records a write(2) that also went into the page cache. */
 void pages_written(struct pages *pages, uint64_t offset, const void *bytes, size_t len);
 
-/* The kernel gives these bytes back. Calls `changed` for each run of bytes that a program has changed; all
- * of a page that is not known. At an error it stops and returns it: then nothing counts as given back. */
+/* Handles a writeback. Calls `changed` for each run of modified bytes, and for the whole of an unknown page. Stops
+ * at the first error and returns it, leaving the copy unchanged. */
 enum err pages_come_back(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
                          enum err (*changed)(void *arg, uint64_t offset, const void *bytes,
                                              size_t len),

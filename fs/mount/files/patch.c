@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps what programs on this host have written to a file and nobody else has seen. Handed writes
- * by ops_file.c and ops_attr.c; publish.c hands it on as one WriteOp.
+ * Merges local writes to a file into one patch, which is published as one WriteOp.
  *
- * Invariant 1 (see patch.h) makes the order of the ranges meaningless and their number small.
- * Invariant 2: appended bytes are the newest change. A write or truncate behind them first turns
- * them into a range at the place where they end up on the data known now.
+ * Invariant 1 (see patch.h) makes the order of the ranges irrelevant and their number small.
+ * Invariant 2: appended bytes are the newest change. A later write or truncate first turns them into a range at the
+ * currently known end of the data.
  */
 #include "fs/mount/files/patch.h"
 
@@ -73,7 +72,7 @@ uint64_t patch_bytes(const struct patch *patch)
 
 /* ---- ranges ---- */
 
-/* The first range that ends at or behind `offset`: the first that touches a write there. */
+/* The first range that ends at or after `offset`, and so could touch a write there. */
 static size_t range_find(const struct patch *patch, uint64_t offset)
 {
     size_t low = 0;
@@ -133,7 +132,7 @@ static enum err range_extend(struct patch_range *range, uint64_t offset, const v
     return ERR_OK;
 }
 
-/* Melts the ranges [first, last) and the write into one. */
+/* Merges the ranges [first, last) and the write into one range. */
 static enum err range_melt(struct patch *patch, size_t first, size_t last, uint64_t offset,
                            const struct buffer *bytes)
 {
@@ -176,7 +175,7 @@ static enum err range_write(struct patch *patch, uint64_t offset, const void *by
     return range_melt(patch, first, last, offset, &view);
 }
 
-/* Drops what lies at and behind `bytes`. */
+/* Drops the data at and after offset `bytes`. */
 static void ranges_clip(struct patch *patch, uint64_t bytes)
 {
     while (patch->range_count > 0) {
@@ -226,7 +225,7 @@ enum err patch_truncate(struct patch *patch, struct patch_place place, uint64_t 
         patch->truncate_bytes = bytes;
     }
     if (bytes > patch_length(patch, place.base_bytes)) {
-        /* Longer than a length that was set before: one zero at the new end says so. */
+        /* The file grows past an earlier truncation: a zero as its last byte records that. */
         static const uint8_t zero = 0;
         err = range_write(patch, bytes - 1, &zero, 1);
         if (err != ERR_OK) {
@@ -313,7 +312,7 @@ enum err patch_apply(const struct patch *patch, const void *base, size_t base_by
     return err;
 }
 
-/* Copies the common bytes of [from, from + from_len) and of the part. */
+/* Copies the overlap of `data`, which starts at `from`, into the part at `offset`. */
 static void overlay(uint64_t offset, uint8_t *bytes, size_t len, uint64_t from,
                     const struct buffer *data)
 {
@@ -365,7 +364,7 @@ enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes
 
 /* ---- wire ---- */
 
-/* Room for so many ranges in one block: the pointers, and behind them what they point at. */
+/* Allocates `count` ranges in one block: the pointers, then the structs. */
 static Wire__Range **ranges_new(size_t count)
 {
     return malloc(count * (sizeof(Wire__Range *) + sizeof(Wire__Range)));

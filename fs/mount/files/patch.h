@@ -2,11 +2,11 @@
  *
  * The unpublished changes of one inode, as one patch: [truncate][ranges][append][times]. Pure.
  *
- * A patch is applied in that order to whatever the data is when it is published, and is kept in a
- * form in which this order gives the same as the calls did in theirs. `base_bytes` is always the
- * length of the data that lies under the patch, as known now.
+ * The parts are applied in that order to the data that is current at the publish. The patch is kept in a form that
+ * gives the same result as the original sequence of calls. `base_bytes` is always the currently known length of the
+ * data under the patch.
  *
- * A zeroed struct patch is an empty one. Not thread safe.
+ * A zeroed struct patch is empty. Not thread safe.
  */
 #ifndef QUORUMFS_PATCH_H
 #define QUORUMFS_PATCH_H
@@ -27,7 +27,7 @@ struct patch_range {
 struct patch {
     bool truncate; /* first set the length to truncate_bytes */
     uint64_t truncate_bytes;
-    /* Invariant 1: ascending, and between two ranges lies at least one byte. */
+    /* Invariant 1: ranges ascend, with a gap of at least one byte between neighbours. */
     struct patch_range *ranges;
     size_t range_count;
     size_t range_capacity;
@@ -44,10 +44,10 @@ void patch_done(struct patch *patch);
 
 bool patch_is_empty(const struct patch *patch);
 
-/* Only appended bytes: may be published early, nothing half is ever seen. */
+/* True if the patch only appends. Such a patch may be published early, as it never shows half a content. */
 bool patch_is_append_only(const struct patch *patch);
 
-/* False: the data afterwards does not depend on the data before. */
+/* True if the result depends on the data under the patch. */
 bool patch_needs_base(const struct patch *patch);
 
 /* Length of the data with the patch. */
@@ -56,9 +56,9 @@ uint64_t patch_length(const struct patch *patch, uint64_t base_bytes);
 /* Bytes held in memory. */
 uint64_t patch_bytes(const struct patch *patch);
 
-/* Each forgets a set mtime: times set after the last write win. ERR_FILE_TOO_BIG (length above
- * bytes_max), ERR_LIMIT (too many ranges: see patch_collapse), ERR_MEMORY change nothing that is
- * seen. */
+/* The three functions below clear a set mtime, so only a time set after the last write counts. Errors have no
+ * visible effect: ERR_FILE_TOO_BIG (length above bytes_max), ERR_LIMIT (too many ranges: see patch_collapse),
+ * ERR_MEMORY. */
 struct patch_place {
     uint64_t base_bytes;
     uint64_t bytes_max;
@@ -72,16 +72,16 @@ enum err patch_append(struct patch *patch, struct patch_place place, const void 
 enum err patch_apply(const struct patch *patch, const void *base, size_t base_bytes,
                      struct buffer *out);
 
-/* From a part [offset, offset + len) of the base data (zeros behind its end) to the same part of the
- * data with the patch, in place. */
+/* Applies the patch in place to `bytes`, which holds [offset, offset + len) of the base data, padded with zeros past
+ * its end. */
 void patch_apply_part(const struct patch *patch, uint64_t base_bytes, uint64_t offset,
                       uint8_t *bytes, size_t len);
 
 /* Replaces all ranges by one that holds the whole file. ERR_MEMORY changes nothing. */
 enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes);
 
-/* Fills the times and, `with_bytes`, the data of `op`; everything points into the patch but the array
- * of ranges, which the caller frees with patch_op_done. ERR_MEMORY. */
+/* Fills the times of `op`, and its data if `with_bytes`. `op` points into the patch, except for the array of ranges,
+ * which the caller frees with patch_op_done. ERR_MEMORY. */
 enum err patch_op(const struct patch *patch, bool with_bytes, Wire__WriteOp *op);
 void patch_op_done(Wire__WriteOp *op);
 
@@ -92,8 +92,8 @@ struct patch_cursor {
     size_t append_offset;
 };
 
-/* Fills the data of `op` with at most bytes_max bytes from the cursor on, which moves behind them;
- * nothing at the end. As patch_op; freed by patch_part_done. ERR_MEMORY. */
+/* Fills `op` with at most bytes_max bytes from the cursor (none at the end) and advances the cursor. `op` points
+ * into the patch as with patch_op; free it with patch_part_done. ERR_MEMORY. */
 enum err patch_part(const struct patch *patch, struct patch_cursor *cursor, size_t bytes_max,
                     Wire__StageOp *op);
 void patch_part_done(Wire__StageOp *op);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What programs have written and the tree does not have yet. Handed changes by ops_file.c and ops_attr.c, which also
- * say when they are published; hands on to publish_run.c.
+ * Collects local changes that the tree does not have yet. publish_run.c sends them.
  *
  *            change                publish_now
  *   (none) ---------> pending ------------------> under way --answer--> (none)
@@ -9,7 +8,7 @@
  *                        +----- answer ------- under way + pending
  *
  * Invariant 1: inode->publish exists exactly while there is something pending or under way.
- * Invariant 2: at most one patch of an inode is under way, so that they are applied in order.
+ * Invariant 2: at most one patch of an inode is under way, so that patches are applied in order.
  */
 #include "fs/mount/files/publish_internal.h"
 
@@ -26,7 +25,7 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/stale.h"
 
-/* Bytes in the patches of all inodes; above, writes are refused. */
+/* Maximum of bytes in the patches of all inodes. Writes beyond it are refused. */
 #define PATCHES_BYTES_MAX (256u * MIB)
 
 /* Appended lines of a program that keeps its log open are published after this time. */
@@ -99,7 +98,7 @@ static struct publish *publish_make(struct mount *mount, struct inode *inode)
     return publish;
 }
 
-/* Behind each change of the pending patch, also one that failed. `length`: of the file before. */
+/* Call after each change of the pending patch, even a failed one. `length`: the file's length before. */
 static enum err changed(struct publish *publish, uint64_t length, enum err err)
 {
     struct inode *inode = publish->inode;
@@ -153,7 +152,7 @@ enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t b
     return changed(publish, length, err);
 }
 
-/* Too many ranges: with the base at hand they become one. */
+/* Merges too many ranges into one, if the base data is available. */
 static enum err collapse(struct publish *publish)
 {
     if (patch_needs_base(&publish->pending.patch) && patch_needs_base(&publish->sent.patch) &&
@@ -254,13 +253,13 @@ void publish_set_atime(struct inode *inode, int64_t atime_ns)
 
 /* ---- refused changes ---- */
 
-/* What is pending is a new content: that of an empty file, or in the place of the old one. */
+/* True if the pending patch truncates the file or fills an empty one. */
 static bool is_new_content(const struct publish *publish)
 {
     return publish->pending.patch.truncate || publish_length_below(publish->inode) == 0;
 }
 
-/* All that is pending came through this open file. */
+/* True if all pending changes came through this handle. */
 static bool is_only_writer(const struct handle *handle)
 {
     const struct handle *other = NULL;
@@ -312,7 +311,7 @@ void publish_judge(struct mount *mount, struct inode *inode, const struct handle
     if (publish != NULL) {
         publish->pending.judged = (struct judged){.is = true, .version = version, .by = handle};
         publish_view_drop(publish);
-    } /* Else the change fails next. */
+    } /* Else the change that follows fails. */
 }
 
 void publish_overtake(struct inode *inode, const struct handle *handle)
@@ -368,8 +367,8 @@ void publish_closed(const struct handle *handle)
 
 /* ---- changes under a lock ----
  *
- * A session loses its locks only when it ends, and a change that was sent with it is refused then. But a change may
- * still wait here, and would go out with the next session. Its number shows the ensemble that it is too old. */
+ * A session loses its locks only when it ends, and changes sent with it are then refused. But a change that still
+ * waits here would go out with the next session. Its fence shows the ensemble that it is too old. */
 
 /* A patch is published as a whole: the oldest lock decides. */
 void publish_guard(struct inode *inode, uint64_t fence)
@@ -396,7 +395,7 @@ bool publish_is_guarded(const struct inode *inode)
     return inode->publish != NULL && inode->publish->pending.fence != 0;
 }
 
-/* The number of a session is the zxid of its first entry. */
+/* A session's id is the zxid of its first entry, so its fences are greater. */
 void publish_unguard(struct inode *inode, uint64_t session)
 {
     struct publish *publish = inode->publish;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What becomes of changes: they are sent, and their outcome is told to all who wait; or they are forgotten. Handed
- * them by publish.c; hands on to send.c.
+ * Sends or drops pending changes, and reports the outcome to their waiters.
  */
 #include "fs/mount/files/publish_internal.h"
 
@@ -18,13 +17,13 @@
 #include "fs/mount/files/send.h"
 #include "fs/mount/nodes/stale.h"
 
-/* Bytes that are sent at once. More would find no place in the client; and what waits its turn here has still all of the
- * time in which an answer has to come. */
+/* Maximum of bytes in flight. More would not fit into the client's queue, and a patch that waits here does not use
+ * up its timeout. */
 #define SENT_BYTES_MAX (16u * MIB)
 
 static void publish_start(struct publish *publish);
 
-/* Frees what is published, or dropped, and its place among all changes. */
+/* Frees a published or dropped change and subtracts its bytes from the total. */
 static void change_done(struct mount *mount, struct change *change)
 {
     mount->publishes->patch_bytes -= change->bytes;
@@ -54,7 +53,7 @@ void publish_free_if_done(struct publish *publish)
 
 /* ---- under way ---- */
 
-/* What the file holds after the patch under way, if that can be known; else NULL. */
+/* The content after the patch under way, or NULL if it cannot be derived. */
 static struct content *content_after(const struct publish *publish, const Wire__Answer *answer)
 {
     struct inode *inode = publish->inode;
@@ -65,10 +64,10 @@ static struct content *content_after(const struct publish *publish, const Wire__
     if (!patch_needs_base(&publish->sent.patch)) {
         base = NULL;
     } else if (base == NULL || answer->attr->version != inode->attr.version + 1) {
-        return NULL; /* Somebody else's change came between. */
+        return NULL; /* Another change came in between. */
     } else if (base->refs == 1 && base->len == answer->attr->data_bytes &&
                patch_length(&publish->sent.patch, base->len) == base->len) {
-        /* Nobody else reads it and it stays as long: a few bytes of a large file. */
+        /* No other reader, same length: patch in place, to avoid copying a large file. */
         patch_apply_part(&publish->sent.patch, base->len, 0, base->data, base->len);
         base->mzxid = answer->attr->mzxid;
         base->hash = 0;
@@ -104,8 +103,7 @@ static void take_success(struct publish *publish, const Wire__Answer *answer)
     mount->publishes->published(mount, inode);
 }
 
-/* The file was removed meanwhile: as on a local disk, its data lives on for those who have it
- * open. */
+/* The file was removed meanwhile. As on a local disk, programs that have it open still see its data. */
 static void take_gone(struct publish *publish)
 {
     struct inode *inode = publish->inode;
@@ -125,7 +123,7 @@ static void take_gone(struct publish *publish)
     buffer_done(&after);
 }
 
-/* Somebody tells a program what became of it. */
+/* True if a waiter reports the outcome to a program. */
 static bool is_heard(const struct publish_waiter *waiters)
 {
     while (waiters != NULL && waiters->deaf) {
@@ -134,7 +132,7 @@ static bool is_heard(const struct publish_waiter *waiters)
     return waiters != NULL;
 }
 
-/* Forgets the pending patch. `lost`: see handle.h. Returns who waits for it. */
+/* Drops the pending patch and returns its waiters. `lost`: see handle.h. */
 static struct publish_waiter *drop_pending(struct publish *publish, enum err err, enum err lost)
 {
     struct inode *inode = publish->inode;
@@ -148,12 +146,12 @@ static struct publish_waiter *drop_pending(struct publish *publish, enum err err
     return waiters;
 }
 
-/* The first bytes of an empty file are lost: what is pending would come behind a hole. So it lacks them until they are
- * written again. */
+/* The first bytes of an empty file are lost, so the pending data would follow a hole. Marks those bytes as missing
+ * until they are written again. */
 static void note_missing(struct change *pending, const struct patch *lost, enum err err)
 {
     if (lost->range_count == 0 || pending->patch.range_count == 0) {
-        return; /* Lines go to the end, wherever that is. */
+        return; /* Appends go to the end, wherever that is. */
     }
     const struct patch_range *first = &pending->patch.ranges[0];
     uint64_t start = lost->ranges[0].offset;
@@ -163,8 +161,8 @@ static void note_missing(struct change *pending, const struct patch *lost, enum 
     }
 }
 
-/* What was written on top of a new content that is lost would end up in the old one: it is lost too. Returns who waits
- * for that. */
+/* If publishing new content fails, drops later writes too: their offsets refer to the lost content. Returns their
+ * waiters. */
 static struct publish_waiter *drop_what_is_on_top(struct publish *publish, enum err err)
 {
     const struct patch *lost = &publish->sent.patch;
@@ -267,7 +265,7 @@ static void publish_answered(void *arg, enum err err, const Wire__Answer *answer
     struct publish *publish = arg;
     struct mount *mount = publish->mount;
     Wire__Answer last;
-    if (answer != NULL && answer->n_parts > 0) { /* It went with rights, which come first. */
+    if (answer != NULL && answer->n_parts > 0) { /* Sent with rights; the write is the last part. */
         last = *answer;
         last.attr = answer->parts[answer->n_parts - 1]->attr;
         answer = &last;
@@ -301,7 +299,7 @@ static enum err publish_send(struct publish *publish)
         .fence = &publish->sent.fence,
         .caller = publish->sent.caller,
         .author = &publish->sent.author,
-        /* Nobody to tell of a failure: go on trying as long as the session lives. */
+        /* If no program would hear of a failure, retry as long as the session lives. */
         .timeout_ms = is_heard(publish->sent.waiters) ? mount_call_timeout_ms(mount) : 0,
         .done = publish_answered,
         .progress = publish_progressed,
@@ -319,7 +317,7 @@ static void leave_held(struct publish *publish)
     }
 }
 
-/* In the order in which they were begun: a lock may go behind the last. */
+/* Sends queued patches in the order in which they were started, because an unlock may follow the last. */
 static void send_held(struct mount *mount)
 {
     struct publishes *publishes = mount->publishes;
@@ -327,7 +325,7 @@ static void send_held(struct mount *mount)
         struct publish *publish = publishes->held;
         uint64_t bytes = patch_bytes(&publish->sent.patch);
         if (bytes > 2 * FILE_BYTES_MAX) {
-            bytes = 2 * FILE_BYTES_MAX; /* The rest comes behind (send.c). */
+            bytes = 2 * FILE_BYTES_MAX; /* send.c sends the rest later. */
         }
         if (publishes->sent_bytes > 0 && publishes->sent_bytes + bytes > SENT_BYTES_MAX) {
             return;
@@ -399,7 +397,7 @@ bool publish_await(struct inode *inode, struct publish_waiter *waiter)
     return true;
 }
 
-/* Out of the list, if it is in it; LL_DELETE cannot bear an empty list. */
+/* Removes the waiter if it is in the list. LL_DELETE crashes on an empty list. */
 static void waiter_remove(struct publish_waiter **list, const struct publish_waiter *waiter)
 {
     for (struct publish_waiter **at = list; *at != NULL; at = &(*at)->next) {
@@ -468,7 +466,7 @@ static void on_append_timer(void *arg)
         if (!patch_is_append_only(&publish->pending.patch)) {
             publish->append_due_ms = 0;
         } else if (publish->append_due_ms <= uv_now(mount->loop)) {
-            publish->pending.judged.is_whole = true; /* Lines are. */
+            publish->pending.judged.is_whole = true; /* Appends are always complete. */
             (void)publish_now(publish->inode, NULL);
         } else {
             more = true;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What programs of this host see of a file with unpublished changes: the committed data, the patch under
- * way and the pending one on top. Asked by the ops and by inode.c.
+ * Builds the local view of a file with unpublished changes: the committed data, then the patch under way, then the
+ * pending patch.
  *
- * Changes on condition of a version may still fail because somebody else was faster. So until they are
- * committed, only the open file through which they were made shows them.
+ * A conditional change may still lose against a faster writer. So until it is committed, only the open file that
+ * made it shows it.
  */
 #include <string.h>
 
@@ -13,7 +13,7 @@
 #include "common/clock.h"
 #include "fs/mount/files/handle.h"
 
-/* A program that replaces the content of a file needs less time for that. */
+/* A program that replaces the content of a file finishes within this time. */
 #define REPLACING_NS 500000000u
 
 static const struct patch nothing;
@@ -133,7 +133,7 @@ struct content *publish_content_for(struct inode *inode, const struct handle *vi
     }
     struct layers layers = layers_of(publish, viewer);
     if (publish->sent.judged.is || publish->pending.judged.is) {
-        return make_content(publish, &layers); /* Not all see the same. */
+        return make_content(publish, &layers); /* Not cached: it depends on the viewer. */
     }
     if (publish->view_of != inode->content_number) {
         publish_view_drop(publish);

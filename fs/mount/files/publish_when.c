@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rule of docs/filesystem.md, "When a file is published". Asked by ops_file.c at each FLUSH.
+ * The rule of docs/filesystem.md, "When a file is published".
  */
 #include "fs/mount/files/publish_when.h"
 

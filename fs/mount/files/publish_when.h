@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * When a FLUSH publishes. Pure.
+ * Decides whether a FLUSH publishes. Pure.
  *
- * The kernel sends a FLUSH for each close of each copy of a descriptor. Shells close a copy before
- * anything was written, `{ cat a; cat b; } > f` closes one behind each cat: publishing at each of
- * them would show half files. What was opened is whole when the process that opened it closes it
- * and nobody else who wrote through it still runs. A program that starts another with the file as its
- * output may close it first: then it is whole when the last copy is closed.
+ * The kernel sends a FLUSH for each close of each copy of a descriptor. Shells close a copy before anything is
+ * written, and `{ cat a; cat b; } > f` closes one after each cat, so publishing every time would show half files. A
+ * file is complete when its opener closes it and no other writer of the descriptor still runs. A program that passes
+ * the file to a child as output may close it first; then it is complete when the last copy is closed.
  */
 #ifndef QUORUMFS_PUBLISH_WHEN_H
 #define QUORUMFS_PUBLISH_WHEN_H
@@ -15,11 +14,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* What is known about one FLUSH of one open file. */
+/* The facts about one FLUSH of one open file. */
 struct publish_question {
-    bool written;         /* the open file has unpublished writes; the O_TRUNC of its open alone is
-                             none */
-    bool closed;          /* there is something unpublished, and nobody has it open any more */
+    bool written;         /* has unpublished writes; O_TRUNC alone does not count */
+    bool closed;          /* has unpublished changes, and the last copy is closed */
     int32_t flusher;      /* tgid; 0: unknown (another pid namespace) */
     int32_t opener;       /* tgid; 0: unknown */
     bool opener_gone;     /* has exited */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Told by publish.c of each change of a patch, refused or accepted; asked before the patch is sent.
+ * Tracks the missing range of a patch as writes are refused or accepted.
  */
 #include "fs/mount/files/refused.h"
 

@@ -2,11 +2,11 @@
  *
  * Remembers which part of a new content was refused (file too big, quota, no leader, ...). Pure.
  *
- * A program that replaces the content of a file, and cannot write all of it, must not destroy the old
- * content on all hosts. So the new one is not published while such a part is missing. The program can
- * write that part after all, or shorten the file so that it is no longer part of it.
+ * A program that replaces a file's content and cannot write all of it must not destroy the old content on all hosts.
+ * So the new content is not published while a part is missing. The program can write that part again or truncate it
+ * away.
  *
- * A zeroed struct refused: nothing is missing.
+ * A zeroed struct refused means that nothing is missing.
  */
 #ifndef QUORUMFS_REFUSED_H
 #define QUORUMFS_REFUSED_H
@@ -18,16 +18,16 @@
 struct refused {
     enum err err; /* why; ERR_OK: nothing is missing */
     uint64_t offset;
-    uint64_t bytes; /* missing from there on; 0: a length was refused, and no data */
+    uint64_t bytes; /* missing from `offset` on; 0: only a length was refused */
 };
 
-/* A write was refused. Of several ones, all between the first and the last byte counts as missing. */
+/* Records a refused write. After several, everything from the first to the last refused byte counts as missing. */
 void refused_write(struct refused *refused, uint64_t offset, uint64_t bytes, enum err err);
 
-/* A change of the length was refused. Programs may do without: any later change makes up for it. */
+/* Records a refused change of length. Any later change clears it, because programs may carry on without it. */
 void refused_length(struct refused *refused, enum err err);
 
-/* These changes were accepted. */
+/* These record accepted changes. */
 void refused_is_written(struct refused *refused, uint64_t offset, uint64_t bytes);
 void refused_is_truncated(struct refused *refused, uint64_t length);
 

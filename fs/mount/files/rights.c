@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Set by ops_attr.c and ops_xattr.c; kept with the change that publish_run.c sends.
+ * Decides whether a change of owner, group or mode may wait, and keeps it with the pending content.
  */
 #include "fs/mount/files/rights.h"
 
@@ -17,7 +17,7 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish_internal.h"
 
-/* The rights that the node has when these are committed, as far as this host knows. */
+/* The rights that the node will have once `rights` are committed, as far as this host knows. */
 static struct rights merge(const struct rights *rights, const Wire__Attr *attr)
 {
     unsigned newer = rights->known.none_set ? attr->rights_set : 0;
@@ -29,7 +29,7 @@ static struct rights merge(const struct rights *rights, const Wire__Attr *attr)
                            .gid = (newer & RIGHTS_SET_GID) != 0 ? attr->gid : rights->gid};
 }
 
-/* They would still change something. */
+/* True if the deferred rights would still change something. */
 static bool are_waiting(const struct rights *rights, const Wire__Attr *attr)
 {
     if (!rights->are_set || (rights->are_ahead && rights->aversion != attr->aversion)) {
@@ -39,7 +39,7 @@ static bool are_waiting(const struct rights *rights, const Wire__Attr *attr)
     return merged.mode != attr->mode || merged.uid != attr->uid || merged.gid != attr->gid;
 }
 
-/* NULL: those of the node. */
+/* The newest deferred rights; NULL if the node's own apply. */
 static struct rights *find(const struct inode *inode)
 {
     struct publish *publish = inode->publish;
@@ -100,7 +100,7 @@ bool rights_take_acl(struct rights *rights, const void *acl, size_t len)
         return false;
     }
     memcpy(&header, acl, sizeof header);
-    /* The entries are sorted by their tags, so the mask comes behind the group and replaces it. */
+    /* The entries are sorted by tag, so the mask comes after the group and replaces it. */
     for (size_t at = sizeof header; at + sizeof entry <= len; at += sizeof entry) {
         memcpy(&entry, (const char *)acl + at, sizeof entry);
         unsigned tag = le16toh(entry.e_tag);
@@ -116,10 +116,10 @@ bool rights_take_acl(struct rights *rights, const void *acl, size_t len)
            tags == (ACL_USER_OBJ | ACL_GROUP_OBJ | ACL_OTHER);
 }
 
-/* ---- which may wait ---- */
+/* ---- which changes may wait ---- */
 
-/* This process has made the file, and nobody else has it open. For whoever comes by path, other hosts are to see the
- * change at once: the file may stay open for long. */
+/* True if this process created the file and has its only handle. Changes by other processes must reach other hosts
+ * at once, because the file may stay open for long. */
 static bool is_maker(const struct inode *inode, pid_t tid)
 {
     const struct handle *handle = inode->handles;
@@ -128,7 +128,7 @@ static bool is_maker(const struct inode *inode, pid_t tid)
            (handle->opener.tgid == tid || handle->opener.tgid == process_tgid(tid));
 }
 
-/* Nobody has ever seen content in it, and this host is told if others change it. */
+/* True if the file has never had content, and this host is notified of changes to it. */
 static bool is_new(const struct mount *mount, const struct inode *inode)
 {
     const Wire__Attr *attr = &inode->attr;
@@ -137,7 +137,7 @@ static bool is_new(const struct mount *mount, const struct inode *inode)
            !mount->events_missing;
 }
 
-/* There is a content, which will be published if no host refuses it. */
+/* True if a content is pending and will be published unless a host refuses it. */
 static bool has_content(const struct publish *publish)
 {
     return publish != NULL && !publish->under_way && publish->unnamed == NULL &&
@@ -145,8 +145,8 @@ static bool has_content(const struct publish *publish)
            publish->pending.refused.err == ERR_OK;
 }
 
-/* Whoever may do something with the file now may do it with these rights, too. A new group moves people between the
- * classes of a mode, so that only the owner may have had any. */
+/* True if `rights` take no permission from anybody. A new group moves users between the classes of the mode, so it
+ * is allowed only if group and others had no permissions. */
 static bool take_nothing(const struct rights *rights, const Wire__Attr *attr)
 {
     bool is_private = (attr->mode & (S_IRWXG | S_IRWXO)) == 0;
@@ -157,13 +157,13 @@ static bool take_nothing(const struct rights *rights, const Wire__Attr *attr)
            (rights->gid == attr->gid || is_private);
 }
 
-/* These bits are rights of the program in the file, and each write takes them away. */
+/* True if setuid or setgid is involved. These bits give privileges, and each write clears them. */
 static bool gives_privilege(const struct rights *rights, const Wire__Attr *attr)
 {
     return ((rights->mode | attr->mode) & (S_ISUID | S_ISGID)) != 0;
 }
 
-/* Else the replica judges, and may refuse them. */
+/* The replica checks the permissions of an untrusted client, and may refuse the change. */
 static bool is_trusted(const struct mount *mount)
 {
     struct client_status status;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Owner, group and mode of a new file that is still being written: they are part of the change that is published, so
- * one log entry has the content and who may read it, or neither.
+ * Defers changes to the "rights" (owner, group and mode) of a new file that is still being written. They are
+ * published in the same log entry as the content, so both take effect or neither.
  *
- * Until then other hosts judge by what the file was made with. So only rights may wait that take nothing from anybody:
- * whoever can open the file elsewhere could do so with the new ones, too.
+ * Until then other hosts check access against the rights that the file was created with. So a change may wait only
+ * if it takes no permission away: anybody who can open the file elsewhere could also do so with the new rights.
  */
 #ifndef QUORUMFS_RIGHTS_H
 #define QUORUMFS_RIGHTS_H
@@ -21,8 +21,8 @@ struct publish;
 
 struct rights {
     bool are_set;
-    bool are_ahead;    /* sent before the content, which goes without them */
-    uint32_t aversion; /* of the node at that moment: with another one they are committed */
+    bool are_ahead;    /* sent separately, before the content */
+    uint32_t aversion; /* the node's when they were sent; any other: committed */
     uint32_t mode;     /* 07777 */
     uint32_t uid;
     uint32_t gid;
@@ -31,42 +31,43 @@ struct rights {
         uint32_t uid;
         uint32_t gid;
         bool none_set; /* as in wire.proto */
-    } known;           /* of the node when they were set: what others have changed since is newer */
+    } known;           /* the node's when they were set; later changes by others win */
 };
 
-/* The operation that sets them, where nobody else has. */
+/* The operation that sets the rights, except for fields that others have set meanwhile. */
 struct rights_op {
     Wire__SetattrOp setattr;
     Wire__Rights known;
 };
 
-/* As this host shows them. */
+/* The rights as this host shows them. */
 struct rights rights_of(const struct inode *inode);
 
 #define ACL_OF_USERS "system.posix_acl_access"
 
-/* The mode becomes that of an ACL for users (acl(5)), as setxattr(2) has it. False: the ACL says more than a mode. */
+/* Sets the mode from an access ACL (acl(5)), as setxattr(2) does. False: a mode cannot express the ACL. */
 bool rights_take_acl(struct rights *rights, const void *acl, size_t len);
 
-/* This thread sets them, and the kernel has let it. True: they go with the next publish. False: they may not wait. */
+/* Tries to defer a change of rights by this thread, which the kernel has permitted. True: it goes with the next
+ * publish. False: it may not wait. */
 bool rights_wait(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted);
 
-/* Some are not committed yet. Whatever else changes owner, mode or an ACL has to come behind them. */
+/* True if deferred rights are not committed yet. Any other change of owner, mode or ACL must come after them. */
 bool rights_are_waiting(const struct inode *inode);
 
-/* Those that are waiting are about to be sent ahead of the content, which goes without them then. */
+/* Builds the operation that sends the deferred rights before the content, which then goes without them. */
 void rights_go_ahead(struct inode *inode, Wire__Address *at, struct rights_op *out);
 
-/* They could not go ahead. */
+/* Undoes rights_go_ahead after the operation failed. */
 void rights_stay_behind(struct inode *inode);
 
 /* `out` points into itself, and to the address. */
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out);
 
-/* Before something is sent: `are_set` of what is under way tells whether its rights are still the newest. */
+/* Call before sending. Clears `are_set` of the change under way if its rights are outdated. */
 void rights_check(struct publish *publish);
 
-/* The file has been removed: those that wait are now its own. */
+/* Call when the file has been removed. Applies the deferred rights to the local inode. */
 void rights_settle(struct inode *inode);
 
 #endif

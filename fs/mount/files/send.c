@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends patches for publish.c. A large one goes as parts, some of them in flight at once, then as
- * one entry that names their stage. A stage that fails is dropped by one more entry, or goes with
- * the session.
+ * Sends patches. A large patch goes as parts, several in flight at once, then as one entry that names their stage. A
+ * failed stage is dropped by one more entry, or at the end of the session.
  */
 #include "fs/mount/files/send.h"
 #include "fs/mount/base/process.h"
@@ -47,8 +46,8 @@ struct pair {
     Wire__MultiOp multi;
 };
 
-/* The rights come first: so nobody is ever told of the content together with the old ones. Those that another host has
- * set meanwhile are newer and stay. */
+/* The rights come first, so no event shows the new content with the old rights. Rights that another host has set
+ * meanwhile are newer and stay. */
 static void put_rights_before(const struct rights *rights, Wire__Op *op, struct pair *out)
 {
     *out = (struct pair){
@@ -63,7 +62,7 @@ static void put_rights_before(const struct rights *rights, Wire__Op *op, struct 
     op->multi = &out->multi;
 }
 
-/* The entry that changes the data, or makes the file with it; with a stage its parts are the ranges. */
+/* Sends the entry that changes the data or creates the file. With a stage, the staged parts supply the bytes. */
 static enum err send_write(struct mount *mount, const struct sending *sending,
                            const struct staging *staging, client_answer_fn *done, void *arg)
 {
@@ -109,7 +108,7 @@ static void dropped(void *arg, enum err err, const Wire__Answer *answer)
 
 static void stage_drop(const struct staging *staging)
 {
-    /* What cannot be sent now goes with the session. */
+    /* If this call fails, the end of the session drops the stage. */
     (void)call(staging->mount, REQUEST_STAGE(staging->stage, .drop = true),
                staging->sending.timeout_ms, dropped, NULL);
 }
@@ -146,7 +145,7 @@ static void part_answered(void *arg, enum err err, const Wire__Answer *answer)
     stage_go_on(staging);
 }
 
-/* False: there is no more. */
+/* False: no part is left, or sending failed. */
 static bool send_part(struct staging *staging)
 {
     Wire__Request *request = REQUEST_STAGE(staging->stage, .part = staging->parts);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * From a patch to the log: as one entry, or, above FILE_BYTES_MAX bytes, as parts that nobody sees
- * and one entry that makes them the content (wire.proto, StageOp).
+ * Sends a patch to the log. Up to FILE_BYTES_MAX bytes go as one entry. A larger patch goes as invisible parts (a
+ * "stage") and a final entry that makes them the content (wire.proto, StageOp).
  */
 #ifndef QUORUMFS_SEND_H
 #define QUORUMFS_SEND_H
@@ -19,23 +19,23 @@
 struct sending {
     uint64_t ino;
     const Wire__CreateOp
-        *create; /* not NULL: the entry makes the file, without an ino; stays until `done` */
-    const struct patch *patch;   /* stays as it is until `done` */
-    const struct rights *rights; /* if they are set when the entry goes, it gives the file these */
+        *create;               /* not NULL: creates the file, `ino` is unused; valid until `done` */
+    const struct patch *patch; /* stays as it is until `done` */
+    const struct rights *rights; /* applied too, if set when the entry is sent */
     bool if_version;             /* BAD_VERSION unless the data has this version */
     uint32_t version;
-    const uint64_t *fence; /* Request.fence, looked at when the entry goes that changes the data */
-    struct caller *caller; /* who makes the change, or NULL; stays until `done` */
-    const struct author *author; /* the same */
+    const uint64_t *fence;       /* Request.fence; read when the final entry is sent */
+    struct caller *caller;       /* the writer, or NULL; valid until `done` */
+    const struct author *author; /* likewise */
     uint32_t timeout_ms;         /* of each call; 0: none */
-    /* Once, from the loop, never from within send_patch; answer as client_answer_fn. */
+    /* Called once, from the loop, never from within send_patch; `answer` as in client_answer_fn. */
     void (*done)(void *arg, enum err err, const Wire__Answer *answer);
-    /* A part has arrived. */
+    /* Called when a part has arrived. */
     void (*progress)(void *arg);
     void *arg;
 };
 
-/* ERR_OK: `done` will come (also through client_close). Others of client_call: it will not. */
+/* ERR_OK: `done` will be called, possibly by client_close. After an error (those of client_call) it will not. */
 enum err send_patch(struct mount *mount, const struct sending *sending);
 
 #endif

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by all operations that answer with attributes, and by replay_event.c. What is not published yet comes from
- * publish.c.
+ * Combines committed attributes, unpublished changes and mount options into a struct stat.
  */
 #include "fs/mount/files/shown.h"
 
@@ -11,8 +10,8 @@
 
 #define NS_PER_S 1000000000
 
-/* st_blksize. gdbm makes its pages as large, and an empty database has four, which must fit into a file of 1 MiB.
- * Smaller ones cost requests: Python writes text in such pieces. cp(1) takes 128 KiB at least. */
+/* st_blksize. gdbm uses it as its page size, and the four pages of an empty database must fit into a file of 1 MiB.
+ * A smaller value costs requests, because Python writes text in pieces of this size. cp(1) uses at least 128 KiB. */
 #define BLOCK_BYTES (16 * 1024)
 
 static struct timespec timespec_of(int64_t ns)
@@ -25,8 +24,8 @@ static struct timespec timespec_of(int64_t ns)
     return time;
 }
 
-/* Permission bits. What is no directory by its kind may lack the right to enter, and the data of a
- * directory is no program. */
+/* Permission bits. A plain node shown as a directory gets search permission where it has read permission. The data
+ * file of a directory is never executable. */
 static mode_t mode_of(const Wire__Attr *attr, const struct rights *rights, enum face face)
 {
     mode_t mode = rights->mode & 07777u;
@@ -88,5 +87,5 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     out->st_blocks = (blkcnt_t)((kinode->version.bytes + 511) / 512);
     out->st_mtim = timespec_of(kinode->version.mtime_ns);
     out->st_ctim = timespec_of(kinode->version.ctime_ns);
-    return 0.0; /* Each read asks, and so finds out when the version can grow. */
+    return 0.0; /* Each read then asks, which detects when the version can grow. */
 }

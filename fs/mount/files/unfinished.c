@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells the tree that a new file stays empty for now. No program waits for that entry, and its failure harms nobody: readers
- * give up by themselves.
+ * Tells the tree that a new file stays empty for now. No program waits for that entry, and its failure is harmless
+ * because readers time out.
  */
 #include "fs/mount/files/unfinished.h"
 
@@ -13,11 +13,11 @@
 #define FINISH_MS 1000u
 #define TICK_MS   100u
 
-/* The host that made an older file has died, or cannot reach the ensemble. This allows for clocks that differ. */
+/* After this time the creating host is taken to be dead or cut off. Allows for clock skew. */
 #define ABANDONED_NS INT64_C(10000000000)
 
-/* Programs make files that belong together one after the other, as a certificate and its key. On a local disk nobody gets
- * between them. */
+/* Programs create related files in quick succession, such as a certificate and its key. On a local disk readers do
+ * not get in between. */
 #define COMPANIONS_NS INT64_C(30000000)
 
 static void finished(void *arg, enum err err, const Wire__Answer *answer)
@@ -84,7 +84,7 @@ void unfinished_closed(struct mount *mount, struct handle *handle)
     }
 }
 
-/* Another host has just written the first content, under this name. */
+/* True if another host has just written the first content, under this name. */
 static bool is_just_finished(const struct inode *inode)
 {
     const Wire__Attr *attr = &inode->attr;

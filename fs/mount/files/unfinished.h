@@ -2,9 +2,9 @@
  *
  * New files whose first content is still being written (docs/filesystem.md, "New files").
  *
- * A program that makes a file by open(2) takes its name at once, and writes afterwards. The tree marks such a file as
- * unfinished, and readers on other hosts wait for it. The first publish ends that. If there is none, the mount that made the
- * file finishes it: when the program locks or closes it, and after a second at the latest.
+ * open(2) creates the name at once, and the program writes afterwards. The tree marks such a file as unfinished, and
+ * readers on other hosts wait for it. The first publish clears the mark. Without a publish, the creating mount
+ * clears it when the program locks or closes the file, or after a second at the latest.
  */
 #ifndef QUORUMFS_UNFINISHED_H
 #define QUORUMFS_UNFINISHED_H
@@ -13,9 +13,9 @@
 
 #include "fs/mount/files/handle.h"
 
-/* The open of this handle has made the file. */
+/* Call when the open of this handle has created the file. */
 void unfinished_made(struct mount *mount, struct handle *handle);
-/* The program asks for a lock through it, or has closed it. */
+/* Call when the program requests a lock through the handle, or has closed it. */
 void unfinished_locked(struct mount *mount, struct handle *handle);
 void unfinished_closed(struct mount *mount, struct handle *handle);
 

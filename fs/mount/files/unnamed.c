@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Made by ops_unnamed.c. Hangs on the unpublished changes of the inode (publish_internal.h), which exist as long as
- * the file has no name: they begin with a truncation. publish_run.c sends them, and tells what became of it.
+ * Keeps the state of an O_TMPFILE file with the inode's unpublished changes (publish_internal.h). Those begin with a
+ * truncation, so they exist as long as the file has no name.
  */
 #include "fs/mount/files/unnamed.h"
 
@@ -63,7 +63,7 @@ enum err unnamed_new(struct mount *mount, const Wire__Attr *attr, struct inode *
     return err;
 }
 
-/* The place of an attribute; xattr_count if there is none of this name. */
+/* The index of the attribute with this name; xattr_count if there is none. */
 static size_t place_of(const struct unnamed *unnamed, const char *name)
 {
     size_t at = 0;
@@ -119,11 +119,11 @@ enum err unnamed_became(struct publish *publish, const Wire__Answer *answer)
     }
     unnamed_free(publish->unnamed);
     publish->unnamed = NULL;
-    publish->wanted = true; /* What was written meanwhile. */
+    publish->wanted = true; /* Publish writes made meanwhile. */
     return ERR_OK;
 }
 
-/* The patch that was sent, with the one on top of it. */
+/* Merges the sent patch into `on_top`. */
 static enum err put_together(const struct publish *publish, struct patch *on_top)
 {
     struct buffer below = {0};
@@ -216,7 +216,7 @@ enum err unnamed_set_xattr(const struct inode *inode, const char *name, const vo
     struct unnamed *unnamed = inode->publish->unnamed;
     size_t at = place_of(unnamed, name);
     if (unnamed->is_being_named) {
-        return ERR_BUSY; /* They are on their way. */
+        return ERR_BUSY; /* The attributes are being sent. */
     }
     bool is_there = at < unnamed->xattr_count;
     if (value == NULL && !is_there) {

@@ -3,11 +3,11 @@
  * Fixes, extends and ends the versions of kinodes.
  *
  * Invariant 1: a kinode has a version exactly while it has readers, and then it has no writers.
- * Invariant 2: the handover has length and hash of each version, so that the next program can tell whether the file
- * still begins with it.
- * Invariant 3: the kernel may cache the attributes of a version only when it surely has its length. It ignores attributes
- * that an invalidation overtakes, and then reads with the length that it had. Attributes that are not cached need no
- * invalidation. The kernel has the length when a reader has asked for it, and then comes again or closes the file.
+ * Invariant 2: the handover has the length and hash of each version, so that the next mount process can tell whether
+ * the file still begins with it.
+ * Invariant 3: the kernel may cache the attributes of a version only once it surely has the version's length. It
+ * ignores attributes that an invalidation overtakes, and then reads with its old length. Uncached attributes need no
+ * invalidation. The kernel has the length once a reader has asked for it and then asks again or closes the file.
  */
 #include "fs/mount/files/version.h"
 
@@ -223,7 +223,7 @@ void version_check(struct mount *mount, struct inode *inode, struct kinode *kino
     }
     struct content *newest = publish_content(inode);
     if (newest == NULL) {
-        return; /* The next look tries again. */
+        return; /* The next check tries again. */
     }
     if (continues(mount, kinode, newest)) {
         take_newest(mount, inode, kinode, newest, false /* is_other */);

@@ -2,11 +2,12 @@
  *
  * The versions that readers keep (docs/filesystem.md, "Reading").
  *
- * The first reader of a kinode fixes its content, and it stays until the last reader has left. A version only grows,
- * if the file has become a longer one with the same beginning: then `tail -f` goes on, and nobody sees a mixture.
+ * The first reader of a kinode fixes its content, which stays until the last reader has left. A version can only
+ * grow, and does so when the file gets longer with the same beginning. So `tail -f` goes on, and no reader sees a
+ * mixture.
  *
- * Open files that write or have asked for a lock follow the file instead: they see every change. So does `tail -f` once it
- * has read all of a version that has ended.
+ * Open files that write or have requested a lock follow the file instead: they see every change. So does `tail -f`
+ * once it has read all of a version that has ended.
  */
 #ifndef QUORUMFS_FILES_VERSION_H
 #define QUORUMFS_FILES_VERSION_H
@@ -17,12 +18,13 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/kinode.h"
 
-/* Counts a new open file at its kinode. A reader joins the version of the kinode or begins one, for which the committed
- * content must be there. It does not see new content that was begun after `began_ns` (CLOCK_MONOTONIC), nor a file that
- * was only emptied. A reader follows the file if a writer has the kinode open. ERR_MEMORY. */
+/* Registers a new open file with its kinode. A reader joins the kinode's version or begins one, which needs the
+ * committed content to be loaded. It sees neither a new content begun after `began_ns` (CLOCK_MONOTONIC) nor a file
+ * that was only emptied. A reader follows the file if a writer has the kinode open. ERR_MEMORY. */
 enum err version_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
                       uint64_t began_ns);
-/* The same for an open file of an earlier program. Its version has no content until version_check finds it. */
+/* The same for an open file inherited from the previous mount process. Its version has no content until
+ * version_check finds it. */
 void version_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode);
 void version_close(struct mount *mount, struct handle *handle);
 
@@ -33,21 +35,21 @@ void version_end(struct mount *mount, struct inode *inode, struct kinode *kinode
 
 /* True if the content of the file could continue the version, so that version_check is worth fetching it. */
 bool version_may_grow(const struct inode *inode, const struct kinode *kinode);
-/* Compares an unchecked version with the file, of which the committed content must be there. If the version grows, the
+/* Compares an unchecked version with the file, whose committed content must be loaded. If the version grows, the
  * kernel is told to drop its pages. */
 void version_check(struct mount *mount, struct inode *inode, struct kinode *kinode);
-/* The version becomes the content of the file, whatever that is. The committed content must be there. */
+/* Replaces the version by the current content of the file. The committed content must be loaded. */
 void version_replace(struct mount *mount, struct inode *inode, struct kinode *kinode);
 /* True while the version has more bytes than it may show, as the kernel has not dropped its pages yet. */
 bool version_is_growing(const struct mount *mount, struct kinode *kinode);
 
-/* This thread asks for the attributes of the kinode, through this open file or none (NULL). */
+/* Records a GETATTR of the kinode by this thread, through `handle` or without one (NULL). */
 void version_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
                           pid_t tid);
 
-/* This thread looks up the name of the file. nginx with open_file_cache keeps a file open with O_NONBLOCK, and takes its
- * length from stat(2) of the name. Such a program follows the file from now on, unless readers without O_NONBLOCK share
- * its version. True: the kernel is told to drop the pages. */
+/* Records a lookup of the file by this thread. nginx with open_file_cache keeps a file open with O_NONBLOCK, and
+ * takes its length from stat(2) of the name. Such a program follows the file from now on, unless readers without
+ * O_NONBLOCK share its version. True: the kernel is told to drop the pages. */
 bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid);
 
 /* True if a program reads a version that the next mount program could not find in the tree. */

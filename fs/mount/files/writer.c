@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by ops_file.c, ops_open.c and ops_attr.c; asks condition.c and tells publish.c.
+ * Applies version conditions (condition.c) to the changes of a file.
  */
 #include "fs/mount/files/writer.h"
 
@@ -9,12 +9,12 @@
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/publish.h"
 
-/* The data will never have the version that was looked at. So it is for good: what comes next through this open
- * file belongs to the same change. */
+/* Fails a conditional change, because the data will never have the expected version. The failure is permanent: later
+ * writes through this handle belong to the same change. */
 static enum err lose(struct handle *handle)
 {
     if (handle != NULL) {
-        /* What it has begun, at most to empty the file, is now the change of those others. */
+        /* If other writers have pending changes, this handle's truncation, if any, now counts as theirs. */
         bool is_of_others = publish_is_of_others(handle->inode, handle);
         handle->lost = ERR_BAD_VERSION;
         handle->judged = false;
