@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by the ops before anything is done through an open file; told by life.c, and by a timer of its
- * own at the end of the lease. Hands on to lock.c and lifetime.c, which know what there was, and to
- * task.c, which knows who waits.
+ * Marks handles dead when the lease or the session ends. A timer fires at the end of the lease.
  *
- * Invariant: tasks are taken away from a dead handle by the timer alone. Whoever finds a handle dead may
- * be in the midst of a list of those who wait.
+ * Invariant: only the timer fails the tasks of a dead handle, because the code that finds the handle dead may be
+ * iterating over a list of waiting tasks.
  */
 #include "fs/mount/locks/lease.h"
 
@@ -53,7 +51,7 @@ bool lease_is_needed(const struct mount *mount)
     return is_something_held(mount) || mount->lifetimes->any;
 }
 
-/* The clock of the lease goes on while the machine sleeps; that of the loop does not. */
+/* Uses a timerfd, because the lease's clock keeps running during suspend and the loop's clock does not. */
 static void timer_set(struct mount *mount, uint64_t at_ms)
 {
     const struct itimerspec at = {.it_value = {.tv_sec = (time_t)(at_ms / MS_PER_S),
@@ -78,7 +76,7 @@ static void kill_handle(struct mount *mount, struct handle *handle)
     }
     /* The kernel must not answer reads through it from its cache. */
     order_inode(mount, handle->nodeid, false /* attr_only */);
-    /* If the session lives after all, nothing stays behind. */
+    /* Release its locks and its node, in case the session is still alive. */
     owner_release_handle(handle);
     lifetime_closed(mount, handle);
 }
@@ -107,7 +105,7 @@ bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid)
             continue;
         }
         tgid = tgid == 0 ? process_tgid(tid) : tgid;
-        /* Of one that only reads, the thread alone is known. */
+        /* For a read-only handle only the opening thread is known. */
         if (tgid != 0 && (handle->opener.tgid == tgid || handle->opener_tid == tid)) {
             if (!handle->dead) {
                 return false;
@@ -124,7 +122,7 @@ void lease_refused(struct mount *mount, const struct inode *inode, uint64_t fenc
     struct handle *handle = NULL;
     client_status(mount->client, &status);
     if (fence <= status.session) {
-        return; /* Those with locks of an earlier session have died with it. */
+        return; /* Handles with locks of an earlier session died with that session. */
     }
     DL_FOREACH2(inode->handles, handle, next)
     {
@@ -159,7 +157,7 @@ void lease_watch(struct mount *mount)
 {
     struct client_status status;
     if (mount->lease->watched) {
-        return; /* A lease that has been renewed meanwhile is seen by the timer. */
+        return; /* The timer will notice a renewed lease. */
     }
     client_status(mount->client, &status);
     if (status.lease_valid) {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What open files have of the session of the mount: locks that were taken through them, and the node
- * that lives as long as they are open.
+ * Protects open files that depend on the mount's session: through a lock taken with them, or a node that lives as
+ * long as they are open.
  *
- * When the lease of the session has ended since, others may have the lock or the name. Such a
- * descriptor is dead: whatever is asked of it answers EIO, for good, and so do the calls that wait
- * then, though nobody can be asked what became of them. A file that is opened anew works as usual, and
- * so does one through which a lock was only asked for: that wait goes on as long as the session.
+ * Once the session's lease has expired, others may have the lock or the name. Such a descriptor is then "dead":
+ * every call on it fails with EIO, permanently. So do calls that are waiting then, although their outcome is
+ * unknown. A newly opened file works as usual. So does one that only waits for a lock: that wait lasts as long as
+ * the session.
  */
 #ifndef QUORUMFS_LEASE_H
 #define QUORUMFS_LEASE_H
@@ -16,42 +16,41 @@
 #include "fs/mount/base/mount.h"
 #include "fs/mount/files/handle.h"
 
-/* Programs may have something of the session: locks, or nodes that go with it. */
+/* True if programs may hold locks or ephemeral nodes of the session. */
 bool lease_is_needed(const struct mount *mount);
 
-/* A handle has got something of the session. */
+/* Starts watching for the end of the lease. Call when a handle gets a lock or a node. */
 void lease_watch(struct mount *mount);
 
-/* Checked at each use. When a handle dies, what was written through it and is not on its way is
- * dropped. */
+/* True if the handle is dead; call at each use. When a handle dies, its unsent writes are dropped. */
 bool lease_is_dead(struct mount *mount, struct handle *handle);
 
-/* The process of this thread has opened the file, and all that it had of the session there is lost. Checked where it
- * changes the file by path. */
+/* True if this thread's process has the file open and has lost every lock or node that it held there. Call before a
+ * change by path. */
 bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid);
 
-/* The ensemble has refused a change of the inode that was made under this lock. If it is one of this session, the
- * session has none there any more: open files with locks on the inode die. */
+/* Call when the ensemble refuses a change of the inode made under this lock. If the lock was this session's, the
+ * session has no locks left on the inode, and the open files that held any die. */
 void lease_refused(struct mount *mount, const struct inode *inode, uint64_t fence);
 
-/* Pages of this inode in the kernel could be read through a dead file, without asking us. */
+/* True if a dead handle could read cached pages of this inode without a request to the mount. */
 bool lease_spoils_pages(const struct inode *inode);
 
-/* A replica answers again: there may be another lease. */
+/* Call when a replica answers again, as the lease may have been renewed. */
 void lease_attached(struct mount *mount);
 
-/* The session is gone, and with it all that it held. */
+/* Call when the session has ended, and with it all its locks and nodes. */
 void lease_session_lost(struct mount *mount);
 
 /* mount->lease. */
 struct lease {
     int fd;         /* timerfd: the end of the lease, or at once */
     uv_poll_t poll; /* of fd */
-    bool watched;   /* something is held under a lease, whose end is awaited */
-    bool hurries;   /* some wait through a dead handle: the timer fires at once */
+    bool watched;   /* the timer is set for the end of the lease */
+    bool hurries;   /* tasks may wait on a dead handle: the timer fires at once */
     uint64_t lost_sessions;
     uint64_t lost_locks; /* open files whose locks were lost */
-    uint64_t lost_nodes; /* that went with their session, not with their process or open file */
+    uint64_t lost_nodes; /* nodes removed by the end of the session, not of their owner */
 };
 enum err lease_new(struct mount *mount); /* ERR_MEMORY; ERR_LIMIT: no descriptor is left */
 void lease_free(struct lease *lease);

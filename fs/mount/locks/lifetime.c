@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by ops_name.c and ctl.c when a node is made, told by ops_file.c and changes.c of ends; hands RemoveOps
- * to the client.
+ * Tracks nodes owned by a process or an open file, and sends a RemoveOp when the owner ends.
  *
  *   (task) --made--> living --its process or open file ends--> ending --sent--> (none)
  *                      |                                          |
  *                      +---- removed by somebody, session lost ---+----------> (none)
  *
- * Invariant: inode->owned exists while the node is living or ending, and holds a reference: so its
- * promise stays, and whoever removes it, we are told.
+ * Invariant: inode->owned exists while the node is living or ending, and holds a reference. That keeps the node's
+ * promise, so the mount hears of any removal.
  */
 #include "fs/mount/locks/lifetime.h"
 
@@ -24,22 +23,21 @@
 #include "fs/mount/locks/watched.h"
 #include "fs/mount/nodes/removed.h"
 
-/* Removals on their way at once; a process may leave thousands of nodes. */
+/* Maximum of removals in flight; a process may leave thousands of nodes. */
 #define REMOVALS_MAX 64u
 
-/* The client had no place for a removal. */
+/* Delay before a removal is retried when the client's queue is full. */
 #define RETRY_MS 100u
 
-/* A node that goes with somebody. */
+/* A node that is removed when its owner ends. */
 struct owned {
     struct mount *mount;
-    struct inode *inode; /* one reference; NULL: it is being made */
+    struct inode *inode; /* one reference; NULL: being created */
     struct watcher
-        process; /* that it goes with; none: an open file's, or whom it went with has ended */
-    bool ended;  /* its process has, before it was made */
-    struct handle *handle; /* of the open file */
-    struct owned *
-        *list; /* that it is in: mount->lifetimes->living, mount->lifetimes->ending; NULL: none */
+        process; /* the owner; none if an open file owns the node or the process has exited */
+    bool ended;  /* the process exited before the node was created */
+    struct handle *handle; /* the owning open file */
+    struct owned **list;   /* mount->lifetimes->living, mount->lifetimes->ending, or NULL */
     struct owned *previous;
     struct owned *next;
 };
@@ -61,7 +59,7 @@ static void enter_list(struct owned *owned, struct owned **list)
     DL_APPEND2(*list, owned, previous, next);
 }
 
-/* Its process or open file does not keep it any more. */
+/* Detaches the node from its process or open file. */
 static void let_go(struct owned *owned)
 {
     leave_list(owned);
@@ -113,7 +111,7 @@ static enum err send_removal(struct mount *mount, uint64_t ino)
         .timeout_ms = 0 /* as long as the session lives */, .done = removed, .arg = mount};
     Wire__Request *request = REQUEST_REMOVE(AT_INO(ino), .owned = true);
     enum err err = ERR_OK;
-    /* The kernel has not done it: it learns of it as of others' changes. */
+    /* The kernel did not request this removal, so it needs an event as for a remote change. */
     request->tell_me = true;
     mount->lifetimes->removals +=
         client_call(mount->client, request, &options, &err) != NULL ? 1 : 0;
@@ -147,7 +145,7 @@ static void process_ended(struct watcher *watcher)
 {
     struct owned *owned = (void *)((char *)watcher - offsetof(struct owned, process));
     if (owned->inode == NULL) {
-        owned->ended = true; /* lifetime_made */
+        owned->ended = true; /* lifetime_made removes the node. */
         return;
     }
     owned_end(owned->mount, owned);
@@ -169,7 +167,7 @@ void lifetime_forget(struct mount *mount, struct inode *inode)
     }
 }
 
-/* Its event has come before the answer, if there was a promise. */
+/* If the node had a promise, its event has arrived before the answer. */
 void lifetime_removed(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = ino != 0 ? inode_find(mount, ino) : NULL;
@@ -264,7 +262,7 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
         return;
     }
     if (inode->attr.owner == 0 || inode->gone || inode->owned != NULL) {
-        owned_free(mount, owned); /* It goes with an ephemeral directory around it, say. */
+        owned_free(mount, owned); /* For example, it ends with an enclosing ephemeral directory. */
         return;
     }
     inode_ref(inode);
@@ -276,14 +274,14 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
         send_removals(mount);
     } else if (owned->process.process != NULL) {
         enter_list(owned, &mount->lifetimes->living);
-    } /* else lifetime_opened */
+    } /* Else lifetime_opened sets the owner. */
 }
 
 void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *handle)
 {
     struct owned *owned = inode->owned;
     if (owned == NULL || owned->list != NULL || owned->handle != NULL) {
-        return; /* The data of a directory that goes with a process is opened so, too. */
+        return; /* Also reached when the data of a process-owned directory is opened. */
     }
     if (handle != NULL) {
         owned->handle = handle;
@@ -297,7 +295,7 @@ void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *ha
 
 /* ---- all ---- */
 
-/* Forgets what goes with processes, and what is ending; returns the number of the former. */
+/* Forgets the living and the ending nodes; returns the number of living ones. */
 static uint64_t forget_all(struct mount *mount)
 {
     uint64_t count = 0;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Nodes that go before their session does: with the open file that made them, or with a process:
- * the one that made them, its parent, the leader of its group (docs/filesystem.md, "Lifetimes").
- * The policy of the directory decides (wire.proto, Lifetime).
+ * Nodes that are removed before their session ends: when the open file that created them is closed, or when a
+ * process exits (the creator, its parent or its group leader; docs/filesystem.md, "Lifetimes"). That file or process
+ * is the node's owner. The policy of the directory decides (wire.proto, Lifetime).
  *
- * All of them are ephemerals of the mount's session, so that the ensemble removes them when the mount
- * is gone. What is here only ends them earlier.
+ * All such nodes are ephemerals of the mount's session, so the ensemble removes them when the mount is gone. This
+ * module only removes them earlier.
  */
 #ifndef QUORUMFS_LIFETIME_H
 #define QUORUMFS_LIFETIME_H
@@ -21,56 +21,55 @@
 /* The fields of the CreateOp that depend on the policy. */
 struct lifetime_choice {
     bool ephemeral;
-    pid_t holder;        /* whom user.znode.holder names */
-    struct owned *owned; /* whom it goes with, for lifetime_made or lifetime_drop; NULL: nobody */
+    pid_t holder;        /* the process that user.znode.holder names */
+    struct owned *owned; /* pass to lifetime_made or lifetime_drop; NULL: no owner */
 };
 
-/* Decides by the policy of its directory what becomes of the node that this thread makes; `opens`: by
- * opening it. ERR_MEMORY; ERR_LIMIT: no descriptor is left to watch the process with. */
+/* Chooses the lifetime of a node that this thread creates, from its directory's policy. `opens`: the node is created
+ * by open(2). ERR_MEMORY; ERR_LIMIT: no descriptor is left to watch the process. */
 enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, bool opens, pid_t tid,
                          struct lifetime_choice *out);
 
-/* The node was made as chosen. If whom it goes with has ended meanwhile, it goes at once. NULL: it goes
- * with nobody. */
+/* Call when the node has been created. Removes it at once if its owner has exited meanwhile. `owned` may be NULL. */
 void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned);
 
-/* A node that goes with the open file that made it: that is this one. NULL: it could not be opened, so
- * the node goes at once. Nothing for other nodes. */
+/* Makes `handle` the owner of a node whose lifetime is its open file. NULL: the open failed, and the node is removed
+ * at once. Does nothing for other nodes. */
 void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *handle);
 
-/* The open file is closed, or counts for nothing any more: the node that it made goes. */
+/* Removes the node that the handle owns. Call when the handle is closed or dead. */
 void lifetime_closed(struct mount *mount, struct handle *handle);
 
-/* The node is gone: nobody need be watched for it. Drops a reference to the inode. */
+/* Stops watching the owner of a node that is gone. Drops a reference to the inode. */
 void lifetime_forget(struct mount *mount, struct inode *inode);
 
-/* An operation of this host has removed this node. 0: none. */
+/* Call when a local operation has removed this node. 0: none. */
 void lifetime_removed(struct mount *mount, uint64_t ino);
 
-/* An operation of this host has put another node in the place of this name, which the tables still show. */
+/* Call when a local operation has replaced the node that the tables still show under this name. */
 void lifetime_note_replaced(struct mount *mount, uint64_t parent, const char *name,
                             size_t name_len);
 
-/* What was chosen for a node that was not made; NULL is fine. */
+/* Frees the choice for a node that was not created; NULL is fine. */
 void lifetime_drop(struct mount *mount, struct owned *owned);
 
-/* The session is gone, and the ensemble has removed what went with it. */
+/* Call when the session has ended; the ensemble has removed its nodes. */
 void lifetime_session_lost(struct mount *mount);
 
 /* mount->lifetimes. */
 struct lifetimes {
-    struct owned *living; /* nodes that go with a process */
+    struct owned *living; /* nodes owned by a process */
     struct owned *ending; /* nodes whose removal is to be sent */
     struct timer *retry;
-    uint64_t kept_nodes; /* that go with a process or an open file */
-    bool any;            /* something was made that goes with the session, at the latest */
-    uint32_t removals;   /* on their way */
-    bool foreign_told;   /* the log says that a process could not be watched */
+    uint64_t kept_nodes; /* nodes owned by a process or an open file */
+    bool any;            /* an ephemeral node has been requested */
+    uint32_t removals;   /* in flight */
+    bool foreign_told;   /* an unwatchable process has been logged */
 };
 enum err lifetimes_new(struct mount *mount); /* ERR_MEMORY */
 void lifetimes_free(struct lifetimes *lifetimes);
 
-/* At the end, when the calls have ended. */
+/* Call at unmount, after all calls have ended. */
 void lifetime_done(struct mount *mount);
 
 #endif

@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests for locks. Handed them by ops_lock.c, events and states by life.c and lease.c; hands on to the client,
- * what an owner has to owner.c, and what is given back to release.c.
+ * Runs lock requests: orders them after earlier unlocks, sends them and waits for the grant.
  *
- * Invariant 1: a lock is noted at its handle before it is asked for (owner.h), and again when the owner has it, as a
- * close by another thread takes the note. It is forgotten when the ensemble has said that it has nothing. Only a
- * lock that a program was told of can be lost (lease.h).
- * Invariant 2: what an owner had is given back before the owner asks anew (release.c).
- * Invariant 3: who has a ticket waits until the ensemble has said what became of it, or the session is
- * gone. A grant counts under a valid lease only; one that has ended is revived by an attach, behind which
- * the ticket is asked about again.
- * Invariant 4: nobody gets a lock of a file through a descriptor that was opened by a name which another host had taken
- * away. Opening a file for reading is no read barrier unless it is empty, so the first request for a lock is one.
+ * Invariant 1: a lock is noted at its handle before it is requested (owner.h), and again when it is granted, because
+ * a close by another thread removes the note. The note is dropped once the ensemble has confirmed that the owner
+ * holds nothing. Only a lock that was reported to a program can be lost (lease.h).
+ * Invariant 2: an owner's earlier locks are released before its next request is sent (release.c).
+ * Invariant 3: a request with a ticket waits until the ensemble reports the outcome or the session ends. A grant
+ * counts only under a valid lease. An attach revives an expired lease, and the ticket is then queried again.
+ * Invariant 4: no lock is granted through a descriptor that was opened by a name which another host had already
+ * removed. Opening a file for reading is not a read barrier unless the file is empty, so the first lock request acts
+ * as one.
  */
 #include "fs/mount/locks/lock.h"
 
@@ -45,11 +44,11 @@ static void drop_note(const struct lock_task *lock)
     release_free(owner_take(lock->task.handle, lock->wanted.space, lock->wanted.owner));
 }
 
-/* Its program is being told. */
+/* Marks the lock as held, just before the program is told. */
 static void note_held(const struct lock_task *lock)
 {
     struct release *noted = note_of(lock);
-    if (noted != NULL) { /* A close by another thread may have given it back. */
+    if (noted != NULL) { /* A close by another thread may have released it. */
         noted->grasp = GRASP_HELD;
         noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
         noted->fence = lock->zxid;
@@ -60,14 +59,14 @@ static void note_held(const struct lock_task *lock)
 
 /* ---- turns ---- */
 
-/* Another request about a lock of the same owner. */
+/* True if `other` is another lock or unlock request of the same owner. */
 static bool is_of_owner(const struct lock_task *other, const struct lock_task *lock)
 {
     return other != lock && other->asks && other->task.inode == lock->task.inode &&
            other->wanted.space == lock->wanted.space && other->wanted.owner == lock->wanted.owner;
 }
 
-/* Some of what this owner had is not given back yet. */
+/* True if some earlier lock of this owner is not released yet. */
 static bool owner_is_busy(const struct lock_task *lock)
 {
     const struct mount *mount = lock->task.mount;
@@ -81,9 +80,9 @@ static bool owner_is_busy(const struct lock_task *lock)
     return release_is_under_way(mount, lock->task.inode, lock->wanted.space, lock->wanted.owner);
 }
 
-/* Locks that are being given back come first. Those of the same owner would take the new lock with them; those of
- * others belong to files that are closed already. A read of the locks is not ordered with writes that were sent, so it
- * waits until they have ended. */
+/* True if no unlock has to go first. An unlock of the same owner would release the new lock too; unlocks of other
+ * owners belong to files that are already closed. A query is not ordered with writes that were sent, so it waits
+ * until the unlocks are answered. */
 static bool has_turn(const struct lock_task *lock)
 {
     const struct task *task = &lock->task;
@@ -112,7 +111,7 @@ void lock_go_on(struct mount *mount)
     }
 }
 
-/* Waits for its turn, if it has not come. */
+/* Calls `then` now, or when the request's turn comes. */
 static void take_turn(struct lock_task *lock, void (*then)(struct task *task))
 {
     lock->task.then = then;
@@ -148,8 +147,8 @@ void lock_session_lost(struct mount *mount)
     }
 }
 
-/* A replica that knows the end of the session says that nothing waits, too: only a valid lease of the
- * session that asked says that what was granted is ours. */
+/* Replies to a granted request. The grant counts only under a valid lease of the requesting session, because a
+ * replica also reports "not queued" after that session has ended. */
 static void reply_got(struct task *task)
 {
     const struct lock_task *lock = (void *)task;
@@ -164,7 +163,7 @@ static void reply_got(struct task *task)
     } /* Else lock_attached asks again. */
 }
 
-/* It has been answered EIO, but has just the lock that it asked for. */
+/* Releases exactly the lock that the task got after it had already been answered with EIO. */
 static void give_back_lost(struct task *task)
 {
     struct release *release = task->release;
@@ -173,7 +172,7 @@ static void give_back_lost(struct task *task)
     task_end(task);
 }
 
-/* The answer waits until the kernel has forgotten old data: the new owner must see earlier changes. */
+/* Handles a grant. The reply waits until the kernel has dropped old data, as the new owner must see earlier changes. */
 static void got_it(struct lock_task *lock)
 {
     struct task *task = &lock->task;
@@ -198,7 +197,7 @@ static void give_up(struct task *task)
     ask_about_ticket((void *)task);
 }
 
-/* The task has been answered EIO and has no call: nothing stays behind of what it asked for. */
+/* Undoes the request of a task that has been answered with EIO and has no call in flight. */
 static void lose(struct task *task)
 {
     struct lock_task *lock = (void *)task;
@@ -219,7 +218,7 @@ void lock_granted(struct mount *mount, const Wire__Event *event)
         lock = lock->next;
     }
     if (lock != NULL && waits(lock)) {
-        got_it(lock); /* A task that gives up learns it from the answer. */
+        got_it(lock); /* A task that is cancelling learns of the grant from the answer. */
     }
 }
 
@@ -238,13 +237,13 @@ static void gave_up(struct task *task, enum err err, const Wire__Answer *answer)
 {
     (void)answer;
     if (err == ERR_OK) {
-        got_it((void *)task); /* It came first. */
+        got_it((void *)task); /* The grant came before the cancel. */
     } else {
         task_fail(task, err);
     }
 }
 
-/* Whether the ticket waits still; or, from who gave up, to cancel it. */
+/* Asks whether the ticket is still queued, or cancels it if the task gave up. */
 static void ask_about_ticket(struct lock_task *lock)
 {
     struct task *task = &lock->task;
@@ -296,7 +295,7 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     lock->session = status.session;
     lock->zxid = answer->zxid;
     if (lock->wanted.wait) {
-        lock->ticket = answer->zxid; /* One that does not wait in the ensemble is a lock. */
+        lock->ticket = answer->zxid; /* A ticket that is not queued has been granted. */
         task->hooks.give_up = give_up;
     }
     if (!answer->queued) {
@@ -310,16 +309,16 @@ static void ask(struct task *task)
 {
     const struct lock_wanted *wanted = &((struct lock_task *)(void *)task)->wanted;
     if (wanted->space == WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK) {
-        /* One of the other type is given back first, though the new one may be refused. */
+        /* flock first releases a lock of the other type, even if the new one is refused. */
         owner_forget_fence(task->mount, task->inode, wanted->space, wanted->owner);
     }
     task->patient = wanted->wait; /* A wait has no deadline. */
     task_call(task, LOCK_REQUEST(task->inode->ino, wanted), changed);
 }
 
-/* ---- giving back when asked ---- */
+/* ---- explicit unlocks ---- */
 
-/* Another request asks for a lock of this owner, and may have got it after the unlock. */
+/* True if another request of this owner wants a lock, and may have got it after the unlock. */
 static bool is_asked_for(const struct lock_task *lock)
 {
     const struct lock_task *other = NULL;
@@ -332,7 +331,7 @@ static bool is_asked_for(const struct lock_task *lock)
     return false;
 }
 
-/* The ensemble has it back. */
+/* Called when the unlock has ended. */
 static void given_back(struct task *task, enum err err)
 {
     const struct lock_task *lock = (void *)task;
@@ -347,15 +346,15 @@ static void given_back(struct task *task, enum err err)
     task_reply(task, task_reply_ok);
 }
 
-/* Behind what was written under the lock: then others may have it. */
+/* Unlocks after publishing the writes made under the lock. */
 static void give_back(struct task *task)
 {
     struct release *release = task->release;
-    /* A program that was told EINTR would take the lock for its own still. */
+    /* A program that got EINTR would believe that it still holds the lock. */
     task->uninterruptible = true;
     if (mount_is_without_leader(task->mount)) {
         task->release = NULL;
-        task_fail(task, ERR_TIMEOUT); /* It will be done, but nobody knows when. */
+        task_fail(task, ERR_TIMEOUT); /* The unlock still happens, at an unknown time. */
     } else {
         task->done = given_back;
         release_await(release, task);
@@ -381,16 +380,16 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
 
 /* ---- requests ---- */
 
-/* It ends though the owner may still have what the task is about, and nothing else gives it back: an
- * unlock that waited in vain for a publish; a lock of unknown outcome, whose note a close has taken. What
- * was lost has been given back with its handle, or has gone with the session. */
+/* True if the task ends while the owner may still hold the lock and nothing else would release it: an unlock that
+ * waited in vain for a publish, or a lock of unknown outcome whose note a close has removed. A lost lock has already
+ * been released with its handle or its session. */
 static bool leaves_something(const struct lock_task *lock)
 {
     return lock->task.req != NULL && lock->task.err != ERR_SESSION_EXPIRED &&
            (lock->wanted.type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE || note_of(lock) == NULL);
 }
 
-/* Surely nothing has come of the question. */
+/* True if this error proves that the request had no effect. */
 static bool is_refusal(enum err err)
 {
     return err == ERR_LOCKED || err == ERR_DEADLOCK || err == ERR_LOCKS_FULL ||
@@ -420,14 +419,14 @@ static void ended(struct task *task)
         return;
     }
     if (release != NULL && release->begun) {
-        release_leave(task); /* It goes on without. */
+        release_leave(task); /* The unlock continues without the task. */
     } else if (release != NULL && leaves_something(lock)) {
         release_begin(release, RELEASE_BEHIND_WRITES);
     } else {
         release_free(release);
     }
     if (task->req == NULL) {
-        lock_go_on(task->mount); /* It was lost. */
+        lock_go_on(task->mount); /* The task was already answered with EIO. */
     } else if (task->err != ERR_OK && lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE) {
         note_failure(lock);
     }
@@ -454,7 +453,7 @@ void lock_look(fuse_req_t req, const struct fuse_file_info *fi, const struct loc
     }
 }
 
-/* Asks for the lock, behind what was given back. */
+/* Prepares a lock request, which is sent after earlier unlocks. */
 static enum err begin(struct lock_task *lock)
 {
     struct task *task = &lock->task;
@@ -496,7 +495,7 @@ static void change(struct lock_task *lock)
     }
 }
 
-/* All that was committed before the request is known here. */
+/* Keeps invariant 4. The mount now knows everything that was committed before the request. */
 static void check_names(struct task *task)
 {
     struct handle *handle = task->handle;
@@ -513,11 +512,10 @@ static void synced(struct task *task, enum err err, const Wire__Answer *answer)
 {
     (void)answer;
     if (err != ERR_OK) {
-        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* It has changed nothing. */
+        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* A sync changes nothing. */
     } else {
-        task_reply(
-            task,
-            check_names); /* After a reconnect its turn comes when the mount knows what it missed. */
+        task_reply(task,
+                   check_names); /* After a reconnect, this waits until the mount has caught up. */
     }
 }
 
@@ -528,7 +526,7 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
         return;
     }
     bool is_unlock = wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
-    if (!is_unlock) { /* The holder of a lock must see the changes of the holder before. */
+    if (!is_unlock) { /* The holder of a lock must see the previous holder's changes. */
         lock->task.handle->is_locker = true;
         version_leave(lock->task.mount, lock->task.handle);
         unfinished_locked(lock->task.mount, lock->task.handle);

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * flock and fcntl locks of the programs of this host: locks of the whole ensemble, held by the
- * session of the mount (docs/filesystem.md, "Locks"). What becomes of their descriptors when it
- * ends: lease.h.
+ * flock and fcntl locks of the programs of this host. They hold in the whole ensemble and belong to the mount's
+ * session (docs/filesystem.md, "Locks"). lease.h says what happens to their descriptors when the session ends.
  */
 #ifndef QUORUMFS_LOCK_H
 #define QUORUMFS_LOCK_H
@@ -14,43 +13,42 @@
 #include "fs/mount/locks/release.h"
 #include "fs/mount/tasks/task.h"
 
-/* A request that came through an open file and is about a lock. */
+/* A lock request on an open file. */
 struct lock_task {
     struct task task;
     struct lock_task *previous; /* in mount->locks->tasks */
     struct lock_task *next;
     struct lock_wanted wanted;
-    bool asks;        /* for a lock, or gives one back; else it only looks */
-    bool is_in_turn;  /* it waits until what this owner had is given back */
-    bool is_unasked;  /* there was no place for a question about the ticket */
-    uint64_t ticket;  /* it waits for this lock; 0: no */
-    uint64_t session; /* which has the ticket */
-    uint64_t zxid;    /* of the entry that asked for it */
+    bool asks;        /* locks or unlocks; false: only queries */
+    bool is_in_turn;  /* waits for earlier unlocks */
+    bool is_unasked;  /* the client's queue had no room for a ticket query */
+    uint64_t ticket;  /* of the queued request; 0: none */
+    uint64_t session; /* that owns the ticket */
+    uint64_t zxid;    /* of the entry that requested the lock */
 };
 
-/* Asks for a lock or gives it back, and answers. */
+/* Takes or releases a lock, and replies to the kernel. */
 void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted);
 
-/* Calls `then`, with a struct lock_task, when the locks on the file that programs of this host have given back are
- * free. */
+/* Calls `then` with a struct lock_task once this host's unlocks of the file have completed. */
 void lock_look(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted,
                void (*then)(struct task *task));
 
-/* A LOCK_GRANTED event. */
+/* Handles a LOCK_GRANTED event. */
 void lock_granted(struct mount *mount, const Wire__Event *event);
 
-/* A replica answers again: events may have been missed. */
+/* Call when a replica answers again. Queries all tickets, as events may have been missed. */
 void lock_attached(struct mount *mount);
 
-/* The session is gone: nobody waits for a lock any more. */
+/* Call when the session has ended. Fails all requests that wait with a ticket. */
 void lock_session_lost(struct mount *mount);
 
 /* ---- for release.c ---- */
 
-/* Questions about tickets for which the client had no place. */
+/* Retries ticket queries for which the client's queue had no room. */
 void lock_ask_again(struct mount *mount);
 
-/* A lock has been sent back: who asks for it now comes behind. */
+/* Resumes requests that waited for an unlock to be sent or answered. */
 void lock_go_on(struct mount *mount);
 
 #endif

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What owners of locks have through open files: a struct release for each, noted in handle->locks. Told by lock.c,
- * asked before anything is published or closed; hands on to release.c.
+ * Keeps a struct release in handle->locks for each owner that may hold locks through the handle.
  *
- * Invariant: what an owner may have is noted at its handle or being given back. So whatever comes of a question for
- * a lock, the end of the handle gives it back.
+ * Invariant: every lock that an owner may hold is noted at its handle or being released. So closing the handle
+ * releases the lock, whatever the outcome of the request.
  */
 #include "fs/mount/locks/owner.h"
 
@@ -24,7 +23,6 @@ struct release *owner_find(const struct handle *handle, Wire__LockSpace space, u
     return found;
 }
 
-/* Takes the note away; NULL: there is none. */
 struct release *owner_take(struct handle *handle, Wire__LockSpace space, uint64_t owner)
 {
     struct release *found = owner_find(handle, space, owner);
@@ -66,7 +64,7 @@ bool owner_holds(const struct handle *handle)
     return noted != NULL;
 }
 
-/* The newest lock that this handle knows of; `process`: of its locks on bytes alone; 0: of all. */
+/* The newest fence of this handle. If `process` is not 0, only byte-range locks of that process count. */
 static uint64_t newest_fence(const struct handle *handle, pid_t process)
 {
     const struct release *noted = NULL;
@@ -154,8 +152,8 @@ void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, 
     }
 }
 
-/* Where the first process could not be watched, its number tells: but not through the same handle, where the owner may
- * be the open file, which a child has inherited. */
+/* If the earlier process could not be watched, its pid is checked instead. That check skips the asker's own handle,
+ * where the owner may be the open file, inherited by a child. */
 void owner_end_gone(const struct handle *asker, uint64_t owner)
 {
     const struct handle *handle = NULL;
@@ -210,7 +208,7 @@ void owner_release_handle(struct handle *handle)
     while (handle->locks != NULL) {
         struct release *release = handle->locks;
         DL_DELETE2(handle->locks, release, previous, next);
-        /* Its session may be lost: the changes of other programs are not published with it. */
+        /* A dead handle's session may be lost, so do not publish other programs' changes with it. */
         release_begin(release, handle->dead ? RELEASE_BEHIND_SENT : RELEASE_BEHIND_WRITES);
     }
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What owners of locks have through open files. The kernel names an owner by a number: that of a process, or of an
- * open file.
+ * Records which lock owners may hold locks through which open files. Such a record is a "note". The kernel
+ * identifies an owner, a process or an open file, by a number.
  */
 #ifndef QUORUMFS_OWNER_H
 #define QUORUMFS_OWNER_H
@@ -15,44 +15,44 @@
 /* Notes that the owner may have a lock through this handle from now on. More than once is fine. ERR_MEMORY. */
 enum err owner_note(struct mount *mount, struct handle *handle, const struct lock_wanted *wanted);
 
-/* The note; NULL: there is none. The second takes it away. */
+/* Returns the note, or NULL. owner_take also removes it from the handle. */
 struct release *owner_find(const struct handle *handle, Wire__LockSpace space, uint64_t owner);
 struct release *owner_take(struct handle *handle, Wire__LockSpace space, uint64_t owner);
 
-/* A program has been told that it has a lock through this handle. */
+/* True if a program has been told that it holds a lock through this handle. */
 bool owner_holds(const struct handle *handle);
 
-/* Behind a change through this open file: it names a lock (Request.fence), the newest one that was taken through
- * it; else one on bytes of the file that its opener has through another descriptor; else none. The second: behind a
- * page of a mapping, which may have come from any. */
+/* Call after a change through this handle, to tie the change to a lock (Request.fence): the newest lock taken
+ * through the handle; else a byte-range lock that its opener holds on the file through another descriptor; else
+ * none. Call owner_guard_pages after the writeback of a mapped page, which may have come from any handle. */
 void owner_guard(const struct handle *handle);
 void owner_guard_pages(const struct inode *inode);
 
-/* Behind a change by path: the newest lock that the process of this thread has taken on the file. */
+/* Call after a change by path. Ties it to the newest lock that this thread's process has taken on the file. */
 void owner_guard_path(struct inode *inode, pid_t tid);
 
-/* The owner gives back some of its locks on the inode. The ensemble refuses changes under a lock that is gone, so
- * what is written from now on, or waits on condition of a version, names none until the owner gets another. */
+/* Call when the owner releases some of its locks on the inode. Later writes and waiting conditional changes carry no
+ * fence until the owner gets another lock, because the ensemble refuses changes under a lock that is gone. */
 void owner_forget_fence(const struct mount *mount, struct inode *inode, Wire__LockSpace space,
                         uint64_t owner);
 
-/* The process of this thread gives back the lock on bytes that it has got when it ends, though a child may keep the
- * file open. Of a descriptor whose close we are not told, we see that by the process alone. Without a descriptor to
- * watch it with, the lock lives as long as the open file. */
+/* Watches this thread's process, so that its byte-range lock is released when it exits, even if a child keeps the
+ * file open. Needed for handles that get no FLUSH. If no descriptor is left for watching, the lock lives as long as
+ * the open file. */
 void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, pid_t tid);
 
-/* Before a lock on bytes is asked for. The kernel may give the number of an owner to another process before the loop
- * sees the end of the first, whose lock is not that of the second. */
+/* Call before requesting a byte-range lock. Releases the locks of an exited process with the same owner number: the
+ * kernel may reuse the number before the loop sees the exit. */
 void owner_end_gone(const struct handle *asker, uint64_t owner);
 
-/* Whether this owner has, or asks for, locks on bytes of the inode. */
+/* True if this owner holds or has requested byte-range locks on the inode. */
 bool owner_has_locks(const struct inode *inode, uint64_t owner);
 
-/* Gives back what this owner has on bytes of the inode (close), behind all that was written. `task` (or
- * NULL) waits for that (release_await). False: the owner has nothing, and nobody is called. */
+/* Releases the owner's byte-range locks on the inode (close), after publishing all writes. `task` (or NULL) waits
+ * for that (release_await). False: the owner has no locks, and the task is not called. */
 bool owner_release(struct inode *inode, uint64_t owner, struct task *task);
 
-/* Gives back all that was taken through the handle (RELEASE), behind all that was written. */
+/* Releases all locks taken through the handle (RELEASE), after publishing all writes. */
 void owner_release_handle(struct handle *handle);
 
 #endif

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handed releases by lock.c, which is told of their ends; hands LockOps to the client.
+ * Waits for the necessary publishes, then sends each unlock as a LockOp and retries it.
  *
- * Invariant: a release is in mount->locks->releases from its beginning until the ensemble has answered. The
- * kernel uses the numbers of owners again: a lock that is asked for meanwhile could be what is given
- * back.
+ * Invariant: a release is in mount->locks->releases from its beginning until the ensemble has answered. The kernel
+ * reuses owner numbers, so the unlock could otherwise release a lock that is requested meanwhile.
  */
 #include "fs/mount/locks/release.h"
 
@@ -18,7 +17,7 @@
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/locks/owner.h"
 
-/* The client had no place for one. */
+/* Delay before a retry when the client's queue is full. */
 #define RETRY_MS 100u
 
 struct release *release_new(struct mount *mount, struct inode *inode,
@@ -65,7 +64,7 @@ static void answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct release *release = arg;
     (void)answer;
-    /* The end of the session will free what could not be given back. */
+    /* If the unlock failed, the end of the session frees the lock. */
     if (err != ERR_OK && err != ERR_CLOSED && err != ERR_SESSION_EXPIRED) {
         log_warn("release", "not_given_back", "ino=%llu error=%s",
                  (unsigned long long)release->inode->ino, err_name(err));
@@ -73,7 +72,7 @@ static void answered(void *arg, enum err err, const Wire__Answer *answer)
     release_end(release, err);
 }
 
-/* False: it has ended. */
+/* False: the release has ended and is freed. */
 static bool release_send(struct release *release)
 {
     struct mount *mount = release->mount;
@@ -83,7 +82,8 @@ static bool release_send(struct release *release)
     enum err err = ERR_OK;
     client_status(mount->client, &status);
     if (release->keeps || status.session != release->session) {
-        release_end(release, release->keeps ? ERR_OK : ERR_SESSION_EXPIRED /* with its own */);
+        release_end(release,
+                    release->keeps ? ERR_OK : ERR_SESSION_EXPIRED /* the lock ended too */);
         return false;
     }
     if (release->behind_writes) {

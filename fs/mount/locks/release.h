@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Locks on their way back to the ensemble. An unlock is retried until it succeeds or the session ends, even if the
- * program was killed.
+ * Sends unlocks ("releases") to the ensemble. An unlock is retried until it succeeds or the session ends, even if
+ * the program was killed.
  */
 #ifndef QUORUMFS_RELEASE_H
 #define QUORUMFS_RELEASE_H
@@ -14,7 +14,7 @@
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/tasks/task.h"
 
-/* A lock as it is wanted; type NONE: given back. */
+/* A requested lock; type NONE: an unlock. */
 struct lock_wanted {
     Wire__LockSpace space;
     Wire__LockType type;
@@ -23,29 +23,27 @@ struct lock_wanted {
     uint64_t end; /* last byte */
     uint32_t pid;
     bool wait;
-    struct process_family
-        holder; /* lock.c: who asks; it may have ended when the lock is given back */
+    struct process_family holder; /* lock.c: the requester; it may have exited before the unlock */
 };
 
-/* Asks for this struct lock_wanted on a node, as the requests of fs/client/request.h. */
+/* Builds the request for this struct lock_wanted on a node, like the macros of fs/client/request.h. */
 #define LOCK_REQUEST(ino, wanted)                                                                 \
     REQUEST_LOCK(ino, .space = (wanted)->space, .owner = (wanted)->owner, .type = (wanted)->type, \
                  .start = (wanted)->start, .end = (wanted)->end, .wait = (wanted)->wait,          \
                  .pid = (wanted)->pid)
 
-/* How much an owner has of what it asked for. */
+/* The state of an owner's lock request. */
 enum grasp {
-    GRASP_ASKED,   /* nothing yet */
-    GRASP_UNKNOWN, /* nobody knows; its program was told an error */
+    GRASP_ASKED,   /* not granted yet */
+    GRASP_UNKNOWN, /* outcome unknown; the program got an error */
     GRASP_HELD,    /* its program was told that it has a lock */
 };
 
-/* What one owner has, and will give back. Made before the lock is asked for, so that giving back needs
- * no memory.
+/* The future unlock of one owner. Allocated before the lock is requested, so that unlocking needs no memory.
  *
- *   ready --begin--> behind what was written ---> to be sent ---> sent --answered--> (freed)
+ *   ready --begin--> waiting for publishes -----> to be sent ---> sent --answered--> (freed)
  *                                                   |    ^
- *                                                   +----+ the client has no place
+ *                                                   +----+ client queue full
  */
 struct release {
     struct mount *mount;
@@ -55,65 +53,64 @@ struct release {
     struct release *next;
     struct lock_wanted lock; /* of type NONE */
     enum grasp grasp;        /* lock.c: while it is ready */
-    struct watcher process;  /* lock.c: whose end is that of the lock, or none */
+    struct watcher process;  /* lock.c: the process whose exit ends the lock, or none */
     bool writes;             /* lock.c: the owner has had a lock for writing */
-    uint64_t fence;          /* lock.c: names its newest lock in writes; 0: it may have none now */
-    bool keeps;              /* nothing is given back: only what was written goes to the tree */
+    uint64_t fence;          /* lock.c: fence of its newest lock; 0: it may hold none now */
+    bool keeps;              /* only publishes the writes and does not unlock */
     bool begun;
     bool sent;
-    uint64_t session; /* which had the lock when it began */
+    uint64_t session; /* the session at release_begin */
     struct settle settle;
-    bool behind_writes; /* all that was written under the lock is published */
-    struct task *task;  /* that waits for the end, or NULL */
+    bool behind_writes; /* the unlock follows the publish of all writes under the lock */
+    struct task *task;  /* waits for the unlock, or NULL */
 };
 
-/* These bytes of this owner. NULL: no memory. */
+/* A release for this owner and range. NULL: no memory. */
 struct release *release_new(struct mount *mount, struct inode *inode,
                             const struct lock_wanted *lock);
 
-/* One that has not begun. NULL is fine. */
+/* Frees a release that has not begun. NULL is fine. */
 void release_free(struct release *release);
 
-/* What has to be published before. */
+/* The changes that must be published before the unlock. */
 enum release_behind {
     RELEASE_AT_ONCE,
-    RELEASE_BEHIND_SENT,   /* what is on its way of the file */
+    RELEASE_BEHIND_SENT,   /* those of the file that are under way */
     RELEASE_BEHIND_WRITES, /* all that was written on this host (settle.h) */
 };
 
-/* Gives it back. Takes it over; it must be in no list. Once the client is closed, it has gone with the
- * session. */
+/* Starts the unlock. Takes ownership of `release`, which must be in no list. If the client is closed, only frees it:
+ * the lock has gone with the session. */
 void release_begin(struct release *release, enum release_behind behind);
 
-/* The task waits until the ensemble has said that it has this back, with the deadline of a write; then
- * task->done is called. Before release_begin, within which that may happen. */
+/* Makes the task wait, with the deadline of a write, until the ensemble confirms the unlock; then task->done is
+ * called. Call before release_begin, which may already call task->done. */
 void release_await(struct release *release, struct task *task);
 
-/* It does not wait any more. */
+/* Stops the task's wait for its release. */
 void release_leave(struct task *task);
 
-/* Something of this owner is being given back. */
+/* True if an unlock of this owner is in progress. */
 bool release_is_under_way(const struct mount *mount, const struct inode *inode,
                           Wire__LockSpace space, uint64_t owner);
 
-/* Somebody's lock on the inode is being given back: `sent`, the ensemble has not said yet that it has it;
- * else what is asked for now would come before it. */
+/* True if an unlock of any owner on the inode is not sent yet, so that a new request would overtake it. With `sent`,
+ * sent but unconfirmed unlocks count too. */
 bool release_is_ahead(const struct mount *mount, const struct inode *inode, bool sent);
 
-/* In a moment, what found no place in the client is tried again: releases, and what lock.c asks about
- * tickets. */
+/* Schedules a retry of the unlocks and ticket queries for which the client's queue had no room. */
 void release_try_later(struct mount *mount);
 
 /* mount->locks. */
 struct locks {
     struct lock_task *tasks;  /* requests about locks */
-    struct release *releases; /* locks that are being given back */
+    struct release *releases; /* unlocks in progress */
     struct timer *retry;
 };
 enum err locks_new(struct mount *mount); /* ERR_MEMORY */
 void locks_free(struct locks *locks);
 
-/* At the end, when the calls have ended. */
+/* Call at unmount, after all calls have ended. */
 void release_done(struct mount *mount);
 
 #endif

@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Begun by lock.c and release.c. Goes through three stages:
+ * Publishes local writes before an unlock, in three stages:
  *
- *   1. what was written by write(2) is published;
- *   2. the kernel gives back the pages of mappings, and forgets them;
- *   3. they are published, and all publishes are waited for.
+ * 1. Data from write(2) is published.
+ * 2. The kernel writes back and drops the pages of mappings.
+ * 3. Those pages are published, and all publishes are awaited.
  *
- * A database puts data into one file by write(2) and then tells others in a mapped one. They may look there
- * without a lock, so the data goes first. Entries of a session keep their order: only publishes that go in
- * several parts have to be waited for in between.
+ * A database writes data to one file with write(2) and then announces it in a mapped file. Others may read that file
+ * without a lock, so the data goes first. Entries of a session keep their order, so only publishes that go in
+ * several parts have to be awaited between the stages.
  *
- * Two kinds of changes stay behind, as their writers are still at it and the lock says nothing about them:
- * - a new content that another program is writing: nobody shall see half of it;
- * - one on condition of a version, or from which something is missing.
+ * Two kinds of changes stay unpublished, because their writers are not finished and the lock does not cover them:
+ * - a new content that another program is writing, as no reader may see half of it;
+ * - a change that is conditional on a version, or has a missing part.
  *
- * Invariant 1: what is decided to go is sent at that moment. Behind a publish that is under way it would have to wait,
- * and a new content could begin in it. So that one is awaited first, and then what is pending is looked at.
+ * Invariant 1: a patch is sent at the moment of the decision to publish it. If it queued after a publish under way,
+ * a new content could begin in it meanwhile. So the publish under way is awaited first, and the pending patch is
+ * examined then.
  */
 #include "fs/mount/locks/settle.h"
 
@@ -37,30 +38,31 @@ enum stage {
     STAGE_DONE
 };
 
-/* One file that it waits for. */
+/* The wait for one file. */
 struct settle_part {
     struct publish_waiter waiter;
     struct settle *settle;
     struct inode *inode; /* one reference */
-    bool looks_again;    /* for what is pending when the wait ends */
+    bool looks_again;    /* examine the pending patch when the wait ends */
     struct settle_part *prev;
     struct settle_part *next;
 };
 
-/* ---- what stays behind ---- */
+/* ---- changes that stay unpublished ---- */
 
-/* Has the lock, or is the parent or a child of who has it. All programs that the mount cannot see count as one. */
+/* True if the process is the lock's holder, its parent or its child. All processes that the mount cannot see count
+ * as one. */
 static bool is_kin(const struct process_family *holder, pid_t tgid)
 {
     return tgid == holder->tgid ||
            (tgid != 0 && (tgid == holder->parent || process_parent(tgid) == holder->tgid));
 }
 
-/* Those who have changed a file and may go on. The highest that is found counts. */
+/* The writers of a file that may still write more. The highest value found wins. */
 enum writers {
     WRITERS_GONE,
     WRITERS_OTHER,
-    WRITERS_KIN, /* of the holder */
+    WRITERS_KIN, /* the holder, its parent or its child */
 };
 
 static enum writers writers_through(const struct handle *handle,
@@ -96,13 +98,13 @@ static bool is_of_others(const struct inode *inode, const struct process_family 
     return found == WRITERS_OTHER;
 }
 
-/* Nothing is left of the old content, or there was none. */
+/* True if nothing is left of the old content, or there was none. */
 static bool is_new_content(const struct publish *publish)
 {
     return !patch_needs_base(&publish->pending.patch) || publish->inode->attr.version == 0;
 }
 
-/* Asked while nothing is under way. */
+/* True if the pending patch must stay unpublished. Call only while nothing is under way. */
 static bool stays_behind(const struct settle *settle, const struct publish *publish)
 {
     bool waits_for_pages = settle->stage <= STAGE_PAGES && mapped_is_written(publish->inode);
@@ -142,19 +144,19 @@ static void part_done(struct publish_waiter *waiter, enum err err)
     struct settle_part *part = (struct settle_part *)(void *)waiter;
     struct settle *settle = part->settle;
     bool looks_again = part->looks_again;
-    (void)err;                 /* Its writer is told. */
-    part->looks_again = false; /* What was there when the lock was given back is on its way now. */
+    (void)err;                 /* The writer gets the error. */
+    part->looks_again = false; /* Writes from before the unlock are under way now. */
     if (!looks_again || !part_publish(part)) {
         part_free(part);
         go_on(settle);
     }
 }
 
-/* `publishes`: else it waits only for what is under way. */
+/* Waits for the inode's patch under way; with `publishes`, also publishes and awaits the pending one. */
 static void wait_for(struct settle *settle, struct inode *inode, bool publishes)
 {
     struct settle_part *part = calloc(1, sizeof *part);
-    CHECK(part != NULL); /* A lock given back too early would lose data of others. */
+    CHECK(part != NULL); /* An early unlock would lose other programs' data. */
     part->settle = settle;
     part->inode = inode;
     part->looks_again = publishes;
@@ -207,7 +209,7 @@ static bool waits(const struct settle *settle)
     return settle->parts != NULL || settle->pages.list != NULL;
 }
 
-/* Does what can be done now. True: that was all. */
+/* Runs stages until one has to wait. True: all are done. */
 static bool run(struct settle *settle)
 {
     settle->runs = true;
@@ -233,7 +235,7 @@ static bool run(struct settle *settle)
 
 static void go_on(struct settle *settle)
 {
-    /* While it runs, a publish may end within the call that begins it. */
+    /* A publish may complete inside the call that starts it; `runs` prevents re-entry. */
     if (!settle->runs && run(settle)) {
         settle->mount = NULL;
         settle->done(settle);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Before a lock is given back, everything that programs of this host have written is published: in all files, and
- * through mappings too. So the next owner of the lock, on any host, sees it.
+ * "Settling" publishes everything that programs of this host have written, in all files and through mappings too,
+ * before a lock is released. So the next owner of the lock sees those writes on any host.
  */
 #ifndef QUORUMFS_SETTLE_H
 #define QUORUMFS_SETTLE_H
@@ -19,7 +19,7 @@ struct settle_part;
 /* Embedded by the caller; lives until `done` or settle_cancel. */
 struct settle {
     void (*done)(struct settle *settle);
-    struct mount *mount; /* from here on its own; NULL: does not wait */
+    struct mount *mount; /* this and the following are private; NULL: not waiting */
     struct process_family holder;
     int stage;
     bool runs;
@@ -27,14 +27,14 @@ struct settle {
     struct settle_part *parts; /* publishes that it waits for */
 };
 
-/* Begins. False: nothing was to be done, or it is done already; `done` will not be called. */
+/* Starts settling. False: it has already finished, and `done` will not be called. */
 bool settle_begin(struct settle *settle, struct mount *mount, struct process_family holder);
 
-/* Waits only for what is on its way of this inode, and publishes nothing. */
+/* Like settle_begin, but publishes nothing and waits only for this inode's patch under way. */
 bool settle_await_sent(struct settle *settle, struct mount *mount, struct inode *inode);
 void settle_cancel(struct settle *settle);
 
-/* Loop time at which what it waits for was last seen to go on; 0: it does not wait. */
+/* Loop time of the last progress of the awaited publishes; 0: there are none. */
 uint64_t settle_progress_ms(const struct settle *settle);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by lifetime.c, for nodes that go with a process, and by lock.c, for locks that do.
+ * Polls one pidfd per watched process and calls its watchers when it exits.
  *
- * Invariant: a process is in the table by its number exactly while it is not known to have ended; a new
- * one of the same number is another entry.
+ * Invariant: a process is in the table, under its pid, exactly while it is not known to have exited. A new process
+ * with the same pid gets a new entry.
  */
 #include "fs/mount/locks/watched.h"
 
@@ -20,7 +20,7 @@ struct watched {
     struct process process;
     uv_poll_t poll; /* of process.pidfd */
     struct watcher *watchers;
-    bool ended; /* it is in no table, and being closed */
+    bool ended; /* removed from the table and being closed */
 };
 
 static void on_closed(uv_handle_t *handle)
@@ -40,7 +40,7 @@ static void end(struct watched *watched)
 {
     HASH_DEL(watched->mount->watched, watched);
     watched->ended = true;
-    while (watched->watchers != NULL) { /* One may take others with it. */
+    while (watched->watchers != NULL) { /* A callback may remove other watchers. */
         struct watcher *watcher = watched->watchers;
         leave(watcher);
         watcher->ended(watcher);
@@ -58,7 +58,7 @@ static void on_ended(uv_poll_t *poll, int status, int events)
     }
 }
 
-/* Takes over the process, also on errors. */
+/* Takes ownership of `process`, even on errors. */
 static enum err watched_new(struct mount *mount, struct process *process, struct watched **out)
 {
     struct watched *watched = calloc(1, sizeof *watched);
@@ -97,7 +97,7 @@ enum err watched_join(struct mount *mount, pid_t tid, enum process_kin kin, stru
     struct watched *watched = NULL;
     HASH_FIND(hh, mount->watched, &process.tgid, sizeof process.tgid, watched);
     if (watched != NULL && process_is_gone(&watched->process)) {
-        end(watched); /* The number is another's now. */
+        end(watched); /* The pid has been reused. */
         watched = NULL;
     }
     if (watched != NULL) {

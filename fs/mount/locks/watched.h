@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Processes of this host that are watched for their end, each one once, however much goes with it.
+ * Watches local processes for their exit. Each process is watched once, however many watchers it has.
  */
 #ifndef QUORUMFS_WATCHED_H
 #define QUORUMFS_WATCHED_H
@@ -15,29 +15,29 @@
 
 struct watched;
 
-/* Is told when the process has ended. Embedded by the caller; lives until `ended` or watched_leave. */
+/* Gets a callback when the process exits. Embedded by the caller; lives until `ended` or watched_leave. */
 struct watcher {
-    struct watched *process; /* NULL: it watches none */
+    struct watched *process; /* NULL: not watching */
     struct watcher *previous;
     struct watcher *next;
-    void (*ended)(struct watcher *watcher); /* It watches none any more. */
+    void (*ended)(struct watcher *watcher); /* `process` is NULL by then. */
 };
 
-/* Watches this relative of the process of this thread. ERR_OK with watcher->process NULL: it cannot be
- * told which that is. ERR_MEMORY; ERR_LIMIT: no descriptor is left. */
+/* Watches the relative `kin` of this thread's process. ERR_OK with watcher->process NULL: that process cannot be
+ * identified. ERR_MEMORY; ERR_LIMIT: no descriptor is left. */
 enum err watched_join(struct mount *mount, pid_t tid, enum process_kin kin,
                       struct watcher *watcher);
 
-/* Nothing for one that watches none. */
+/* Stops watching. Does nothing if the watcher is idle. */
 void watched_leave(struct watcher *watcher);
 
-/* The process that it watches has ended, though `ended` may be still to come. */
+/* True if the watched process has exited, even if `ended` has not been called yet. */
 bool watched_is_gone(const struct watcher *watcher);
 
-/* The number of the process that it watches. */
+/* The pid of the watched process. */
 pid_t watched_tgid(const struct watcher *watcher);
 
-/* Processes that are watched now. */
+/* The number of watched processes. */
 uint64_t watched_count(const struct mount *mount);
 
 #endif
