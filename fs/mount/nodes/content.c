@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Contents and their cache. Asked by ops_file.c and publish.c; asks the replica by client_call.
+ * Caches file contents and fetches them from the replica.
  *
- * Invariant: mount->contents->bytes is the sum of the lengths of all inode->content; those of files
- * that are not in use are at most options->cache_bytes.
+ * Invariant: mount->contents->bytes is the sum of the lengths of all inode->content. The contents of files that are not
+ * in use total at most options->cache_bytes.
  */
 #include "fs/mount/nodes/content.h"
 
@@ -17,17 +17,17 @@
 #include "common/logging.h"
 #include "fs/mount/nodes/removed.h"
 
-/* A large file that changes all the time cannot be read as one version. */
+/* Limits restarts: a large file that changes constantly can never be read as one version. */
 #define RESTARTS_MAX 100u
 
-/* The reading of one inode's data, part by part. */
+/* A read of one inode's data, in parts. */
 struct fetch {
     struct mount *mount;
     struct inode *inode;
     struct content *content; /* one version; NULL: no part has come */
-    uint64_t bytes;          /* of it that are there */
+    uint64_t bytes;          /* received so far */
     unsigned restarts;       /* because the file changed meanwhile */
-    struct caller *caller;   /* of the waiter for whom it is read; one reference, or NULL */
+    struct caller *caller;   /* identity used for the read; one reference, or NULL */
     struct fetch_waiter *waiters;
 };
 
@@ -88,8 +88,8 @@ void content_drop(struct mount *mount, struct inode *inode)
     inode->content_number++;
 }
 
-/* Keeps the bound. What is in use stays: those who have waited for a content find it. So does what was
- * removed, as it cannot be read again. */
+/* Evicts contents down to the cache limit. Inodes in use are skipped, so that waiters find the content they waited for.
+ * Removed files are skipped too, because they cannot be read again. */
 static void drop_oldest(struct mount *mount)
 {
     struct inode *inode = NULL;
@@ -142,11 +142,11 @@ static void fetch_end(struct fetch *fetch, enum err err)
     caller_unref(fetch->caller);
     free(fetch);
     inode_unref(mount, inode);
-    drop_oldest(mount); /* This one stayed for the waiters. */
+    drop_oldest(mount); /* This content was kept for the waiters. */
 }
 
-/* The answer belongs to what was asked and to the version that was begun with; else, if that one is
- * gone, the fetch begins anew. */
+/* Checks that the answer matches the request, and appends its data. Restarts the fetch if the version has changed since
+ * the first part. */
 static enum err fetch_check(struct fetch *fetch, const Wire__Answer *answer)
 {
     if (answer == NULL || answer->attr == NULL || answer->attr->ino != fetch->inode->ino) {
@@ -157,7 +157,7 @@ static enum err fetch_check(struct fetch *fetch, const Wire__Answer *answer)
         content_unref(fetch->content);
         fetch->content = NULL;
         fetch->bytes = 0;
-        /* This part is of no use. */
+        /* Discard this part too. */
         return ++fetch->restarts < RESTARTS_MAX ? ERR_OK : ERR_BUSY;
     }
     uint64_t rest = attr->data_bytes - fetch->bytes;
@@ -178,7 +178,7 @@ static enum err fetch_check(struct fetch *fetch, const Wire__Answer *answer)
     return ERR_OK;
 }
 
-/* Takes the answer over; *out_more: something is missing still. */
+/* Consumes the answer; *out_more: more parts are needed. */
 static enum err fetch_take(struct fetch *fetch, const Wire__Answer *answer, bool *out_more)
 {
     enum err err = fetch_check(fetch, answer);
@@ -198,7 +198,8 @@ static enum err fetch_take(struct fetch *fetch, const Wire__Answer *answer, bool
 
 static enum err fetch_ask(struct fetch *fetch);
 
-/* Who may not read the file is told so; others that wait for it may. ERR_OK: it goes on for them. */
+/* Fails the waiters of the caller that was denied access, and retries as the next waiter's caller. ERR_OK: the fetch
+ * continues. */
 static enum err fetch_for_others(struct fetch *fetch)
 {
     struct caller *refused = fetch->caller;
@@ -244,7 +245,7 @@ static void fetch_done(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* Asks for what is missing; the replica gives as much as one answer holds. */
+/* Requests the remaining data; the replica sends as much as fits in one answer. */
 static enum err fetch_ask(struct fetch *fetch)
 {
     Wire__Request *request = REQUEST_DATA(AT_INO(fetch->inode->ino), .offset = fetch->bytes,

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whole file contents: one version each, shared by all who read it.
+ * Whole file contents. Each holds one version and is shared by all its readers.
  *
- * The newest committed version of a file hangs on its inode; the option cache= bounds the sum of
- * these. Readers keep the version that they began with (files/version.h).
+ * The inode holds the newest committed version of its file; the option cache= bounds their total size. Readers keep the
+ * version that they started with (files/version.h).
  */
 #ifndef QUORUMFS_CONTENT_H
 #define QUORUMFS_CONTENT_H
@@ -24,7 +24,7 @@ struct content {
     uint8_t data[];
 };
 
-/* mount->contents: what inodes hold. */
+/* mount->contents: the LRU list of inodes that hold a content. */
 struct contents {
     struct inode *oldest; /* the least recently used */
     uint64_t bytes;
@@ -32,29 +32,29 @@ struct contents {
 enum err contents_new(struct mount *mount); /* ERR_MEMORY */
 void contents_free(struct contents *contents);
 
-/* With one reference; data NULL: filled by the caller. NULL: no memory. */
+/* Returns a content with one reference, or NULL without memory. If `data` is NULL, the caller fills it. */
 struct content *content_new(const void *data, size_t len, uint64_t mzxid);
 struct content *content_ref(struct content *content);
 void content_unref(struct content *content); /* NULL is fine */
 
-/* A hash of its first `len` bytes; never 0. */
+/* A hash of the first `len` bytes; never 0. */
 uint64_t content_hash(struct content *content, size_t len);
 
-/* The inode's content, if it is what the tree holds as far as this mount can know; else NULL. */
+/* The inode's content if, as far as this mount knows, it matches the tree; else NULL. */
 struct content *content_current(struct inode *inode);
 
-/* Makes it the inode's content (takes the caller's reference) / drops the inode's content. */
+/* content_set installs the inode's content and takes over the caller's reference. content_drop releases it. */
 void content_set(struct mount *mount, struct inode *inode, struct content *content);
 void content_drop(struct mount *mount, struct inode *inode);
 
-/* Reads the data of the inode from the replica. All that wait for the same inode share one read.
- * `done` comes from the loop, never from within; without err, inode->content is set then. The
- * waiter is embedded by the caller and lives until `done` or content_fetch_cancel (which may come
- * more than once). Errors: `done` will not come. */
+/* content_fetch reads the inode's data from the replica. All waiters for one inode share one read. `done` is called
+ * from the loop, never from within content_fetch; on success inode->content is then set. The caller embeds the waiter,
+ * which must live until `done` or content_fetch_cancel (which may be called repeatedly). If content_fetch returns an
+ * error, `done` is not called. */
 struct fetch_waiter {
     struct fetch_waiter *next;
-    struct fetch *fetch;   /* NULL: does not wait */
-    struct caller *caller; /* who wants to read it; NULL: the mount itself */
+    struct fetch *fetch;   /* NULL: not waiting */
+    struct caller *caller; /* the reader; NULL: the mount itself */
     void (*done)(struct fetch_waiter *waiter, enum err err);
 };
 enum err content_fetch(struct mount *mount, struct inode *inode, struct fetch_waiter *waiter);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of nodes. Handed answers by task.c and events by changes.c; asked by all ops.
+ * The table of known nodes.
  *
- * Invariant 1: an inode that is not held by the kernel and not in use is not in the table; its
- * promise has been given back.
+ * Invariant 1: an inode that is neither held by the kernel nor in use is not in the table; its promise has been given
+ * back.
  * Invariant 2: attributes never go back in time (azxid grows with every change of the row).
  */
 #include "fs/mount/nodes/inode.h"
@@ -155,14 +155,15 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
             }
         }
         if (inode->attr.azxid < attr->azxid) {
-            inode->gone = false; /* A key saw it leave its directory, and come back. */
+            /* It left the directory that the key is limited to, and came back. */
+            inode->gone = false;
         }
         bool missed = mount->events_missing && inode->attr.azxid != attr->azxid;
         bool is_linked = attr->links > 1 || inode->attr.links > 1;
         uint64_t parent = inode->attr.parent;
         inode->attr = *attr;
         if (is_linked && inode->name != NULL) {
-            inode->attr.parent = parent; /* Where the name is that is known here. */
+            inode->attr.parent = parent; /* Keep the directory of the recorded name. */
         }
         if (missed) {
             stale_all(mount, inode);
@@ -181,7 +182,7 @@ bool inode_become(struct mount *mount, struct inode *inode, const Wire__Attr *at
     HASH_DEL(mount->inodes, inode);
     inode->ino = attr->ino;
     HASH_ADD(hh, mount->inodes, ino, sizeof inode->ino, inode);
-    CHECK(inode->hh.tbl != NULL); /* There was room for it before. */
+    CHECK(inode->hh.tbl != NULL); /* The table had room for the inode before. */
     inode->attr = *attr;
     inode->gone = false;
     inode->record->ino = attr->ino;

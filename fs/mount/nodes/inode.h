@@ -2,8 +2,10 @@
  *
  * The nodes that this mount knows: those that the kernel holds, and those in use here.
  *
- * A node has two faces, and the kernel sees each as an inode of its own: nodeid = ino << 1 | face.
- * The root of the mount, whatever its ino, is nodeid 1. The file face may have further nodeids (kinode.h).
+ * A node has two faces: it can appear as a file and as a directory. The kernel sees each face as a separate inode:
+ * nodeid = ino << 1
+ *
+ * face. The root of the mount is nodeid 1, whatever its ino. The file face may have further nodeids (kinode.h).
  */
 #ifndef QUORUMFS_INODE_H
 #define QUORUMFS_INODE_H
@@ -37,52 +39,51 @@ struct inode {
     uint64_t ino;
     UT_hash_handle hh;
     Wire__Attr attr; /* as committed, newest known; holds no pointers */
-    char *name; /* under which it was last seen in attr.parent, NUL-terminated; NULL: unknown */
+    char *name;      /* last known name in attr.parent, NUL-terminated; NULL: unknown */
     struct handover_node *record;
-    uint64_t *nlookup;       /* by face, in `record`: how often the kernel holds it */
-    struct kinode kinode;    /* of slot 0, the first of the file face's */
+    uint64_t *nlookup;       /* the kernel's lookup count per face; points into `record` */
+    struct kinode kinode;    /* slot 0, the head of the file face's kinodes */
     uint64_t named;          /* nodeid of the kinode that cached names lead to; 0: none */
     uint64_t written_nodeid; /* of the kinode that was last opened for writing, or truncated */
-    bool writer_is_unnamed;  /* a name has led to another kinode while a writer had that one open */
+    bool writer_is_unnamed;  /* a name led to one kinode while a writer had another open */
     uint32_t refs;           /* handles, tasks, publishes, fetches */
-    bool promised;           /* changes are pushed */
+    bool promised;           /* the replica reports changes of this node */
     bool gone;               /* removed from the tree */
     bool is_removed;         /* removed.c: its data may have to be copied */
     bool pages;              /* a kinode without a version may have pages */
-    bool has_range_locks;    /* lock.c: programs of this host have asked for some */
-    uint64_t
-        moved_ms; /* moved.c: loop time of the last name that another host took away; 0: none */
+    bool has_range_locks;    /* lock.c: programs of this host have requested range locks */
+    uint64_t moved_ms;   /* moved.c: loop time when another host last removed a name; 0: never */
     uint64_t visited_ms; /* loop time at which a worker last looked it up by its number; 0: never */
-    uint64_t moved_mark; /* mount->change_count then */
-    bool moves_often;    /* moved.c: another name was taken away shortly before that */
-    uint64_t names_mark; /* mount->change_count at the last change of names in it */
-    uint64_t names_number; /* names.c: under which its names are known; 0: none is */
+    uint64_t moved_mark; /* mount->change_count at moved_ms */
+    bool moves_often;    /* moved.c: another name was removed shortly before moved_ms */
+    uint64_t names_mark; /* mount->change_count at the last change of its entries */
+    uint64_t names_number; /* names.c: key of its cached names; 0: none are cached */
 
     uint64_t missed_ms; /* prefetch.c: loop time of the last lookup in it that asked the replica */
-    uint32_t misses;    /* in a row */
+    uint32_t misses;    /* consecutive such lookups */
     bool is_prefetched;
 
     struct content *content; /* newest committed data known, or NULL (content.c) */
-    uint32_t content_number; /* of its changes */
+    uint32_t content_number; /* counts changes of `content` */
     struct inode *content_previous;
     struct inode *content_next;
     struct fetch *fetch;     /* the data is being read, or NULL (content.c) */
     struct handle *handles;  /* open files (handle.c) */
     struct publish *publish; /* unpublished changes, or NULL (publish.c) */
     struct mapped *mapped;   /* an open file can be mapped for writing; or NULL (mapped.c) */
-    struct owned *owned;     /* it goes with somebody, or NULL (lifetime.c) */
+    struct owned *owned;     /* its lifetime is tied to an owner; or NULL (lifetime.c) */
     uint64_t moved_from;     /* replay_resync.c: ino of the directory that it has left; 0: none */
-    uint64_t room; /* room.c: a length for which the quota above has room; of the pending patch */
-    struct buffer xattrs;    /* ops_xattr.c: stored attributes, as they were */
-    uint64_t xattrs_azxid;   /* with this attr.azxid; 0: not known */
-    bool showed_capability;  /* the newest answer to the kernel had one */
+    uint64_t room; /* room.c: a length of the pending patch that is known to fit the quota above */
+    struct buffer xattrs;    /* ops_xattr.c: cache of the stored attributes */
+    uint64_t xattrs_azxid;   /* attr.azxid of `xattrs`; 0: not cached */
+    bool showed_capability;  /* the latest answer to the kernel showed a capability */
     struct listing *listing; /* a page of the children, or NULL (listing.c) */
-    uint32_t listings;       /* that the kernel has begun and not ended (listing.c) */
+    uint32_t listings;       /* listings that the kernel has in progress (listing.c) */
     uint32_t listing_ends;   /* replies with the last entry of a listing (listing_cookie) */
-    uint64_t listings_ms;    /* until then it may take in parts of old ones; 0: it does not */
+    uint64_t listings_ms;    /* until then the kernel may cache parts of stale listings; 0: never */
 };
 
-/* The name of the file in a directory that is the data of the directory. */
+/* The name under which a directory's own data appears as a file in that directory. */
 #define DATA_NAME ".znode-data"
 
 /* The folder of the mount's own files in its root (own/own.h). Their nodeids have the highest bit set, which no
@@ -95,62 +96,63 @@ static inline bool inode_is_own(uint64_t nodeid)
     return (nodeid & OWN_NODEID) != 0;
 }
 
-/* It is, or may come to be, shown as a directory. */
+/* True if the node is shown as a directory, or may be later. */
 bool inode_may_be_dir(const Wire__Attr *attr);
 
 /* The face under which a node is shown now. */
 enum face inode_face(const Wire__Attr *attr);
 
-/* Also its st_ino. */
+/* The nodeid, which is also the st_ino. */
 uint64_t inode_nodeid(const struct mount *mount, uint64_t ino, enum face face);
 
 /* NULL: not known. */
 struct inode *inode_find(struct mount *mount, uint64_t ino);
 struct inode *inode_of_nodeid(struct mount *mount, uint64_t nodeid, enum face *out_face);
-/* The directory in which it was last seen; NULL for the root, or if that is not known. */
+/* The directory in which the node was last seen; NULL for the root, or if unknown. */
 struct inode *inode_parent(struct mount *mount, const struct inode *inode);
 
-/* Takes the attributes of an answer or event: the inode if it is known or `make` is set, else NULL
- * (or no memory). `grant` not 0: the answer's promise covers it; for a node that is not kept the
- * promise is given back. Older attributes than known ones change nothing. */
+/* Updates the inode from the attributes of an answer or event; attributes older than the known ones are ignored.
+ * Returns the inode, or NULL if it is unknown and `make` is not set, or without memory. A nonzero `grant` means that
+ * the answer's promise covers the node; if no inode is kept, the promise is given back. */
 struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t grant, bool make);
 
-/* A node that the kernel holds since an earlier program; its attributes are not known yet. NULL: no memory. */
+/* Creates the inode for a node that the kernel holds from the previous process. Its attributes are not known yet. NULL:
+ * no memory. */
 struct inode *inode_adopt(struct mount *mount, struct handover_node *record);
 
-/* A file that only this mount knew has become this node of the tree. The kernel goes on to know it by its old nodeid.
- * False: another inode is that node already; or no memory. */
+/* Turns a file that only this mount knew into the tree node `attr`. The kernel keeps using the old nodeid. False: that
+ * node already has an inode, or no memory. */
 bool inode_become(struct mount *mount, struct inode *inode, const Wire__Attr *attr);
 
 void inode_ref(struct inode *inode);
 void inode_unref(struct mount *mount, struct inode *inode); /* NULL is fine */
 
-/* It has this name now, perhaps among others. Without memory the name is unknown. */
+/* Records a name of the node, which may have others. Without memory the name becomes unknown. */
 void inode_set_name(struct inode *inode, uint64_t parent, const void *name, size_t len);
 
-/* It does not have this name any more. */
+/* Records that the node has lost this name. */
 void inode_lose_name(struct inode *inode, uint64_t parent, const void *name, size_t len);
 
-/* It is known to have this name in this directory. Of a file with several names one is known. */
+/* True if this is the node's recorded name and directory. Only one name of a file with hard links is recorded. */
 bool inode_is_named(const struct inode *inode, uint64_t parent, const void *name, size_t name_len);
 
-/* The kernel holds one more / `count` fewer of this nodeid, which is a directory's or that of a kinode. */
+/* Raise by one, or lower by `count`, the kernel's lookup count of a directory's or kinode's nodeid. */
 void inode_hold(struct inode *inode, uint64_t nodeid);
 void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
 
 bool inode_is_held(const struct inode *inode);
 
-/* This face is the data of what is shown as a directory: the file DATA_NAME in it. Its mode and
- * owner are those of the directory, and cannot be set. */
+/* True if this face is the file DATA_NAME of a node shown as a directory. That file has the mode and owner of the
+ * directory; they cannot be set. */
 bool inode_is_data(const struct inode *inode, enum face face);
 
 /* S_IFDIR, S_IFREG, ... */
 mode_t inode_type(const Wire__Attr *attr, enum face face);
 
-/* How long the kernel may keep the attributes: not while there are unpublished changes. */
+/* How long the kernel may cache the attributes. It may not while there are unpublished changes. */
 double inode_attr_timeout(const struct mount *mount, const struct inode *inode);
 
-/* Frees all, at the end of the program. No file is open any more. */
+/* Frees all inodes at exit. No file may be open any more. */
 void inode_free_all(struct mount *mount);
 
 #endif

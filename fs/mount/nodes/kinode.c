@@ -32,7 +32,7 @@ enum {
     RECORD_INO
 };
 
-/* The file that a temporary nodeid belongs to since it has a name. */
+/* Maps a temporary nodeid to the ino that its file got along with a name. */
 struct renumbered {
     UT_hash_handle hh;
     uint64_t nodeid;
@@ -189,7 +189,7 @@ static struct kinode *choose(struct mount *mount, struct inode *inode, enum purp
     if (kinode != NULL && kinode_suits(mount, kinode, purpose)) {
         return kinode;
     }
-    /* A held one comes first: watches are on it. */
+    /* Prefer a kinode that the kernel holds, because watches are attached to it. */
     uint64_t free_nodeid = inode->kinode.nodeid;
     for (kinode = &inode->kinode; kinode != NULL && !kinode_is_temporary(kinode->nodeid);
          kinode = kinode->next) {
@@ -214,7 +214,7 @@ struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purp
     return kinode;
 }
 
-/* The mount must see the lookups of such a program (version_note_lookup). */
+/* True if a poller reads an old version. The mount must see that program's lookups (version_note_lookup). */
 static bool is_old_version_polled(const struct inode *inode)
 {
     const struct kinode *kinode = &inode->kinode;
@@ -283,7 +283,7 @@ void kinode_hold(struct inode *inode, struct kinode *kinode)
 void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kinode, uint64_t count)
 {
     uint64_t nlookup = nlookup_of(inode, kinode);
-    /* A program that was killed, or one of an older release, may have handed over too small a count. */
+    /* A killed process, or one of an older release, may have handed over too small a count. */
     count = count < nlookup ? count : nlookup;
     if (kinode != &inode->kinode) {
         kinode->record->nlookup[RECORD_NLOOKUP] -= count;

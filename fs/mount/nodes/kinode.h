@@ -6,13 +6,13 @@
  * of a file use different kinodes, which all show the same st_ino. A kinode keeps one version while programs read it
  * (files/version.h). Any other kinode shows the file as it is now, and changes in place.
  *
- * The nodeid of a kinode is made by arithmetic, so every host and every later program understands it:
+ * The nodeid of a kinode is made by arithmetic, so every host and every later mount process understands it:
  *
  *     bit 63         62            61 .. 46   45 .. 1   0
  *     OWN_NODEID     temporary     slot       ino       face
  *
- * Most files only ever use slot 0. A file without a name has a temporary nodeid, which it keeps as a further kinode when
- * it gets a name.
+ * Most files only ever use slot 0. A file without a name has a temporary nodeid, which it keeps as a further kinode
+ * when it gets a name.
  */
 #ifndef QUORUMFS_KINODE_H
 #define QUORUMFS_KINODE_H
@@ -49,33 +49,33 @@ enum version_state {
 
 struct version {
     enum version_state state;
-    struct content *content; /* one reference; NULL: an earlier program had it */
+    struct content *content; /* one reference; NULL: lost with the previous process */
     uint64_t bytes; /* as shown; less than the content while the kernel has the old last page */
     int64_t mtime_ns;
     int64_t ctime_ns;
-    pid_t reader_tid; /* the last thread that was found to be no NFS server */
+    pid_t reader_tid; /* the last thread found not to be an NFS server */
 };
 
 struct kinode {
     struct kinode *next; /* of the same file, by ascending nodeid */
     uint64_t nodeid;
-    struct handover_node *record; /* that of the inode for slot 0 */
+    struct handover_node *record; /* slot 0 shares the inode's record */
     uint32_t opens;
-    uint32_t readers; /* of the opens, those that keep the version */
-    uint32_t pollers; /* of the readers, those with O_NONBLOCK (files/version.h) */
+    uint32_t readers; /* the opens that keep the version */
+    uint32_t pollers; /* the readers with O_NONBLOCK (files/version.h) */
     uint32_t writers;
     struct version version;
-    enum purpose reserved_for; /* by an open(2) that has looked it up and will come next */
+    enum purpose reserved_for; /* by an open(2) between its LOOKUP and its OPEN */
     uint64_t reserved_until_ms;
     bool
         has_cached_attr; /* the kernel was allowed to keep attributes since they were last invalidated */
     bool is_outdated;  /* the kernel may have the length or pages of an earlier content */
-    uint64_t contents; /* counts those that its versions have had */
+    uint64_t contents; /* counts the contents that its versions have had */
 };
 
 /* ---- nodeids ---- */
 
-/* A nodeid for a file without a name; none is given twice, not even by the next program. */
+/* Returns a nodeid for a file without a name. Nodeids are never reused, not even by the next process. */
 uint64_t kinode_temporary_nodeid(struct mount *mount);
 bool kinode_is_temporary(uint64_t nodeid);
 /* The ino of the node that a nodeid of the tree belongs to. */
@@ -85,39 +85,39 @@ uint64_t kinode_ino(const struct mount *mount, uint64_t nodeid);
 
 /* NULL: the file has no such kinode. */
 struct kinode *kinode_find(struct inode *inode, uint64_t nodeid);
-/* Finds it, or adds it. NULL: no memory. */
+/* Finds or adds the kinode. NULL: no memory. */
 struct kinode *kinode_add(struct mount *mount, struct inode *inode, uint64_t nodeid);
 
-/* True if a program can use it for this purpose, and disturbs no other program by that. */
+/* True if a program can use the kinode for this purpose without disturbing other programs. */
 bool kinode_suits(const struct mount *mount, const struct kinode *kinode, enum purpose purpose);
-/* A kinode that suits the purpose, a new one if necessary. Without memory it is that of slot 0. */
+/* Returns a kinode that suits the purpose, a new one if necessary. Falls back to slot 0 without memory. */
 struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purpose purpose);
 /* A name is about to lead to this kinode. False: the kernel must not cache that name. */
 bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode);
 /* Makes the kernel look up the names of the file again, unless they lead to this kinode (or NULL). */
 void kinode_drop_other_names(struct mount *mount, struct inode *inode, const struct kinode *kinode);
 
-/* The kernel holds it once more, or `count` times less. kinode_forget may free it. */
+/* Raise the kernel's lookup count by one, or lower it by `count`. kinode_forget may free the kinode. */
 void kinode_hold(struct inode *inode, struct kinode *kinode);
 void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kinode, uint64_t count);
 bool kinode_is_held(const struct inode *inode, const struct kinode *kinode);
-/* Frees it if the kernel does not hold it and no program has it open. */
+/* Frees the kinode if the kernel does not hold it and no program has it open. */
 void kinode_free_if_unused(struct mount *mount, struct inode *inode, struct kinode *kinode);
 
-/* True if it has no version, or one that is the whole content of the file. */
+/* True if the kinode has no version, or its version is the file's whole current content. */
 bool kinode_is_current(const struct kinode *kinode);
 
 /* ---- changes ---- */
 
 /* The data of the file has changed. Versions stay, but names do not lead to them any more. */
 void kinodes_outdate(struct mount *mount, struct inode *inode);
-/* The same for a write of this host that is not published. All kinodes show it when this returns. */
+/* Like kinodes_outdate, for an unpublished write of this host. All kinodes show the write when this returns. */
 void kinodes_note_write(struct mount *mount, struct inode *inode);
 
 /* Invalidates the attributes of all kinodes, or attributes and pages of those without a version. */
 void kinodes_invalidate_attr(struct mount *mount, struct inode *inode);
 void kinodes_invalidate_pages(struct mount *mount, struct inode *inode);
-/* True if an invalidation of one of them has not taken effect yet. */
+/* True if an invalidation of any kinode of the file is pending. */
 bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode *inode);
 
 /* ---- the life of an inode ---- */
@@ -131,7 +131,7 @@ enum err kinodes_renumber(struct mount *mount, struct inode *inode, uint64_t ino
 /* True if the record is that of a further kinode. Its file is kinode_record_ino(). */
 bool kinode_is_record(const struct handover_node *record);
 uint64_t kinode_record_ino(const struct handover_node *record);
-/* Takes over a further kinode from an earlier program. ERR_MEMORY. */
+/* Takes over a further kinode from the previous process. ERR_MEMORY. */
 enum err kinode_adopt(struct mount *mount, struct inode *inode, struct handover_node *record);
 
 #endif

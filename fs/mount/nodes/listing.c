@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Pages of listings, for ops_lookup.c; dropped by changes.c and ops_name.c.
+ * Caches one page of children per directory, and tracks the kernel's listings in progress.
  */
 #include "fs/mount/nodes/listing.h"
 
@@ -12,7 +12,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 
-/* No thread of this host waits longer for a processor with the answer to its READDIR. */
+/* The longest time that a thread is assumed to wait for a CPU after its READDIR was answered. */
 #define TAKEN_IN_MS 10000u
 
 static void listing_free(struct listing *listing)
@@ -145,7 +145,7 @@ bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_in
         *out_index = 0;
         return listing->count > 0 || listing->end;
     }
-    /* Cookies ascend; of equal ones the last is meant. */
+    /* Cookies ascend; among equal cookies the last entry counts. */
     size_t low = 0;
     size_t high = listing->count;
     while (low < high) {
@@ -172,7 +172,7 @@ void listing_grew_old(struct inode *inode)
     if (inode->listings > 0 || now_ms < inode->listings_ms) {
         inode->listings_ms = now_ms + TAKEN_IN_MS;
     }
-    inode->listings = 0; /* Those that were left before their end, too. */
+    inode->listings = 0; /* This also clears abandoned listings. */
 }
 
 bool listing_ended(struct inode *inode)

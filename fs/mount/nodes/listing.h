@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A page of the children of a directory, as the replica gave it. The kernel asks for a few at a
- * time; the page is kept on the inode until it has been given out or something in it changes.
+ * A page of a directory's children, as the replica sent it. The kernel asks for a few entries at a time, so the inode
+ * keeps the page until it has been consumed or an entry changes.
  *
- * Invariant: while a listing is kept, the promises that came with it are: a change of a child drops
- * it (changes.c). Dropping gives back the promises on children that nobody has looked up.
+ * Invariant: the promises that came with a page are kept as long as the page, so a change of a child drops it
+ * (changes.c). Dropping a page gives back the promises on children that have not been looked up.
  */
 #ifndef QUORUMFS_LISTING_H
 #define QUORUMFS_LISTING_H
@@ -18,7 +18,7 @@
 #include "fs/mount/nodes/inode.h"
 
 struct listing_entry {
-    uint64_t cookie; /* of the place behind this entry */
+    uint64_t cookie; /* of the position after this entry */
     Wire__Attr attr;
     const char *name; /* NUL-terminated, owned by the listing */
 };
@@ -27,50 +27,51 @@ struct listing {
     struct inode *dir;
     struct listing *previous; /* in mount->listings */
     struct listing *next;
-    uint64_t from; /* cookie behind which the page begins */
+    uint64_t from; /* cookie after which the page begins */
     uint64_t grant;
-    bool end; /* nothing follows */
+    bool end; /* this is the last page */
     bool
-        has_links; /* a file with several names is in it: a change at another one is not told here */
+        /* has a file with hard links; changes through its other names are not reported here */
+        has_links;
     size_t count;
     struct listing_entry *entries;
     char *names;
 };
 
-/* Keeps the page of a ChildrenRead that asked from this cookie, instead of the one kept before.
- * ERR_MEMORY, ERR_MALFORMED (entries without attributes). */
+/* Stores the answer to a ChildrenRead that started at cookie `from`, replacing the previous page. ERR_MEMORY,
+ * ERR_MALFORMED (entries without attributes). */
 enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
                       const Wire__Answer *answer);
 void listing_drop(struct mount *mount, struct inode *inode);
 
-/* The promise on this node is given back: a page that shows it is dropped. */
+/* Drops the parent's page if it lists this node. Call when the promise on the node is given back. */
 void listing_of_child_drop(struct mount *mount, const struct inode *child);
 
-/* A file has a name more, or one less: pages that show it by any of its names are dropped. */
+/* Drops all pages that list the file by any name. Call when its link count changes. */
 void listings_of_file_drop(struct mount *mount, uint64_t ino);
 
-/* The cookie that the kernel gets for the place behind this entry. That of the last entry is another one in each
- * reply. Threads of the kernel list a directory side by side and put together one cached listing, whoever
- * answered them when. Where the end of one thread and the last entry of another were the same place, the kernel
- * would believe in an old listing because a newer one has come to its end. */
+/* Returns the kernel's cookie for the position after this entry. The last entry gets a different cookie in each reply.
+ * Kernel threads list a directory concurrently and assemble one cached listing from replies of any age. If one thread's
+ * end matched the position of another thread's last entry, the kernel would accept a stale listing as complete because
+ * a newer listing had ended. */
 uint64_t listing_cookie(struct inode *inode, size_t index);
 
-/* Where the entries behind `cookie` begin in the kept page: an index, at `count` only with `end`.
- * False: not in this page. */
+/* Finds the index of the first entry after `cookie`; it equals `count` only if `end` is set. False: the position is not
+ * in this page. */
 bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_index);
 
-/* The kernel keeps the parts of a listing that its threads were given, and believes in them once one was
- * told the end. A thread that was given a part before a name changed, and is run after the kernel has been
- * told of that, leaves old names there, which nothing would ever take away.
+/* The kernel caches the parts of a listing that its threads receive, and trusts them once any thread has seen the end.
+ * A thread may receive a part before a name changes but run only after the invalidation. It then leaves stale names in
+ * the cache, which nothing would ever remove.
  *
- * A listing has begun; a name has changed since; one has come to its end. True: old parts may be there,
- * and the kernel must drop all that it has before it is told the end. */
+ * These functions record that a listing has begun, that a name has changed, and that a listing has ended. listing_ended
+ * returns true if stale parts may be cached: the kernel must then drop its listing before it is told the end. */
 void listing_begun(struct inode *inode);
 void listing_grew_old(struct inode *inode);
 bool listing_ended(struct inode *inode);
 
-/* Names have changed lately while they were listed, and may do so again: the kernel, which takes what comes
- * with attributes for as new as the moment when that thread runs, gets none. */
+/* True if names have recently changed during a listing, and may do so again. Entries are then sent without attributes,
+ * because the kernel takes those to be fresh as of the moment when the receiving thread runs. */
 bool listing_is_restless(const struct inode *inode);
 
 #endif

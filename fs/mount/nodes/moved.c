@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Told by changes.c; asked when a file is opened (ops_open.c) and when a lock is wanted (lock.c). The kernel holds all
- * directories on the way to an open file, so their changes are known too.
+ * Detects recent moves of a node or its ancestors. The kernel holds all directories on the path to an open file, so
+ * their changes are known too.
  */
 #include "fs/mount/nodes/moved.h"
 
 #include "common/limits.h"
 
-/* For the kernel to look up a path, and to hear of a changed name: both take a moment, but the machine may be busy. */
+/* Time for the kernel to look up a path and to learn of a changed name. Both are quick unless the machine is busy. */
 #define LATELY_MS 1000u
 
-/* A rename that was committed before an open is known here within this time. After one that comes later a lock of the
- * file still excludes those who open it by its new name. */
+/* A rename committed before an open is known here within this time. After a later rename, a lock on the file still
+ * excludes programs that open it by its new name. */
 #define LATE_NEWS_MS 10000u
 
-/* Names known here can lead in a circle while only some renames of directories are known. */
+/* Known parents can form a cycle while only some directory renames are known. */
 #define STEPS_MAX (PATH_BYTES_MAX / 2u)
 
 void moved_note(const struct mount *mount, struct inode *inode)

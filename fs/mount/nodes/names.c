@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of known names. Filled by the answers of LOOKUP and READDIRPLUS, emptied by changes.c and the
- * operations that change names; asked by ops_lookup.c.
+ * The table of cached names.
  *
- * Invariant: a name is known under the number that its directory has. So all names of a directory are
- * forgotten at once by taking the number away; what is left of them goes in its turn.
+ * Invariant: a name is keyed by its directory's names_number. Resetting that number forgets all names of the directory
+ * at once; the orphaned entries are evicted in their turn.
  */
 #include "fs/mount/nodes/names.h"
 
@@ -20,14 +19,14 @@ struct name_key {
 };
 
 struct known_name {
-    UT_hash_handle hh; /* which keeps the order of arrival */
+    UT_hash_handle hh; /* keeps insertion order */
     uint64_t ino;
-    struct name_key key; /* only as much as is used */
+    struct name_key key; /* allocated only up to the end of the name */
 };
 
 struct names {
     struct known_name *table;
-    uint64_t numbers; /* that directories had until now */
+    uint64_t numbers; /* the last names_number assigned */
 };
 
 static size_t key_set(struct name_key *key, const struct inode *dir, const void *name, size_t len)

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the names in directories are known to mean: lookups of them cost no request and need no replica.
- * The kernel caches names too, but only from Linux 6.16 on, and it asks for all of them anew after each
- * epoch (order.h).
+ * A cache from names to inos: a hit needs no request and no replica. The kernel caches names too, but only from Linux
+ * 6.16 on, and it looks them all up again after each epoch (order.h).
  *
- * The promise on a directory covers its names, missing ones too: who learns of a change forgets the name
- * here. At most NAMES_KNOWN_MAX are known; above, the oldest go.
+ * The promise on a directory covers its names, including missing ones. Code that learns of a change must forget the
+ * name here. The cache holds at most NAMES_KNOWN_MAX names and evicts the oldest.
  */
 #ifndef QUORUMFS_NAMES_H
 #define QUORUMFS_NAMES_H
@@ -19,15 +18,15 @@
 /* Instead of an ino: the name does not exist. */
 #define NAMES_NO_NODE UINT64_MAX
 
-/* The name in this directory means this ino. Without memory it is not known. */
+/* Caches the ino of a name in this directory. Does nothing without memory. */
 void names_learn(struct mount *mount, struct inode *dir, const void *name, size_t len,
                  uint64_t ino);
 
-/* False: it is not known. */
+/* False: the name is not cached. */
 bool names_know(const struct mount *mount, const struct inode *dir, const void *name, size_t len,
                 uint64_t *out_ino);
 
-/* One name has changed / all of them may have. */
+/* Forget one name, or all names of a directory. */
 void names_forget(struct mount *mount, const struct inode *dir, const void *name, size_t len);
 void names_forget_all(struct inode *dir);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Marks the layers of overlays. The marks are in the handover, so they last as long as the kernel holds the directories.
+ * Marks overlay layers. The marks are in the handover, so they last as long as the kernel holds the directories.
  */
 #include "fs/mount/nodes/overlay.h"
 
@@ -10,7 +10,7 @@
 #include "common/logging.h"
 #include "fs/mount/kernel/order.h"
 
-/* Known names can lead in a circle while only some renames of directories are known. */
+/* Known parents can form a cycle while only some directory renames are known. */
 #define STEPS_MAX (PATH_BYTES_MAX / 2u)
 
 void overlay_add_layer(struct mount *mount, struct inode *dir)

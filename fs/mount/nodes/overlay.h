@@ -2,8 +2,8 @@
  *
  * Directories of the tree that are layers of an overlay filesystem.
  *
- * An overlay keeps the names that it has looked up for good, and gives ESTALE for ever if one of them becomes invalid or
- * leads to another kinode. So a mount with a layer sends no epoch, and each file below a layer has only one kinode.
+ * An overlay never drops the names that it has looked up, and returns ESTALE for ever if one becomes invalid or leads
+ * to another kinode. So a mount with a layer sends no epoch, and each file below a layer has only one kinode.
  */
 #ifndef QUORUMFS_MOUNT_OVERLAY_H
 #define QUORUMFS_MOUNT_OVERLAY_H

@@ -16,17 +16,17 @@
 
 #define PAGE_BYTES (64u * KIB)
 
-/* So many misses, each within MISS_MS of the one before, begin a prefetch. A large directory needs one miss for every
- * CHILDREN_PER_MISS children: then listing it costs about as much as the misses have. */
+/* A prefetch starts after MISSES_MIN misses, each within MISS_MS of the previous one. A large directory needs one miss
+ * per CHILDREN_PER_MISS children: listing it then costs about as much as the misses did. */
 #define MISSES_MIN        32u
 #define MISS_MS           200u
 #define CHILDREN_PER_MISS 128u
 
-/* The children stay known for so long after the last page. */
+/* The children stay cached this long after the last page. */
 #define KEEP_MS 10000u
 #define TICK_MS 1000u
 
-/* Children of all prefetches; the table of names would drop the first ones otherwise. */
+/* Limit for the children of all prefetches. With more, the name cache would evict the first ones. */
 #define CHILDREN_MAX (NAMES_KNOWN_MAX / 4u * 3u)
 
 struct prefetch {
@@ -113,7 +113,7 @@ static void ask(struct prefetch *prefetch)
     prefetch->until_ms = is_sent ? 0 : uv_now(mount->loop) + KEEP_MS;
 }
 
-/* Ends the oldest prefetches until these children have room, as far as they are complete. */
+/* Frees the oldest completed prefetches until `children` more fit. */
 static void make_room(struct prefetches *prefetches, uint64_t children)
 {
     struct prefetch *prefetch = NULL;

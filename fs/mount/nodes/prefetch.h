@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fetches all children of a directory when a program looks up many of them, as `ls -l` does: one request for a page of
- * names, not one for each. The kernel asks for attributes in a listing only for its first page, and not at all while it has
- * the listing in its cache.
+ * Fetches all children of a directory when a program looks up many of them, as `ls -l` does: one request per page of
+ * names instead of one per name. The kernel asks for attributes only with the first page of a listing, and not at all
+ * while it has the listing cached.
  */
 #ifndef QUORUMFS_PREFETCH_H
 #define QUORUMFS_PREFETCH_H
@@ -13,7 +13,7 @@
 void prefetch_note_miss(struct mount *mount, struct inode *dir);
 
 enum err prefetches_new(struct mount *mount); /* ERR_MEMORY */
-/* Behind the end of all calls. */
+/* Call after all calls to the replica have ended. */
 void prefetches_end(struct mount *mount);
 void prefetches_free(struct prefetches *prefetches);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Told of removals by changes.c and the operations; reads data by content.c, which keeps that of removed
- * files whatever the size of its cache.
+ * Fetches the data of removed files that the kernel still holds. content.c keeps that data regardless of the cache
+ * limit.
  */
 #include "fs/mount/nodes/removed.h"
 
@@ -15,7 +15,7 @@
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/content.h"
 
-/* After this time the kernel has forgotten what is not in use. */
+/* After this time the kernel has forgotten a file that is not in use. */
 #define PAUSE_MS 1000u
 
 /* A file that may be in use. */
@@ -25,7 +25,7 @@ struct removed {
     struct mount *mount;
     struct inode *inode; /* one reference */
     uint64_t due_ms;
-    uint64_t until_ms; /* then the replica does not have it any more */
+    uint64_t until_ms; /* the replica drops the data at this time */
     struct fetch_waiter waiter;
 };
 
@@ -50,7 +50,7 @@ static void copied(struct fetch_waiter *waiter, enum err err)
         (struct removed *)(void *)((char *)waiter - offsetof(struct removed, waiter));
     if (err == ERR_OK || err == ERR_STALE) {
         removed_end(removed);
-    } /* Else there was no replica: again at the next tick. */
+    } /* Otherwise no replica was reachable: retry at the next tick. */
 }
 
 static bool is_held(const struct inode *inode)
@@ -58,7 +58,7 @@ static bool is_held(const struct inode *inode)
     return inode->nlookup[FACE_FILE] > 0;
 }
 
-/* The kernel has forgotten it, or its data is here, or nowhere any more. */
+/* True if nothing is left to copy: the kernel has forgotten the file, or its data is here or has expired. */
 static bool is_settled(const struct removed *removed, uint64_t now_ms)
 {
     const struct inode *inode = removed->inode;
@@ -89,12 +89,13 @@ static void on_timer(void *arg)
     }
 }
 
-/* A kernel that asks for every name anew (before Linux 6.16) goes on to hold what was called so. */
+/* Invalidates the file's name. A kernel that looks up every name again (before Linux 6.16) would otherwise keep holding
+ * the inode. */
 static void forget_name(const struct mount *mount, const struct inode *inode)
 {
     if (mount->inval != NULL && !mount->names_promised && inode->name != NULL) {
         uint64_t dir = inode_nodeid(mount, inode->attr.parent, FACE_DIR);
-        /* If too many wait, it is copied as if it were in use. */
+        /* If the queue is full, the file is copied as if it were in use. */
         (void)inval_name(mount->inval, dir, inode->name, strlen(inode->name));
     }
 }
@@ -106,7 +107,7 @@ void removed_note(struct mount *mount, struct inode *inode)
     inode->gone = true;
     if (inode->content != NULL && inode->content->mzxid != inode->attr.mzxid &&
         inode->publish == NULL) {
-        content_drop(mount, inode); /* There was a newer one. */
+        content_drop(mount, inode); /* The cached content is outdated. */
     }
     if (!has_data || !is_held(inode) || inode->is_removed) {
         return;

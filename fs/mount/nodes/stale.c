@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Told of changes of other hosts by changes.c, and of those of this host by the operations. Hands on to order.c,
- * which tells the kernel.
+ * Drops cached state after changes by this or another host. Kernel invalidations go through order.c.
  */
 #include "fs/mount/nodes/stale.h"
 

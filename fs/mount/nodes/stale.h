@@ -1,30 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What is known of a node has changed: what the tables here and the kernel keep of it is forgotten.
+ * Invalidates the cached state of a changed node, in this mount's tables and in the kernel.
  */
 #ifndef QUORUMFS_STALE_H
 #define QUORUMFS_STALE_H
 
 #include "fs/mount/nodes/inode.h"
 
-/* The attributes, and the data unless `attr_only`, of each face that the kernel holds. */
+/* Invalidates the attributes, and the data unless `attr_only`, of each face that the kernel holds. */
 void stale_inode(struct mount *mount, struct inode *inode, bool attr_only);
 
-/* An answer shows that changes of this inode have been missed: all of it. */
+/* Invalidates everything about the inode. Call when an answer shows that changes were missed. */
 void stale_all(struct mount *mount, struct inode *inode);
 
-/* Some names in this directory: its listing. */
+/* Drops the listing of a directory in which names have changed. */
 void stale_names(struct mount *mount, struct inode *dir);
 
-/* One name, which an operation of this host has changed: the kernel knows. */
+/* Forgets one name that an operation of this host has changed. The kernel already knows. */
 void stale_name(struct mount *mount, struct inode *dir, const char *name, size_t len);
 
-/* The data of an inode, as this host sees it, has come or gone: of what is shown as a directory that is
- * a name in it. */
+/* Invalidates DATA_NAME in a node shown as a directory. Call when the node's data, as this host sees it, has become
+ * empty or non-empty. */
 void stale_data_name(struct mount *mount, struct inode *inode);
 
-/* This host has changed an inode by one face: the kernel forgets what it holds of the other one, and the name
- * of the data if that has come or gone (`had_data`: before). */
+/* Call after this host has changed an inode through `face`. Invalidates the other face, and DATA_NAME if the data has
+ * become empty or non-empty (`had_data`: the state before). */
 void stale_other_face(struct mount *mount, struct inode *inode, enum face face, bool had_data);
 
 #endif

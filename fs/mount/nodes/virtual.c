@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asked by ops_xattr.c. From attributes and answers to text.
+ * Formats the values of virtual attributes from node attributes and replica answers.
  */
 #include "fs/mount/nodes/virtual.h"
 
@@ -10,8 +10,8 @@
 #include "common/acl.h"
 #include "common/word.h"
 
-/* Each writes its value; XATTR_NONE: this node has none. `asked`: what the replica has said; NULL for
- * those that the attributes tell. */
+/* Appends one value; ERR_XATTR_NONE: this node has none. `asked`: the replica's answer; NULL for values that follow
+ * from `attr`. */
 typedef enum err value_fn(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out);
 
 #define NUMBER_VALUE(field)                                                          \
@@ -36,7 +36,8 @@ static enum err value_kind(const Wire__Attr *attr, const Wire__Answer *asked, st
     return buffer_printf(out, "%s", word_of_kind(attr->kind));
 }
 
-/* A directory has a policy for what is made in it. What goes by itself says so first. */
+/* For a directory, the policy for nodes created in it. Container and TTL nodes, which remove themselves, report that
+ * instead. */
 static enum err value_lifetime(const Wire__Attr *attr, const Wire__Answer *asked,
                                struct buffer *out)
 {
@@ -137,8 +138,8 @@ static enum err value_quota(const Wire__Attr *attr, const Wire__Answer *asked, s
     return err != ERR_OK ? err : write_usage("bytes", quota->bytes, quota->bytes_max, out);
 }
 
-/* Since when it is locked; a directory that was made to be a lock, and what goes with somebody, is
- * held since it was made. */
+/* The fence of the current lock. A directory, which may serve as a lock, and a node with an owner count as held since
+ * their creation. */
 static enum err value_fence(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
 {
     if (asked->fence != 0) {
@@ -149,10 +150,10 @@ static enum err value_fence(const Wire__Attr *attr, const Wire__Answer *asked, s
 }
 
 static const struct virtual_value {
-    const char *name; /* behind "user.znode." */
+    const char *name; /* after "user.znode." */
     value_fn *write;
-    bool is_asked; /* the replica tells it */
-    bool is_lines; /* it may have several lines: none in the list of all */
+    bool is_asked; /* must be requested from the replica */
+    bool is_lines; /* may have several lines, so `user.znode` omits it */
 } values[] = {
     {"name", value_name, true, true},
     {"kind", value_kind, false, false},

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The attributes `user.znode` and `user.znode.*`: what the tree knows of a node, as text. They are
- * readable by name and never listed, so that cp -a, tar and rsync do not copy them. Pure.
+ * The attributes `user.znode` and `user.znode.*`: a node's metadata as text. They are readable by name but never
+ * listed, so that cp -a, tar and rsync do not copy them. Pure.
  */
 #ifndef QUORUMFS_VIRTUAL_H
 #define QUORUMFS_VIRTUAL_H
@@ -19,13 +19,13 @@
 #define VIRTUAL_QUOTA_NODES "user.znode.quota.nodes"
 #define VIRTUAL_QUOTA_BYTES "user.znode.quota.bytes"
 
-/* The name is VIRTUAL or begins with it and a dot. */
+/* True if the name is VIRTUAL, or begins with VIRTUAL and a dot. */
 bool virtual_is_name(const char *name);
 
-/* There is such an attribute, for some nodes. */
+/* True if this attribute exists for at least some nodes. */
 bool virtual_is_known(const char *name);
 
-/* Only the replica can tell it; else the attributes of the node do. */
+/* True if the value must be requested from the replica; otherwise it follows from the node's attributes. */
 bool virtual_is_asked(const char *name);
 
 /* Appends the value of a known name. `asked`: the answer of an XattrsRead, NULL unless needed.
