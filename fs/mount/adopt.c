@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Called by life.c before the first request is served.
+ * Rebuilds inodes and open files from the handover, before the first request is served.
  */
 #include "fs/mount/adopt.h"
 
@@ -19,7 +19,7 @@
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/stale.h"
 
-/* Behind the nodes. */
+/* Call after the inodes have been created. */
 static enum err adopt_kinodes(struct mount *mount)
 {
     struct handover *handover = mount->handover;
@@ -51,7 +51,7 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
             continue;
         }
         if (kinode_is_temporary(record->ino << 1)) {
-            handover_node_free(handover, record); /* It had no name, and all of it is lost. */
+            handover_node_free(handover, record); /* A file without a name is lost entirely. */
             continue;
         }
         struct inode *inode = inode_find(mount, record->ino);
@@ -81,7 +81,7 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
     return err;
 }
 
-/* What programs have written through it is lost. Who appends can go on; others would write behind a hole. */
+/* Marks the writes through this handle as lost. An appender can continue; other writers would write after a hole. */
 static void lose_changes(struct handle *handle)
 {
     if ((handle->flags & O_APPEND) == 0) {
@@ -90,7 +90,7 @@ static void lose_changes(struct handle *handle)
     handle->failed = ERR_IO;
 }
 
-/* The versions of a file that is being read, while its content is fetched. */
+/* A content fetch that restores the versions of a file with readers. */
 struct recovery {
     struct fetch_waiter waiter;
     struct mount *mount;
@@ -148,11 +148,11 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     return handle;
 }
 
-/* ---- names of directories: events are replayed by paths ---- */
+/* ---- names of directories, needed because events are replayed by path ---- */
 
 struct naming {
     struct mount *mount;
-    size_t count; /* left */
+    size_t count; /* inos still to ask for */
     uint64_t ino[];
 };
 
@@ -171,7 +171,7 @@ static void on_name(void *arg, enum err err, const Wire__Answer *answer)
     ask_name(naming);
 }
 
-/* One after the other, as there may be many. */
+/* Asks for one name at a time, because there may be many. */
 static void ask_name(struct naming *naming)
 {
     struct mount *mount = naming->mount;
@@ -214,7 +214,7 @@ void adopt_files(struct mount *mount)
             files++;
             lost += handle == NULL || handle->dead || handle->lost != ERR_OK;
         } else if (record->nodeid != 0) {
-            handover_file_free(handover, record); /* It was just being opened. */
+            handover_file_free(handover, record); /* Its OPEN had not been answered. */
         }
     }
     for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handed events by the client in the one stream that also carries answers; hands on to inode.c
- * (what is known here) and order.c (what the kernel must forget). Applies what the event carries,
- * asks nothing.
+ * Applies events to the inode table (inode.c) and invalidates the kernel's caches (order.c). Events arrive in the same
+ * stream as answers. Applying an event uses only the data that it carries and sends no request.
  */
 #include "fs/mount/changes.h"
 
@@ -44,7 +43,7 @@ static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *at
     }
 }
 
-/* The listing of its directory shows old attributes. */
+/* Drops the parent's listing, which shows old attributes. */
 static void listing_of_parent_drop(struct mount *mount, uint64_t ino)
 {
     struct inode *parent = inode_find(mount, ino);
@@ -118,7 +117,7 @@ static void node_renamed(struct mount *mount, const Wire__Event *event)
     name_changed(mount, event->to_parent,
                  event->to_parent_attr != NULL ? event->to_parent_attr : event->parent_attr,
                  &event->to_name);
-    /* Before the attributes, which tell of the new directory too. */
+    /* Set the name first, because the attributes also carry the new parent. */
     set_name(mount, event->ino, event->to_parent, &event->to_name);
     attr_changed(mount, event->attr);
     if (event->exchanged) {
@@ -129,8 +128,8 @@ static void node_renamed(struct mount *mount, const Wire__Event *event)
     }
 }
 
-/* The number of the node is that of another one now, or may become it, as the history it was from is gone: who has it
- * open must neither read nor write that one. */
+/* Cuts off the open files of an inode. Its history is gone, so its ino belongs, or may come to belong, to another node,
+ * which these files must neither read nor write. */
 static void part(struct inode *inode)
 {
     struct handle *handle = NULL;
@@ -148,7 +147,7 @@ static void node_unknown(struct mount *mount, const Wire__Event *event)
     if (inode == NULL) {
         return;
     }
-    inode_ref(inode); /* Its changes, which may be dropped here, had the last reference. */
+    inode_ref(inode); /* Pending changes, dropped below, may hold the last reference. */
     const Wire__Attr old = inode->attr;
     if (event->kind == WIRE__EVENT_KIND__EVENT_REVOKED) {
         inode->promised = false;
@@ -158,7 +157,7 @@ static void node_unknown(struct mount *mount, const Wire__Event *event)
         }
         (void)inode_take(mount, event->attr, 0, false /* make */);
     } else {
-        if (inode->attr.azxid == 0) { /* changes_restored */
+        if (inode->attr.azxid == 0) { /* reset by changes_restored */
             part(inode);
         }
         removed_note(mount, inode);
@@ -177,12 +176,13 @@ static void node_unknown(struct mount *mount, const Wire__Event *event)
         replay_resync(mount, inode, &old);
     }
     if (old.links > 1 && inode->name != NULL) {
-        inode_lose_name(inode, inode->attr.parent, inode->name, strlen(inode->name)); /* perhaps */
+        /* It may have lost this name. */
+        inode_lose_name(inode, inode->attr.parent, inode->name, strlen(inode->name));
     }
     inode_unref(mount, inode);
 }
 
-/* Last of all: lifetime.c may hold the last reference. */
+/* Call last: lifetime.c may hold the last reference. */
 static void forget_gone(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = inode_find(mount, ino);
@@ -191,7 +191,8 @@ static void forget_gone(struct mount *mount, uint64_t ino)
     }
 }
 
-/* A file has a name more, or one less. Which directories list it by its other names is not known here. */
+/* Drops all listings that show a file whose link count has changed. The directories of its other names are not known
+ * here. */
 static void names_counted(struct mount *mount, const Wire__Event *event)
 {
     bool is_linked = event->kind == WIRE__EVENT_KIND__EVENT_CREATED && event->attr != NULL &&
@@ -210,7 +211,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
     switch (event->kind) {
     case WIRE__EVENT_KIND__EVENT_CREATED:
         name_changed(mount, event->parent, event->parent_attr, &event->name);
-        attr_changed(mount, event->attr); /* of a file that had other names */
+        attr_changed(mount, event->attr); /* for a new hard link */
         break;
     case WIRE__EVENT_KIND__EVENT_DATA:
         listing_of_parent_drop(mount, event->parent);
@@ -256,7 +257,7 @@ static void on_reclaimed(void *arg, enum err err)
     if (err == ERR_OK) {
         mount->events_missing = false;
     }
-    /* Else the connection broke again, and the next attach reclaims anew. */
+    /* On an error the connection broke again, and the next attach reclaims again. */
     mount->reclaiming = false;
     replay_reclaimed(mount);
     order_progress(mount);
@@ -267,7 +268,7 @@ void changes_restored(struct mount *mount)
     struct inode *next = NULL;
     for (struct inode *inode = mount->inodes; inode != NULL; inode = next) {
         inode_ref(inode);
-        /* Whatever the replica tells of the node is newer. */
+        /* Make any attributes from the replica count as newer. */
         inode->attr.azxid = 0;
         inode->attr.mzxid = 0;
         inode->attr.pzxid = 0;
@@ -276,7 +277,7 @@ void changes_restored(struct mount *mount)
         listing_drop(mount, inode);
         names_forget_all(inode);
         if (inode->gone || !inode->promised) {
-            part(inode); /* Of the others changes_attached asks. */
+            part(inode); /* changes_attached asks the replica about the others. */
         }
         next = inode->hh.next;
         inode_unref(mount, inode);
@@ -289,7 +290,7 @@ void changes_attached(struct mount *mount)
     struct client_promise *promises = calloc(HASH_COUNT(mount->inodes) + 1, sizeof *promises);
     CHECK(promises != NULL);
     replay_reclaiming(mount);
-    mount->grant_seen = 0; /* Numbers of grants begin anew with each connection. */
+    mount->grant_seen = 0; /* Grant numbers restart with each connection. */
     for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {
         listing_drop(mount, inode);
         if (inode->promised && !inode->gone) {
@@ -297,7 +298,7 @@ void changes_attached(struct mount *mount)
                 (struct client_promise){.ino = inode->ino, .zxid = inode->attr.azxid};
         }
     }
-    /* ERR_CLOSED: only local reads, for want of a leader. What is cached goes on to be used. */
+    /* ERR_CLOSED: there is no leader, so only local reads work. The caches stay in use. */
     enum err err = client_reclaim(mount->client, promises, count, on_reclaimed, mount);
     mount->reclaiming = err == ERR_OK;
     if (!mount->reclaiming) {

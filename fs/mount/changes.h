@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes made elsewhere: from the stream of events to the tables here and the kernel's caches.
+ * Applies changes made elsewhere, from the event stream, to this mount's tables and the kernel's caches.
  */
 #ifndef QUORUMFS_CHANGES_H
 #define QUORUMFS_CHANGES_H
 
 #include "fs/mount/base/mount.h"
 
-/* An event of the client, in commit order. */
+/* Applies one event. Events arrive in commit order. */
 void changes_event(struct mount *mount, const Wire__Event *event);
 
-/* Attached to a replica, perhaps another: the promises are reclaimed. */
+/* Reclaims the promises after the client has attached to a replica, perhaps a different one. */
 void changes_attached(struct mount *mount);
 
-/* The connection is lost: changes come no more. */
+/* Records that the connection is lost, so that events are being missed. */
 void changes_detached(struct mount *mount);
 
-/* The ensemble has come back with older data than this mount has seen (client_status.restores): what is known
- * of it is forgotten, and learned anew. Before changes_attached. */
+/* Forgets the cached state so that it is fetched again. Call before changes_attached when the ensemble has come back
+ * with older data than this mount has seen (client_status.restores). */
 void changes_restored(struct mount *mount);
 
 #endif

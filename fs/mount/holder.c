@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Called by main.c. The whole program begins anew, in the holder: so an upgrade reaches both processes, and systemd
- * sees one service all the time. What is to outlive that is in the environment.
+ * Supervises the serving process. To restart it, the holder execs the whole program: an upgrade thus reaches both
+ * processes, and systemd sees one uninterrupted service. State that must survive the exec is in the environment.
  */
 #include "fs/mount/holder.h"
 
@@ -29,21 +29,21 @@
 #include "fs/mount/replay/replayer.h"
 
 #define VARIABLE      "QUORUMFS_HOLDER" /* failures, memory, device */
-#define FAILURES_MAX  10u               /* by a signal, one after the other: then we give up */
-#define ADOPTIONS_MAX 5u                /* then the reason may be a request: the connection ends */
-#define RENEW_CODE    33                /* exit code: it wants to be replaced */
-#define STEADY_MS     60000u            /* who has served so long was well */
+#define FAILURES_MAX  10u               /* consecutive kills before we give up */
+#define ADOPTIONS_MAX 5u                /* then drop the connection: a request may be the cause */
+#define RENEW_CODE    33                /* exit code that asks for a restart */
+#define STEADY_MS     60000u            /* serving this long resets the failure count */
 #define PAUSE_MS      100u              /* before the second attempt; doubles */
 #define PAUSE_MS_MAX  30000u
-#define STUCK_MS      1000 /* between two looks whether it is */
+#define STUCK_MS      1000 /* interval of checks for a stuck process */
 
 static struct {
     char **argv;
     char program[PATH_MAX];
-    int folder;        /* names on the command line may begin there */
-    bool again;        /* this program was started anew */
-    unsigned failures; /* one after the other, before this start */
-    int ends[2];       /* a message comes here when programs may come, with the device */
+    int folder;        /* working directory, for relative paths on the command line */
+    bool again;        /* this program was restarted */
+    unsigned failures; /* consecutive, before this start */
+    int ends[2];       /* socket pair for the ready message, which carries the device */
     int memory;
     int device;
 } holder = {.folder = -1, .memory = -1, .device = -1};
@@ -97,7 +97,7 @@ static sigset_t ending_signals(void)
     return set;
 }
 
-/* Blocked in the holder, also while it is started anew: those that come then wait for holder_wait. */
+/* The holder blocks these signals, also across exec, so they stay pending until holder_wait. */
 static sigset_t watched_signals(void)
 {
     sigset_t set = ending_signals();
@@ -121,7 +121,8 @@ pid_t holder_fork(void)
         (void)signal(SIGHUP, SIG_IGN); /* until life.c is ready for it */
         (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     } else {
-        (void)prctl(PR_SET_NAME, "quorumfs-holder"); /* `killall quorumfs` means the other one. */
+        /* `killall quorumfs` should hit only the serving process. */
+        (void)prctl(PR_SET_NAME, "quorumfs-holder");
     }
     return pid;
 }
@@ -135,7 +136,7 @@ void holder_serving(int device)
 
 void holder_renew(void)
 {
-    struct pollfd end = {.fd = holder.ends[1]}; /* POLLHUP: nobody would start another one. */
+    struct pollfd end = {.fd = holder.ends[1]}; /* POLLHUP: no holder is left to restart us. */
     if (poll(&end, 1, 0) == 0) {
         _exit(RENEW_CODE);
     }
@@ -147,12 +148,12 @@ struct watch {
     pid_t pid;
     int signals;
     bool asked_to_end;
-    bool is_ending; /* at the last look its main thread had ended */
+    bool is_ending; /* its main thread had exited at the last check */
     bool is_stuck;
-    uint64_t served_ms; /* CLOCK_MONOTONIC; 0: it has not come to that */
+    uint64_t served_ms; /* start of serving, CLOCK_MONOTONIC; 0: not yet */
 };
 
-/* Whether the process has ended: then with this status. */
+/* Handles one signal. True if the serving process has ended; *out_status is then its status. */
 static bool on_signals(struct watch *watch, int *out_status)
 {
     struct signalfd_siginfo info;
@@ -163,7 +164,8 @@ static bool on_signals(struct watch *watch, int *out_status)
         bool has_ended = false;
         int status = 0;
         pid_t pid = 0;
-        while ((pid = waitpid(-1, &status, WNOHANG)) > 0) { /* Earlier ones may have been stuck. */
+        while ((pid = waitpid(-1, &status, WNOHANG)) >
+               0) { /* Also reaps earlier, stuck processes. */
             has_ended = has_ended || pid == watch->pid;
             *out_status = pid == watch->pid ? status : *out_status;
         }
@@ -182,7 +184,7 @@ static void take_device(int device)
     holder.device = device;
 }
 
-/* The process tells that it serves, or its end of the socket is closed. */
+/* Handles the ready message of the serving process, or the close of its socket. */
 static void on_serving(struct watch *watch)
 {
     char byte = 0;
@@ -193,8 +195,8 @@ static void on_serving(struct watch *watch)
     }
 }
 
-/* It was killed while a thread told the kernel of a change in a directory. That thread cannot end before a request
- * there is answered, which only the next program can do; and nobody tells us of the end before. */
+/* True if the process was killed while a thread was invalidating a name in a directory. That thread cannot exit until a
+ * request in the directory is answered, which only the next process can do. Until then we get no SIGCHLD. */
 static bool is_stuck(struct watch *watch)
 {
     bool was_ending = watch->is_ending;
@@ -203,7 +205,7 @@ static bool is_stuck(struct watch *watch)
     return watch->is_stuck;
 }
 
-/* Waits for its end; returns the status. */
+/* Waits for the serving process to end and returns its status. */
 static int watch_it(struct watch *watch)
 {
     struct pollfd fds[] = {{.fd = watch->signals, .events = POLLIN},
@@ -212,7 +214,7 @@ static int watch_it(struct watch *watch)
         int status = 0;
         int ready = poll(fds, 2, STUCK_MS);
         if (ready == 0 && is_stuck(watch)) {
-            return SIGKILL; /* as wait(2) tells it */
+            return SIGKILL; /* in the format of wait(2) */
         }
         if (ready <= 0) {
             continue;
@@ -227,14 +229,14 @@ static int watch_it(struct watch *watch)
     }
 }
 
-/* A dead mount is there: the kernel has lost its process, and nobody has unmounted it. */
+/* True if the mount is dead: its process is gone, but it has not been unmounted. */
 static bool is_dead(const char *mountpoint)
 {
     struct statvfs found;
     return statvfs(mountpoint, &found) != 0 && (errno == ENOTCONN || errno == ECONNABORTED);
 }
 
-/* False: it was asked to end. */
+/* Waits before a restart. False: SIGTERM or SIGINT arrived. */
 static bool pause_before(unsigned failures)
 {
     const sigset_t set = ending_signals();
@@ -245,7 +247,7 @@ static bool pause_before(unsigned failures)
     return ms == 0 || sigtimedwait(&set, NULL, &time) < 0;
 }
 
-/* Returns only if that fails. */
+/* Execs the program. Returns only on failure. */
 static void start_anew(unsigned failures)
 {
     char text[48];
@@ -259,8 +261,8 @@ static void start_anew(unsigned failures)
     log_error("holder", "failed", "program=%s error=%s", holder.program, strerror(errno));
 }
 
-/* Whether the program has to be started anew after this end. Lets go of the device if the next one is not to go on with
- * it: then the mount is dead. */
+/* True if the program has to be restarted. Closes the device unless the next process is to take it over; without the
+ * device the mount is dead. */
 static bool is_needed(const struct watch *watch, bool is_killed, const char *mountpoint)
 {
     bool has_begun = watch->served_ms != 0 || holder.again;
@@ -271,7 +273,8 @@ static bool is_needed(const struct watch *watch, bool is_killed, const char *mou
     }
     take_device(-1);
     if (watch->is_stuck) {
-        mountpoint_abort(mountpoint_minor(mountpoint)); /* It has the device open still. */
+        /* The stuck process still has the device open. */
+        mountpoint_abort(mountpoint_minor(mountpoint));
     }
     if (watch->asked_to_end) {
         mountpoint_detach_dead(mountpoint);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A mount has two processes: one serves it, the other holds it. When the first one is killed, or loses the kernel
- * though nobody has unmounted, the holder starts the program anew, as it is on the disk then. Else every program
- * would get ENOTCONN until a person mounts again. As the holder has the kernel's connection open, requests wait
- * meanwhile, and the new program goes on with it (adopt.h).
+ * A mount has two processes: the serving process and the holder. If the serving process is killed, or loses the kernel
+ * without an unmount, the holder restarts the program from the binary then on disk. Otherwise every program would get
+ * ENOTCONN until somebody mounts again. The holder keeps the FUSE connection open, so requests wait meanwhile and the
+ * new process takes the connection over (adopt.h).
  */
 #ifndef QUORUMFS_HOLDER_H
 #define QUORUMFS_HOLDER_H
@@ -11,30 +11,30 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* First of all in the program: notes how and where it was started. `argv` must stay. */
+/* Call first in main: records how and where the program was started. `argv` must stay valid. */
 void holder_prepare(char **argv);
 
-/* A holder has started this program anew: nobody waits for it. */
+/* True if a holder has restarted this program, so no parent waits for it. */
 bool holder_is_again(void);
 
-/* Forks the process that is to serve. 0: this is that one; -1: errno. */
+/* Forks the serving process. Returns 0 in that process; -1: see errno. */
 pid_t holder_fork(void);
 
-/* What is there for the next program if this one is killed (handover.h): the memory, and the kernel's connection that
- * an earlier program had, or -1. */
+/* The descriptors that survive if the serving process is killed (handover.h): the shared memory, and the FUSE
+ * connection of the previous process, or -1. */
 int holder_memory(void);
 int holder_device(void);
 
-/* In the process that serves: programs may come. `device`: the kernel's connection, if the next program can go on with
- * it; else -1. */
+/* In the serving process: tells the holder that the mount is ready. `device`: the FUSE connection if the next process
+ * can take it over; else -1. */
 void holder_serving(int device);
 
-/* In the process that serves: ends it, and another one goes on, as if it had been killed. Returns if the holder is
+/* In the serving process: exits so that a new process takes over, as after a kill. Returns only if the holder is
  * gone. */
 void holder_renew(void);
 
-/* In the holder: waits until the mount on this absolute path has ended, and returns the exit code for that. Hands on
- * SIGTERM, SIGINT and SIGHUP. Does not return if the program has to be started anew. */
+/* In the holder: waits until the mount on this absolute path has ended, and returns the exit code. Forwards SIGTERM,
+ * SIGINT and SIGHUP. Does not return if the program has to be restarted. */
 int holder_wait(pid_t pid, const char *mountpoint);
 
 #endif

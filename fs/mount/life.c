@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Leads the mount through its stages. Called by main.c in the process that stays; told by the
- * client, the device, signals and timers what happens; joins all other files of this room.
+ * The state machine of the serving process, driven by the client, the device, signals and timers. It joins all
+ * other modules of the mount.
  *
  *   connect ---ready---> root ---found---> mount ---INIT---> serving
  *      |                   |                 |                  | signal: detach
- *      +------ failed -----+-----------------+                  | kernel lets go
+ *      +------ failed -----+-----------------+                  | kernel unmounts
  *                          |                                    v
  *                          +-------------> closing <------- draining (publish what is left)
  */
@@ -39,8 +39,8 @@
 #include "fs/mount/replay/replay.h"
 
 #define START_DEADLINE_MS 10000u
-#define DETACH_MS         3000u /* what is open after this is cut off */
-#define CUT_MS            1000u /* then we go, whatever the kernel says */
+#define DETACH_MS         3000u /* files still open after this are cut off */
+#define CUT_MS            1000u /* then we exit without waiting for the kernel */
 #define DRAIN_TICK_MS     20u
 #define RENEW_TICK_MS     100u
 #define ROOT_TICK_MS      1000u
@@ -60,15 +60,15 @@ struct life {
     struct mount_options *options;
     uv_loop_t loop;
     enum stage stage;
-    life_told_fn *told; /* NULL: has been told */
+    life_told_fn *told; /* NULL: already called */
     void *told_arg;
     int exit_code;
-    uint64_t former;   /* session of the program before, which was killed; 0: none */
-    uint64_t restores; /* of the ensemble, as far as the mount has followed them */
+    uint64_t former;   /* session of the killed previous process; 0: none */
+    uint64_t restores; /* restores of the ensemble that the mount has handled */
     uv_timer_t timer;  /* deadline of the start, then of the end */
     uint64_t drain_until_ms;
     uv_timer_t root_timer; /* of look_for_root */
-    bool looks_for_root;   /* an answer is under way */
+    bool looks_for_root;   /* a lookup of the root is in flight */
     uv_signal_t signals[3];
     struct buffer error;
 };
@@ -133,7 +133,7 @@ static void begin_close(struct life *life)
     }
 }
 
-/* Gives what is left the chance to be published. */
+/* Publishes the remaining changes, then closes once they are done or the deadline has passed. */
 static void on_drain(uv_timer_t *timer)
 {
     struct life *life = timer->data;
@@ -147,7 +147,7 @@ static void on_ended(void *arg)
 {
     struct life *life = arg;
     if (life->stage == STAGE_CLOSING) {
-        return; /* The start has failed, and the kernel lets go of what there was. */
+        return; /* The start has failed, and the kernel is releasing the mount. */
     }
     log_info("life", "unmounted", "mountpoint=%s", life->options->mountpoint);
     life->stage = STAGE_DRAINING;
@@ -155,9 +155,9 @@ static void on_ended(void *arg)
     CHECK(uv_timer_start(&life->timer, on_drain, 0, DRAIN_TICK_MS) == 0);
 }
 
-/* ---- another program ---- */
+/* ---- restart ---- */
 
-/* Another program goes on as soon as nobody loses anything by that. */
+/* Hands over to a new process as soon as nothing would be lost. */
 static void on_renew(uv_timer_t *timer)
 {
     const struct life *life = timer->data;
@@ -171,7 +171,7 @@ static void on_renew(uv_timer_t *timer)
     }
 }
 
-/* Not at once: of a holder that was killed just before, the end is not seen yet. */
+/* Schedules a restart. The delay is needed because the exit of a holder that was just killed is not visible yet. */
 static void renew(struct life *life)
 {
     if (life->stage == STAGE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
@@ -198,8 +198,8 @@ static void on_root_seen(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* A key is for that directory which lies at its path now. If it is another one, the next program finds it, and tells the
- * kernel what has become of the names that it knows. */
+/* A key grants access to whichever directory is at its path now. If that directory has been replaced, the mount
+ * restarts: the next process finds the new root and updates the names that the kernel knows. */
 static void look_for_root(uv_timer_t *timer)
 {
     struct life *life = timer->data;
@@ -228,7 +228,7 @@ static void follow_root(struct life *life)
 
 /* ---- start ---- */
 
-/* How the start went: an empty text is success, else why there is no mount. */
+/* Reports the result of the start, once: an empty text is success, else why there is no mount. */
 static void tell(struct life *life, const char *text)
 {
     if (life->told != NULL) {
@@ -253,8 +253,8 @@ static void on_former_ended(void *arg, enum err err, const Wire__Answer *answer)
              err_name(err));
 }
 
-/* Others need not wait for locks that no program has any more. Only root of a replica's host may do this: else the session
- * ends at its timeout. */
+/* Ends the previous process's session, so that other clients need not wait for its orphaned locks. Only root on a
+ * replica's host may do this; otherwise the session ends at its timeout. */
 static void end_former(struct life *life)
 {
     const struct call_options options = {
@@ -265,12 +265,12 @@ static void end_former(struct life *life)
     }
 }
 
-/* The kernel has answered: programs may come. */
+/* INIT is done: the mount is ready for programs. */
 static void on_serving(void *arg)
 {
     struct life *life = arg;
     if (life->stage != STAGE_MOUNT) {
-        return; /* A signal or an error was faster. */
+        return; /* A signal or an error came first. */
     }
     life->stage = STAGE_SERVING;
     CHECK(uv_timer_stop(&life->timer) == 0);
@@ -307,7 +307,7 @@ static enum err mount_now(struct life *life)
     return err;
 }
 
-/* What the kernel holds since an earlier program is known. */
+/* Continues the takeover once the nodes that the kernel holds from the previous process are known. */
 static void on_adopted(void *arg, enum err err)
 {
     struct life *life = arg;
@@ -359,7 +359,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* A key that is for one directory shows that one, and one that may only read is mounted so. */
+/* Applies the key's limits: a key for one directory mounts that directory, and a read-only key mounts read-only. */
 static void follow_key(struct life *life)
 {
     struct mount_options *options = life->options;
@@ -391,7 +391,7 @@ static void follow_restores(struct life *life)
     client_status(life->mount.client, &status);
     if (status.restores != life->restores) {
         life->restores = status.restores;
-        life->mount.feature_level = 0; /* The copies may be of a lower one. */
+        life->mount.feature_level = 0; /* The restored data may have a lower feature level. */
         changes_restored(&life->mount);
     }
 }
@@ -505,7 +505,7 @@ static void start_signals(struct life *life)
 
 /* ---- run ---- */
 
-/* Each open file that is written through keeps descriptors of its writers. */
+/* Each open file that is written to keeps descriptors of its writers. */
 static void raise_descriptor_limit(void)
 {
     struct rlimit limit;

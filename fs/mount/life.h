@@ -7,12 +7,12 @@
 
 #include "fs/mount/base/mount_options.h"
 
-/* How the start went, once: an empty text is success, the mount is being served; else one sentence
- * that says why there is no mount. */
+/* Reports the result of the start, once. An empty text means that the mount is being served; otherwise the text is one
+ * sentence that says why there is no mount. */
 typedef void life_told_fn(void *arg, const char *text);
 
-/* Connects, mounts, serves until the mount is gone or a signal ends it. The mount point of the
- * options is absolute. `replay_fd`: of replayer_start, -1 for none. Returns the exit code. */
+/* Connects, mounts, and serves until the mount is gone or a signal ends it. The mount point in `options` must be
+ * absolute. `replay_fd`: from replayer_start, or -1. Returns the exit code. */
 int life_run(struct mount_options *options, int replay_fd, life_told_fn *told, void *arg);
 
 #endif

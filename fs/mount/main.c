@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumfs: mounts the tree. Reads the command line and goes into the background, where there are two processes
- * then: life.c leads the mount through its life in one, holder.c starts it anew from the other.
+ * quorumfs: mounts the tree. Parses the command line, goes into the background and splits into two processes: the
+ * serving process (life.c) and the holder, which restarts it (holder.c).
  *
- * The parent process leaves with 0 only when the mount is being served, else with 1 and a message.
+ * The parent process exits with 0 only once the mount is being served, else with 1 and a message.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -23,11 +23,11 @@
 #include "fs/mount/remount.h"
 #include "fs/mount/replay/replayer.h"
 
-#define PARENT_TOLD "=" /* first byte to the parent: this is no accident */
+#define PARENT_TOLD "=" /* first byte to the parent; distinguishes a report from a crash */
 
 struct program {
     struct mount_options options;
-    int ready_fd; /* to the parent; -1: none waits */
+    int ready_fd; /* to the parent; -1: no parent waits */
     struct buffer error;
 };
 
@@ -45,8 +45,8 @@ static void tell_parent(void *arg, const char *text)
     }
 }
 
-/* Standard descriptors of the process that stays: log lines go to the log file, or to a standard
- * error that is a file; a terminal or pipe is let go. */
+/* Redirects the standard descriptors of the daemon. Log lines go to the log file, or to standard error if that is a
+ * regular file. In the background, a terminal or pipe is replaced by /dev/null. */
 static bool settle_descriptors(struct program *program)
 {
     struct stat stat_buffer;
@@ -123,7 +123,7 @@ static int go_to_background(struct program *program)
     return -1;
 }
 
-/* mount -N: where the mount point is. */
+/* mount -N: enters the mount namespace that contains the mount point. */
 static bool enter_namespace(const char *path)
 {
     int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
@@ -137,7 +137,7 @@ static bool enter_namespace(const char *path)
     return entered;
 }
 
-/* In a process of its own. */
+/* Runs in the serving process. */
 static int serve(struct program *program)
 {
     const struct mount_options *options = &program->options;
@@ -195,7 +195,7 @@ static int start_and_run(struct program *program)
         return serve(program);
     }
     if (program->ready_fd >= 0) {
-        (void)close(program->ready_fd); /* The other process has it, too. */
+        (void)close(program->ready_fd); /* The serving process has its own copy. */
     }
     return pid < 0 ? 1 : holder_wait(pid, absolute);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Called by life.c. Joins parts that do not know each other.
+ * Creates and frees the modules of a mount, and connects those that do not know each other.
  */
 #include "fs/mount/parts.h"
 

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The parts of a mount that need neither kernel nor replica to begin.
+ * The modules of a mount that can be created without kernel or replica.
  */
 #ifndef QUORUMFS_PARTS_H
 #define QUORUMFS_PARTS_H
 
 #include "fs/mount/base/mount.h"
 
-/* ERR_MEMORY; ERR_LIMIT: no descriptor is left. Then the program has to end. */
+/* ERR_MEMORY; ERR_LIMIT: out of descriptors. After an error the program has to exit. */
 enum err parts_new(struct mount *mount);
 
-/* All calls have ended: nothing waits any more. */
+/* Ends all waiting work. Call after all calls to the replica have ended. */
 void parts_end(struct mount *mount);
 
-/* The kernel has let go of the mount. The loop has to run once more. */
+/* Call after the kernel has released the mount. The loop has to run once more afterwards. */
 void parts_free(struct mount *mount);
 
 #endif

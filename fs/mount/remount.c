@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Called by main.c. Two keep a mount read-only: its process, which refuses changes (ctl.c), also those that come
- * through bind mounts; and the kernel at this mount point, so that all can see it. The file system as such stays
- * writable to the kernel: else watchers would not be told what other hosts change (replayer.c).
+ * Read-only is enforced in two places. The mount process refuses changes (ctl.c), including those through bind mounts.
+ * The kernel marks this mount point read-only, so that programs can see it. The filesystem itself stays writable for
+ * the kernel; otherwise watchers would not be notified of other hosts' changes (replayer.c).
  */
 #include "fs/mount/remount.h"
 
@@ -17,7 +17,7 @@
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/nodes/inode.h"
 
-/* Whether the process of the mount refuses changes from now on. */
+/* Tells the mount process to refuse or accept changes from now on. False: see errno. */
 static bool tell_process(const char *mountpoint, bool read_only)
 {
     const char *line = read_only ? "read-only" : "read-write";
@@ -41,7 +41,7 @@ static bool set_flags(const char *mountpoint, unsigned long flags)
     return mount(NULL, mountpoint, NULL, MS_REMOUNT | flags, NULL) == 0;
 }
 
-/* The kernel must let us write before the process can be told. */
+/* Makes the mount writable first, because telling the mount process is itself a write. */
 static bool change(const char *mountpoint, const struct mount_options *options)
 {
     unsigned long flags = options->kernel_flags;
