@@ -76,7 +76,7 @@ struct inode {
     uint64_t room; /* room.c: a length of the pending patch that is known to fit the quota above */
     struct buffer xattrs;    /* ops_xattr.c: cache of the stored attributes */
     uint64_t xattrs_azxid;   /* attr.azxid of `xattrs`; 0: not cached */
-    bool showed_capability;  /* the latest answer to the kernel showed a capability */
+    bool showed_capability;  /* the kernel was shown a capability and has not removed it */
     struct listing *listing; /* a page of the children, or NULL (listing.c) */
     uint32_t listings;       /* listings that the kernel has in progress (listing.c) */
     uint32_t listing_ends;   /* replies with the last entry of a listing (listing_cookie) */
