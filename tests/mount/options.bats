@@ -266,3 +266,11 @@ expect()
     kill "${HOLDERS[ended]}"
     wait "${HOLDERS[ended]}"
 }
+
+@test "atime and noatime are accepted, whichever libfuse is there" {
+    "$QUORUMFS_BIN/quorumfs" -o atime "$(servers 1)" "$T/m"
+    [[ $(findmnt -no VFS-OPTIONS "$T/m") != *noatime* ]]
+    umount "$T/m"
+    "$QUORUMFS_BIN/quorumfs" -o noatime "$(servers 1)" "$T/m"
+    [[ $(findmnt -no VFS-OPTIONS "$T/m") == *noatime* ]]
+}

@@ -231,6 +231,7 @@ events_come()
 }
 
 @test "callers of another pid namespace are never taken for workers" {
+    export ASAN_OPTIONS=detect_leaks=0 # The leak check cannot stop threads across pid namespaces.
     mkdir "$T/c" "$T/d"
     MOUNTS+=(c d)
     in_background unshare --pid --fork --kill-child "$QUORUMFS_BIN/quorumfs" -f "$(servers 3)" "$T/c" 2>"$T/c.log"

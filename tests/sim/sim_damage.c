@@ -128,7 +128,7 @@ static void meet(struct sim *sim, void *arg)
             sim_failed(sim, "an old copy has forgotten its term", victim->id, damage->term);
         }
         sim_trace(sim, "node %" PRIu64 " has met its witness", victim->id);
-        /* What it has said meanwhile is lost, too. */
+        /* Its messages that are still under way are lost, too. */
         for (size_t i = 0; i < sim->node_count; i++) {
             if (&sim->node[i] != victim) {
                 sim_net_break(sim, victim, &sim->node[i]);

@@ -144,8 +144,8 @@ static void worker_give_up(struct worker *worker)
     log_warn("replay", "worker_stuck", "pid=%d kind=%d", (int)worker->process.tgid,
              worker->op != NULL ? (int)worker->op->what.kind : (int)REPLAY_GREETING);
     note_given_up(replay, &worker->process);
-    if (worker->op != NULL) {
-        worker->op->failures = REPLAY_TRIES - 1; /* It is tried once more. */
+    if (worker->op != NULL && worker->op->failures < REPLAY_TRIES - 2) {
+        worker->op->failures = REPLAY_TRIES - 2; /* This failure leaves it one more try. */
     }
     (void)syscall(SYS_pidfd_send_signal, worker->process.pidfd, SIGKILL, NULL, 0);
     worker_end(worker);
