@@ -278,7 +278,7 @@ systemctl daemon-reload
 systemctl restart quorumd
 hangs=$(systemctl show -P MainPID quorumd)
 kill -STOP "$hangs"
-until [ "$(systemctl is-active quorumd)" = active ] && [ "$(systemctl show -P MainPID quorumd)" != "$hangs" ]; do sleep 0.1; done
+until [ "$(systemctl show -P MainPID quorumd)" != "$hangs" ] && [ "$(systemctl is-active quorumd)" = active ]; do sleep 0.1; done
 [ "$(cat /mnt/q/conf)" = v1 ]
 
 : "a reload takes a key that root has written, and fails for a configuration that would not start"
