@@ -145,7 +145,7 @@ static size_t list_progress(const struct replica *replica, struct progress out[M
 
 static void send_report(const struct replica *replica, int64_t clock_ns)
 {
-    struct progress progress[MEMBERS_MAX];
+    struct progress progress[MEMBERS_MAX] = {0};
     Wire__Progress rows[MEMBERS_MAX];
     Wire__Progress *pointers[MEMBERS_MAX];
     Wire__Report report = WIRE__REPORT__INIT;

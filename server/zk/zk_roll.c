@@ -34,6 +34,7 @@ static struct zk_roll_list *list_of(struct zk_rolls *rolls, const struct zk_roll
 
 static void drop(struct zk_rolls *rolls, struct zk_roll *roll)
 {
+    CHECK(rolls->by_ino != NULL);
     TAILQ_REMOVE(list_of(rolls, roll), roll, link);
     HASH_DEL(rolls->by_ino, roll);
     zk_packed_done(&roll->packed);

@@ -65,6 +65,7 @@ static void put(struct node *node, fuse_ino_t parent, const char *name)
 
 static void take_away(fuse_ino_t nodeid)
 {
+    CHECK(names != NULL);
     HASH_DEL(names, &nodes[nodeid]);
     nodes[nodeid].at.parent = 0;
 }
