@@ -73,7 +73,7 @@ one" ]
 @test "the stream of events names what the mount shows" {
     local whole
     whole=$(name_of 3000 a)
-    in_background sh -c 'exec cat "$1" >"$2"' - "$A/.quorumfs/events" "$T/events"
+    in_background sh -c 'exec cat <"$1" >"$2"' - "$A/.quorumfs/events" "$T/events"
     wait_for 5 test -e "$T/events"
     ctl 1 create --plain "/$whole" text
     wait_for 5 test -s "$T/events"
