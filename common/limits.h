@@ -53,7 +53,7 @@
 #define SESSIONS_MAX             65536u /* sessions of an ensemble */
 #define ZK_SESSIONS_MAX          49152u /* of ZooKeeper's clients: the rest is kept for mounts */
 #define CONNECTIONS_MAX          32768u /* client connections of a replica: half the sessions */
-#define FILES_KEPT               512u   /* descriptors reserved for store, log and replicas */
+#define FILES_RESERVED           512u   /* descriptors reserved for store, log and replicas */
 #define REQUESTS_WAITING_MAX     4096u  /* requests of one connection that wait for something */
 #define WRITES_WAITING_BYTES_MAX (16u * MIB) /* bytes of its waiting writes; above: reading stops */
 #define PROPOSALS_MAX            65536u      /* writes that wait in a replica */
@@ -64,12 +64,12 @@
 #define PROMISES_PER_SESSION_MAX 1000000u    /* callbacks; at the limit the oldest is revoked */
 #define ZK_PACKET_BYTES_MAX      0xfffffu    /* of a request: ZooKeeper's jute.maxbuffer */
 /* all queued requests; above, clients with queued requests are not read */
-#define ZK_WAITING_BYTES_MAX (64u * MIB)
-#define ZK_LISTING_PAGE      2000u       /* names read per listing and turn */
-#define ZK_ROLL_NAMES_MIN    100u        /* smallest directory whose names are cached */
-#define ZK_ROLLS_BYTES_MAX   (96u * MIB) /* all cached listings; longer listings are read twice */
-#define ZK_ROLL_KEPT_MS      600000u     /* cache lifetime after the last listing */
-#define ZK_ROLL_PAGE         8000u       /* names read per turn for all cached listings */
+#define ZK_WAITING_BYTES_MAX   (64u * MIB)
+#define ZK_LISTING_PAGE        2000u       /* names read per listing and turn */
+#define ZK_DIR_CACHE_NAMES_MIN 100u        /* smallest directory whose names are cached */
+#define ZK_DIR_CACHE_BYTES_MAX (96u * MIB) /* all cached listings; longer listings are read twice */
+#define ZK_DIR_CACHE_IDLE_MS   600000u     /* cache lifetime after the last listing */
+#define ZK_DIR_CACHE_PAGE      8000u       /* names read per turn for all cached listings */
 /* one answer: the largest file and much more */
 #define ZK_MULTI_READ_BYTES_MAX    (FILE_BYTES_LIMIT + 16u * MIB)
 #define ZK_WATCHES_BYTES_MAX       (128u * MIB)  /* of a connection: 400,000 on paths of 64 bytes */
@@ -132,15 +132,15 @@
 #define ROWS_FETCHED_MAX      64u          /* rows prefetched at once for the loop */
 #define STORE_FLUSH_LOG_BYTES (16u * MIB)  /* log since the last flush; bounds the start time */
 
-/* The history of changes that a replica keeps for clients (server/clients/history.h). */
-#define HISTORY_CHANGES_MAX        100000u     /* changes remembered */
-#define HISTORY_BYTES_MAX          (32u * MIB) /* their bytes in memory */
+/* The recent changes that a replica keeps for clients (server/clients/recent_changes.h). */
+#define RECENT_CHANGES_MAX         100000u     /* changes remembered */
+#define RECENT_CHANGES_BYTES_MAX   (32u * MIB) /* their bytes in memory */
 #define WATCHES_PER_CONNECTION_MAX 64u
 #define WATCH_BYTES_MAX            (64u * KIB) /* of changes in one message, roughly */
 
-/* Removed nodes that a replica keeps for mounts whose programs still use them (server/native/kept.h). */
-#define KEPT_BYTES_MAX (64u * MIB)
-#define KEPT_MS        60000u
+/* Removed nodes that a replica keeps for mounts whose programs still use them (server/native/removed_nodes.h). */
+#define REMOVED_NODES_BYTES_MAX (64u * MIB)
+#define REMOVED_NODES_KEEP_MS   60000u
 
 /* Mount. */
 #define NAMES_KNOWN_MAX         100000u     /* cached name lookups (fs/mount/nodes/names.h) */

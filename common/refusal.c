@@ -13,28 +13,28 @@
 #include "common/clock.h"
 #include "common/logging.h"
 
-#define AGAIN_MS  600000u
-#define SAID_MAX  64u
-#define KEY_BYTES 192u
+#define AGAIN_MS   600000u
+#define LOGGED_MAX 64u
+#define KEY_BYTES  192u
 
-struct said {
+struct logged {
     char key[KEY_BYTES]; /* event, host and reason */
     uint64_t due_ms;     /* 0: free */
     uint64_t left_out;
 };
 
-static struct said said[SAID_MAX];
+static struct logged logged[LOGGED_MAX];
 
 /* Returns the slot of this key, or else the oldest slot. */
-static struct said *find(const char *key)
+static struct logged *find(const char *key)
 {
-    struct said *oldest = &said[0];
+    struct logged *oldest = &logged[0];
 
-    for (size_t i = 0; i < SAID_MAX; i++) {
-        if (said[i].due_ms != 0 && strcmp(said[i].key, key) == 0) {
-            return &said[i];
+    for (size_t i = 0; i < LOGGED_MAX; i++) {
+        if (logged[i].due_ms != 0 && strcmp(logged[i].key, key) == 0) {
+            return &logged[i];
         }
-        oldest = said[i].due_ms < oldest->due_ms ? &said[i] : oldest;
+        oldest = logged[i].due_ms < oldest->due_ms ? &logged[i] : oldest;
     }
     return oldest;
 }
@@ -48,7 +48,7 @@ void refusal_log(const char *at, const char *event, const char *who, const char 
     char key[KEY_BYTES];
     char more[256] = "";
     char left_out[40] = "";
-    struct said *last = NULL;
+    struct logged *last = NULL;
     va_list arguments;
 
     (void)snprintf(key, sizeof(key), "%s %.*s %s", event, (int)host_len, address, reason);

@@ -27,7 +27,7 @@ extern const char version_text[];
 #define FEATURE_CLIENTS   8u  /* names of clients, times of locks */
 #define FEATURE_RIGHTS    9u  /* mode and owner of a new file yield to newer ones */
 #define FEATURE_CANCELS   10u /* a canceled create keeps other clients' writes */
-#define FEATURE_HEIRS     11u /* an application owns files that replace its node */
+#define FEATURE_INHERIT   11u /* an application owns files that replace its node */
 #define FEATURE_ROOT_ACL  11u /* ZooKeeper clients may set the ACL of the root */
 #define FEATURE_NEW_FILES 11u /* unfinished files; the ACL and the order of rights of new files */
 #define FEATURE_LEVEL_MAX FEATURE_ROOT_ACL

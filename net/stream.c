@@ -110,7 +110,8 @@ void stream_give_up(struct stream *stream, enum stream_break what, const char *r
 
 static bool may_hand_over(const struct stream *stream)
 {
-    return !stream_is_over(stream) && !stream->ending && !stream->is_paused && !stream->is_choked;
+    return !stream_is_over(stream) && !stream->ending && !stream->is_paused &&
+           !stream->is_backlogged;
 }
 
 /* A handshake goes on also while no frame may be handed over. */
@@ -139,7 +140,7 @@ bool stream_is_time_over(const struct stream *stream)
 /* True if the stream's next frame must wait for a later turn. */
 static bool has_to_wait(const struct stream *stream)
 {
-    return stream_is_time_over(stream) || (stream->hub->is_held && !stream->events->is_urgent);
+    return stream_is_time_over(stream) || (stream->hub->is_suspended && !stream->events->is_urgent);
 }
 
 /* Starts the time budget of this part of the turn, unless it is running already. */
@@ -175,7 +176,7 @@ static size_t cut_frames(struct stream *stream, const uint8_t *bytes, size_t len
             offset += frame.total_len;
             note_time(stream->hub);
             stream->events->frame(stream->arg, &frame);
-            stream->is_choked = !stream->events->is_asking && stream_is_choked(stream);
+            stream->is_backlogged = !stream->events->is_asking && stream_is_backlogged(stream);
             break;
         }
     }

@@ -37,7 +37,7 @@ struct stream_hub {
     size_t count;               /* streams that are not yet freed */
     size_t large_bytes;         /* unsent bytes of stream_send_large */
     bool is_busy;               /* something happened since the last stream_hub_flush began */
-    bool is_held;               /* set by the owner: only urgent streams deliver frames */
+    bool is_suspended;          /* set by the owner: only urgent streams deliver frames */
     uint64_t turn;              /* the number of the turn */
     uint64_t turn_ns;     /* time budget of each part of a turn (invariant 6): STREAM_TURN_NS */
     uint64_t turn_end_ns; /* end of the current part; 0: it has not begun */
@@ -132,7 +132,7 @@ void stream_send_large(struct stream *stream, size_t bytes);
 /* Bytes sent but not yet taken by the kernel. */
 size_t stream_unsent_bytes(const struct stream *stream);
 /* True if so much output is unsent that no frames are delivered. */
-bool stream_is_choked(const struct stream *stream);
+bool stream_is_backlogged(const struct stream *stream);
 /* True if the kernel accepted output since the last call, or none is pending. *out_is_slow: the kernel accepted
  * some, but the stream is still choked. */
 bool stream_moves(struct stream *stream, bool *out_is_slow);

@@ -16,7 +16,7 @@
  *   2. The struct is freed when its socket and `resolve.answered` are closed, nowhere else.
  *   3. After `broken`, stream_end or stream_close no frame is handed over.
  *   4. A partial frame lies in `in`, decrypted; a stream without one needs no buffer of its own.
- *   5. While more than CHOKE_BYTES are unsent no further frame is handed over: a peer that does not read its
+ *   5. While more than BACKLOG_BYTES are unsent no further frame is handed over: a peer that does not read its
  *      answers has to wait, so only unsolicited messages can fill the queue.
  *   6. Under any load, each of the three parts of a turn (resumed input, output, new input) ends after
  *      hub->turn_ns. The remaining work waits for the next turn, oldest first.
@@ -54,20 +54,20 @@ struct stream {
     bool is_unix;
     bool resolving; /* `resolve.answered` is open */
     bool is_connected;
-    bool is_dialed;     /* from stream_dial, and `connected` has not been called yet */
-    bool is_tls_next;   /* TLS begins after the current frame */
-    bool is_secured;    /* the handshake is done */
-    bool has_said_end;  /* we have sent TLS close_notify */
-    bool has_heard_end; /* the other side has sent it */
+    bool is_dialed;      /* from stream_dial, and `connected` has not been called yet */
+    bool is_tls_next;    /* TLS begins after the current frame */
+    bool is_secured;     /* the handshake is done */
+    bool has_sent_close; /* we have sent TLS close_notify */
+    bool has_heard_end;  /* the other side has sent it */
     bool is_reading;
     bool is_writing;
-    bool is_changed; /* in hub->changed */
-    bool is_resumed; /* in hub->resumed */
-    bool is_late;    /* the read was skipped because the turn ran out of time */
-    bool is_paused;  /* by the owner */
-    bool is_choked;  /* invariant 5 */
-    bool no_memory;  /* no memory for output: breaks at the next flush */
-    bool is_full;    /* the same: SEND_QUEUE_BYTES_MAX */
+    bool is_changed;    /* in hub->changed */
+    bool is_resumed;    /* in hub->resumed */
+    bool is_late;       /* the read was skipped because the turn ran out of time */
+    bool is_paused;     /* by the owner */
+    bool is_backlogged; /* invariant 5 */
+    bool no_memory;     /* no memory for output: breaks at the next flush */
+    bool is_full;       /* the same: SEND_QUEUE_BYTES_MAX */
     bool ending;
     bool broken;
     bool closing;

@@ -7,8 +7,8 @@
 #include "common/check.h"
 #include "net/stream_internal.h"
 
-#define CHOKE_BYTES (1u * MIB)
-#define SEAL_BYTES  (256u * KIB) /* encrypted at a time */
+#define BACKLOG_BYTES (1u * MIB)
+#define SEAL_BYTES    (256u * KIB) /* encrypted at a time */
 
 void stream_forget_large(struct stream *stream)
 {
@@ -47,9 +47,9 @@ size_t stream_unsent_bytes(const struct stream *stream)
            stream->written;
 }
 
-bool stream_is_choked(const struct stream *stream)
+bool stream_is_backlogged(const struct stream *stream)
 {
-    return stream_unsent_bytes(stream) > CHOKE_BYTES;
+    return stream_unsent_bytes(stream) > BACKLOG_BYTES;
 }
 
 bool stream_moves(struct stream *stream, bool *out_is_slow)
@@ -58,7 +58,7 @@ bool stream_moves(struct stream *stream, bool *out_is_slow)
     uint64_t taken = stream->handed_bytes - uv_stream_get_write_queue_size(&stream->uv.stream);
     bool has_taken = taken != stream->seen_bytes;
 
-    *out_is_slow = has_taken && stream_is_choked(stream);
+    *out_is_slow = has_taken && stream_is_backlogged(stream);
     stream->seen_bytes = taken;
     return has_taken || stream_unsent_bytes(stream) == 0;
 }
@@ -201,8 +201,8 @@ static void write_all(struct stream *stream)
 /* Closes once all output is written. With TLS it first sends close_notify. */
 static void finish(struct stream *stream)
 {
-    if (stream->tls != NULL && !stream->has_said_end) {
-        stream->has_said_end = true;
+    if (stream->tls != NULL && !stream->has_sent_close) {
+        stream->has_sent_close = true;
         tls_end(stream->tls, &stream->sealed);
         write_all(stream);
     }
@@ -236,11 +236,11 @@ void stream_flush(struct stream *stream)
         finish(stream);
         return;
     }
-    if (!stream_is_choked(stream)) {
+    if (!stream_is_backlogged(stream)) {
         stream_forget_large(stream);
     }
-    if (stream->is_choked && !stream_is_choked(stream)) {
-        stream->is_choked = false;
+    if (stream->is_backlogged && !stream_is_backlogged(stream)) {
+        stream->is_backlogged = false;
         stream_note_resumed(stream);
     }
 }

@@ -316,7 +316,7 @@ static void explain(struct tls *tls)
 }
 
 /* Handles an unsuccessful OpenSSL call. */
-static void settle(struct tls *tls, int result)
+static void handle_result(struct tls *tls, int result)
 {
     switch (SSL_get_error(tls->ssl, result)) {
     case SSL_ERROR_WANT_READ:
@@ -335,12 +335,12 @@ static void settle(struct tls *tls, int result)
 
 /* ---- bytes in and out ---- */
 
-static void shake_hands(struct tls *tls)
+static void run_handshake(struct tls *tls)
 {
     int result = SSL_do_handshake(tls->ssl);
 
     if (result != 1) {
-        settle(tls, result);
+        handle_result(tls, result);
     } else if (tls->server == NULL && SSL_session_reused(tls->ssl) != 1) { /* invariant 2 */
         fail(tls, "it does not know the key", true);
     } else {
@@ -363,7 +363,7 @@ static void take_records(struct tls *tls, struct buffer *plain)
         if (count > 0) {
             plain->len += (size_t)count;
         } else {
-            settle(tls, count);
+            handle_result(tls, count);
             break;
         }
     }
@@ -377,7 +377,7 @@ enum tls_state tls_take(struct tls *tls, const void *bytes, size_t len, struct b
     tls->from_len = len;
     tls->to = out;
     if (tls->state == TLS_HANDSHAKE) {
-        shake_hands(tls);
+        run_handshake(tls);
     }
     take_records(tls, plain);
     CHECK(tls->from_len == 0 || tls->state == TLS_ENDED || tls->state == TLS_FAILED);

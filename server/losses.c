@@ -11,8 +11,8 @@
 #include <inttypes.h>
 
 #include "common/logging.h"
-#include "server/conductor.h"
 #include "server/ensemble/members.h"
+#include "server/replica_internal.h"
 
 /* A snapshot may have replaced the lost entries since the log was opened. */
 static bool lacks_entries(const struct log_state *state)
@@ -21,7 +21,7 @@ static bool lacks_entries(const struct log_state *state)
                                                 : state->last_index < state->lost_index;
 }
 
-enum err losses_judge(const struct replica *replica, const struct log_state *state,
+enum err losses_check(const struct replica *replica, const struct log_state *state,
                       const struct newest_members *newest, struct raft_start *start)
 {
     bool is_alone = newest_members_is_alone(newest, state, &replica->identity);
@@ -47,7 +47,7 @@ enum err losses_judge(const struct replica *replica, const struct log_state *sta
     return ERR_OK;
 }
 
-void losses_told(const struct replica *replica, const struct raft_effects *effects)
+void losses_log_reported(const struct replica *replica, const struct raft_effects *effects)
 {
     struct raft_status status;
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The turn of a replica: events of the rim go to the consensus core, its effects to log and network, and
- * committed entries to the tree; then each part has its turn. The parts communicate through this file.
+ * The turn of a replica: events of the environment go to the consensus core, its effects to log and network, and
+ * committed entries to the tree; then each module has its turn. The modules communicate through this file.
  *
  * Invariants:
  *   1. Entries are applied in order, each once: applied_index + 1 is always the next.
@@ -21,27 +21,27 @@
 #include "server/clients/client.h"
 #include "server/clients/command.h"
 #include "server/clients/forward.h"
-#include "server/clients/history.h"
 #include "server/clients/leases.h"
-#include "server/clients/member_asks.h"
+#include "server/clients/member_requests.h"
 #include "server/clients/proposal.h"
+#include "server/clients/recent_changes.h"
 #include "server/clients/session.h"
 #include "server/clients/wait.h"
-#include "server/conductor.h"
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/agreement.h"
-#include "server/ensemble/changes.h"
 #include "server/ensemble/forming.h"
 #include "server/ensemble/handover.h"
+#include "server/ensemble/member_changes.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reap.h"
 #include "server/ensemble/reconfig.h"
 #include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
 #include "server/native/feed.h"
-#include "server/native/kept.h"
 #include "server/native/native.h"
+#include "server/native/removed_nodes.h"
 #include "server/native/watch.h"
+#include "server/replica_internal.h"
 #include "server/zk/zk.h"
 
 #define TURN_WORK_MAX   1000u      /* entries plus changes per turn; one entry may overshoot */
@@ -52,7 +52,7 @@
 #define FORMING_MS      500u       /* turn interval until the ensemble has formed */
 #define FETCH_COUNT_MAX APPEND_ENTRIES_MAX
 
-/* ---- events of the rim ---- */
+/* ---- events of the environment ---- */
 
 uint64_t replica_applied(const struct replica *replica, uint64_t *out_term)
 {
@@ -66,7 +66,7 @@ void replica_log_saved(struct replica *replica, const struct log_saved *saved)
         return;
     }
     if (saved->log_saved) {
-        histogram_add(&replica->figures.sync, saved->sync_us_max);
+        histogram_add(&replica->stats.sync, saved->sync_us_max);
     }
     if (saved->term_saved) {
         struct raft_event event = {.type = RAFT_EV_TERM_SAVED, .term = saved->term};
@@ -104,16 +104,16 @@ void replica_transfer_leader(struct replica *replica)
 
 static void spend(struct replica *replica, size_t work)
 {
-    size_t *left = &replica->conductor->work_left;
+    size_t *left = &replica->loop->work_left;
     *left -= work < *left ? work : *left;
 }
 
 /* Sends notifications of the newest entry. If some remain, no more entries are applied in this turn. */
-static void go_on_telling(struct replica *replica)
+static void continue_notifying(struct replica *replica)
 {
-    spend(replica, telling_go_on(replica));
-    if (replica_is_telling(replica)) {
-        replica->conductor->work_left = 0;
+    spend(replica, notify_continue(replica));
+    if (replica_is_notifying(replica)) {
+        replica->loop->work_left = 0;
     }
 }
 
@@ -133,10 +133,10 @@ static void apply_entry(struct replica *replica, const struct raft_entry *entry)
     }
     struct tree_result result;
     if (!tree_apply(replica->tree, &tree_entry, &result)) {
-        replica->conductor->work_left = 0; /* The next turn continues this entry. */
+        replica->loop->work_left = 0; /* The next turn continues this entry. */
         return;
     }
-    replica->conductor->log_bytes += entry->len + sizeof *entry;
+    replica->loop->log_bytes += entry->len + sizeof *entry;
     if (tree_entry.command && replica->leader == replica->identity.id) {
         zk_proposed(replica->zk, entry->len);
     }
@@ -147,16 +147,16 @@ static void apply_entry(struct replica *replica, const struct raft_entry *entry)
     }
     spend(replica, 1 + entry->len / WORK_BYTES);
     if (tree_entry.command) {
-        telling_begin(replica, entry->index, &result);
-        go_on_telling(replica);
+        notify_begin(replica, entry->index, &result);
+        continue_notifying(replica);
     } else {
-        telling_end(replica, entry->index);
+        notify_end(replica, entry->index);
     }
 }
 
 static bool may_apply(const struct replica *replica, uint64_t last)
 {
-    return replica->applied_index < last && replica->conductor->work_left > 0 &&
+    return replica->applied_index < last && replica->loop->work_left > 0 &&
            !zk_holds_tree(replica->zk);
 }
 
@@ -187,16 +187,16 @@ static void apply_committed(struct replica *replica)
 {
     uint64_t first = replica->applied_index;
     uint64_t begin_us = replica_clock_us(replica);
-    replica->figures.apply_begin_us = begin_us;
-    while (may_apply(replica, replica->conductor->apply_index)) {
-        if (replica_is_telling(replica)) {
-            go_on_telling(replica);
-            replica->conductor->work_left = 0; /* Serve the waiting clients first. */
+    replica->stats.apply_begin_us = begin_us;
+    while (may_apply(replica, replica->loop->apply_index)) {
+        if (replica_is_notifying(replica)) {
+            continue_notifying(replica);
+            replica->loop->work_left = 0; /* Serve the waiting clients first. */
             break;
         }
         if (replica->env.store_is_full(replica->env.context)) {
             replica->env.store_poll(replica->env.context, replica->now_ms,
-                                    replica->conductor->log_bytes);
+                                    replica->loop->log_bytes);
             if (replica->env.store_is_full(replica->env.context)) {
                 break; /* The store's wake-up brings the next turn. */
             }
@@ -204,12 +204,12 @@ static void apply_committed(struct replica *replica)
         struct raft_entry *entry = raft_entry_at(replica->raft, replica->applied_index + 1);
         if (entry != NULL) {
             apply_entry(replica, entry);
-        } else if (apply_from_log(replica, replica->conductor->apply_index) == 0) {
+        } else if (apply_from_log(replica, replica->loop->apply_index) == 0) {
             break;
         }
     }
     if (replica->applied_index != first) {
-        histogram_add(&replica->figures.apply, replica_clock_us(replica) - begin_us);
+        histogram_add(&replica->stats.apply, replica_clock_us(replica) - begin_us);
         struct raft_event event = {.type = RAFT_EV_APPLIED, .index = replica->applied_index};
         (void)replica_step(replica, &event);
     }
@@ -220,7 +220,7 @@ static void apply_committed(struct replica *replica)
 /* Measures one entry at a time: reading the clock for every entry would cost too much. */
 static void sample_commit(struct replica *replica, const struct raft_effects *effects)
 {
-    struct conductor *own = replica->conductor;
+    struct replica_loop *own = replica->loop;
     if (replica->role != RAFT_LEADER) {
         own->sample_index = 0;
     } else if (own->sample_index == 0 && effects->save_count != 0) {
@@ -228,7 +228,7 @@ static void sample_commit(struct replica *replica, const struct raft_effects *ef
         own->sample_us = replica_clock_us(replica);
     } else if (own->sample_index != 0 && own->sample_index <= effects->apply_index) {
         own->sample_index = 0;
-        histogram_add(&replica->figures.commit, replica_clock_us(replica) - own->sample_us);
+        histogram_add(&replica->stats.commit, replica_clock_us(replica) - own->sample_us);
     }
 }
 
@@ -239,7 +239,7 @@ static void save(struct replica *replica, const struct raft_effects *effects)
         return;
     }
     if (effects->lost_index != 0) {
-        losses_told(replica, effects);
+        losses_log_reported(replica, effects);
     }
     struct log_save work = {
         .save_term = effects->save_term,
@@ -296,9 +296,8 @@ static void read_done(struct replica *replica, const struct raft_read *read)
     enum read_purpose purpose = (enum read_purpose)(read->context >> 56);
     switch (purpose) {
     case READ_FOR_SERVING:
-        replica->conductor->serving_asked_ms =
-            read->err == ERR_OK ? replica->conductor->serving_asked_ms : 0;
-        replica->conductor->serving_index = read->err == ERR_OK ? read->index : UINT64_MAX;
+        replica->loop->serving_asked_ms = read->err == ERR_OK ? replica->loop->serving_asked_ms : 0;
+        replica->loop->serving_index = read->err == ERR_OK ? read->index : UINT64_MAX;
         break;
     case READ_FOR_CLIENT:
         waits_confirmed(replica, number, read->index, read->err);
@@ -314,7 +313,7 @@ static bool effects_any(const struct replica *replica, const struct raft_effects
     return effects->save_term || effects->truncate || effects->save_count > 0 ||
            effects->lost_index != 0 || effects->message_count > 0 || effects->fetch_count > 0 ||
            effects->read_count > 0 || effects->snapshot_count > 0 ||
-           effects->apply_index > replica->conductor->apply_index;
+           effects->apply_index > replica->loop->apply_index;
 }
 
 /* One round of the core's effects. */
@@ -328,7 +327,7 @@ static void effects_round(struct replica *replica)
     save(replica, effects);
     for (size_t i = 0; i < effects->message_count; i++) {
         struct raft_message message = effects->messages[i];
-        message.clock_ns = replica->conductor->clock_ns;
+        message.clock_ns = replica->loop->clock_ns;
         replica->env.peer_send_raft(replica->env.context, &message);
     }
     if (fetch_count > 0) {
@@ -338,15 +337,15 @@ static void effects_round(struct replica *replica)
         read_done(replica, &effects->reads[i]);
     }
     upkeep_snapshots(replica, effects);
-    CHECK_OP(effects->apply_index, >=, replica->conductor->apply_index);
-    replica->conductor->apply_index = effects->apply_index;
+    CHECK_OP(effects->apply_index, >=, replica->loop->apply_index);
+    replica->loop->apply_index = effects->apply_index;
     raft_effects_done(replica->raft);
     for (size_t i = 0; i < fetch_count; i++) {
         fetch(replica, &fetches[i]);
     }
 }
 
-void conductor_follow_role(struct replica *replica)
+void replica_follow_role(struct replica *replica)
 {
     struct raft_status status;
     raft_status(replica->raft, &status);
@@ -364,8 +363,7 @@ void conductor_follow_role(struct replica *replica)
         replica->term = status.term;
         replica->leader_ready = false;
         forward_anew(replica);
-        replica->conductor->leaderless_ms =
-            status.leader == 0 ? replica->now_ms + LEADERLESS_MS : 0;
+        replica->loop->leaderless_ms = status.leader == 0 ? replica->now_ms + LEADERLESS_MS : 0;
         if (status.leader != 0) {
             native_leader_changed(replica);
         }
@@ -375,7 +373,7 @@ void conductor_follow_role(struct replica *replica)
         sessions_extend_all(replica->sessions, replica->now_ms);
     }
     if (ready && !replica->leader_ready) {
-        agreement_look(replica); /* The level of a new ensemble rises at once. */
+        agreement_check(replica); /* The level of a new ensemble rises at once. */
     }
     replica->leader_ready = ready;
 }
@@ -386,15 +384,15 @@ static void follow_serving(struct replica *replica)
     if (replica->serving || members_has_left(replica)) {
         return;
     }
-    bool lately = replica->conductor->serving_asked_ms != 0 &&
-                  replica->now_ms - replica->conductor->serving_asked_ms < READ_AGAIN_MS;
-    if (replica->conductor->serving_index == UINT64_MAX && !lately && replica->leader != 0) {
+    bool lately = replica->loop->serving_asked_ms != 0 &&
+                  replica->now_ms - replica->loop->serving_asked_ms < READ_AGAIN_MS;
+    if (replica->loop->serving_index == UINT64_MAX && !lately && replica->leader != 0) {
         struct raft_event event = {.type = RAFT_EV_READ,
                                    .context = READ_CONTEXT(READ_FOR_SERVING, 0)};
         bool asked = replica_step(replica, &event) == ERR_OK;
-        replica->conductor->serving_asked_ms = asked ? replica->now_ms : 0;
+        replica->loop->serving_asked_ms = asked ? replica->now_ms : 0;
     }
-    if (PLANT(SERVE_EARLY, true, replica->conductor->serving_index <= replica->applied_index)) {
+    if (PLANT(SERVE_EARLY, true, replica->loop->serving_index <= replica->applied_index)) {
         replica->serving = true;
         log_info("replica", "serving", "applied=%" PRIu64 " leader=%" PRIu64,
                  replica->applied_index, replica->leader);
@@ -405,15 +403,14 @@ static void follow_serving(struct replica *replica)
 /* Also detects a stall of this process, which must neither start an election nor expire sessions. */
 void replica_time(struct replica *replica, uint64_t now_ms)
 {
-    uint64_t late =
-        now_ms > replica->conductor->deadline_ms ? now_ms - replica->conductor->deadline_ms : 0;
+    uint64_t late = now_ms > replica->loop->deadline_ms ? now_ms - replica->loop->deadline_ms : 0;
     replica->now_ms = now_ms;
-    kept_time(replica->kept, now_ms);
+    removed_nodes_expire(replica->removed_nodes, now_ms);
     if (late < STALL_MS || replica->raft == NULL) {
         return;
     }
     log_warn("replica", "stalled", "gap_ms=%" PRIu64, late);
-    replica->conductor->deadline_ms = now_ms;
+    replica->loop->deadline_ms = now_ms;
     struct raft_event event = {.type = RAFT_EV_STALLED};
     (void)replica_step(replica, &event);
     sessions_shift(replica->sessions, late);
@@ -427,23 +424,23 @@ static uint64_t least(uint64_t a, uint64_t b)
 static void take_clock(struct replica *replica, int64_t clock_ns)
 {
     uint64_t self = replica->identity.id;
-    replica->conductor->clock_ns = clock_ns;
+    replica->loop->clock_ns = clock_ns;
     agreed_time_heard(replica->agreed_time, self, clock_ns, replica->now_ms);
     replica->time_ns =
         agreed_time_now(replica->agreed_time, members_now(replica), self, replica->now_ms,
                         tree_applied_time_ns(replica->tree), replica->leader_ready);
 }
 
-void conductor_follow_members(struct replica *replica)
+void replica_follow_members(struct replica *replica)
 {
-    if (members_has_left(replica) && !replica->conductor->has_left) {
-        replica->conductor->has_left = true;
+    if (members_has_left(replica) && !replica->loop->has_left) {
+        replica->loop->has_left = true;
         replica->serving = false;
         clients_end(replica, "the replica was removed");
     }
 }
 
-void conductor_formed(struct replica *replica, const struct replica_identity *identity)
+void replica_set_formed(struct replica *replica, const struct replica_identity *identity)
 {
     replica->identity = *identity;
     replica->env.formed(replica->env.context, identity);
@@ -453,7 +450,7 @@ static void form(struct replica *replica)
 {
     struct replica_identity identity;
     if (forming_found(replica, &identity)) {
-        conductor_formed(replica, &identity);
+        replica_set_formed(replica, &identity);
     } else {
         forming_turn(replica);
     }
@@ -462,17 +459,17 @@ static void form(struct replica *replica)
 /* Runs one round of events and effects. True if there may be more work. */
 static bool turn_once(struct replica *replica, uint64_t *out_deadline)
 {
-    conductor_follow_role(replica);
+    replica_follow_role(replica);
     members_turn(replica);
-    conductor_follow_members(replica);
-    member_asks_turn(replica);
-    changes_turn(replica);
+    replica_follow_members(replica);
+    member_requests_turn(replica);
+    member_changes_turn(replica);
     form(replica);
     *out_deadline = forward_turn(replica);
     *out_deadline = least(*out_deadline, leases_turn(replica));
     effects_round(replica);
     apply_committed(replica);
-    if (!replica_is_telling(replica)) {
+    if (!replica_is_notifying(replica)) {
         follow_serving(replica);
         clients_resume(replica);
         waits_turn(replica);
@@ -482,16 +479,16 @@ static bool turn_once(struct replica *replica, uint64_t *out_deadline)
 
 static uint64_t tell_leaderless(struct replica *replica)
 {
-    struct conductor *conductor = replica->conductor;
-    if (conductor->leaderless_ms == 0) {
+    struct replica_loop *loop = replica->loop;
+    if (loop->leaderless_ms == 0) {
         return UINT64_MAX;
     }
-    if (replica->now_ms >= conductor->leaderless_ms) {
-        conductor->leaderless_ms = 0;
+    if (replica->now_ms >= loop->leaderless_ms) {
+        loop->leaderless_ms = 0;
         native_leader_changed(replica);
         return UINT64_MAX;
     }
-    return conductor->leaderless_ms;
+    return loop->leaderless_ms;
 }
 
 static uint64_t turn_started(struct replica *replica)
@@ -499,7 +496,7 @@ static uint64_t turn_started(struct replica *replica)
     uint64_t deadline = UINT64_MAX;
     struct raft_event tick = {.type = RAFT_EV_TICK};
     (void)replica_step(replica, &tick);
-    replica->conductor->work_left = TURN_WORK_MAX;
+    replica->loop->work_left = TURN_WORK_MAX;
     bool more = true;
     for (size_t i = 0; more && i < TURN_STEPS_MAX; i++) {
         more = turn_once(replica, &deadline);
@@ -510,16 +507,16 @@ static uint64_t turn_started(struct replica *replica)
     reaper_turn(replica);
     agreement_turn(replica);
     reconfig_turn(replica);
-    if (!replica_is_telling(replica)) {
-        waits_look_again(replica);
+    if (!replica_is_notifying(replica)) {
+        waits_recheck(replica);
         more = zk_turn(replica) || more;
         more = feeds_turn(replica) || more;
     }
     deadline = least(deadline, tell_leaderless(replica));
     more = more || forward_any_new(replica) ||
-           (replica->applied_index < replica->conductor->apply_index &&
+           (replica->applied_index < replica->loop->apply_index &&
             !replica->env.store_is_full(replica->env.context));
-    replica->env.store_poll(replica->env.context, replica->now_ms, replica->conductor->log_bytes);
+    replica->env.store_poll(replica->env.context, replica->now_ms, replica->loop->log_bytes);
     return more ? replica->now_ms : least(deadline, raft_effects(replica->raft)->deadline_ms);
 }
 
@@ -534,6 +531,6 @@ uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
         form(replica);
     }
     reports_turn(replica, time_ns);
-    replica->conductor->deadline_ms = least(deadline, now_ms + 1000u);
-    return replica->conductor->deadline_ms;
+    replica->loop->deadline_ms = least(deadline, now_ms + 1000u);
+    return replica->loop->deadline_ms;
 }

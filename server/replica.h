@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A replica without its process. It opens no socket and no file and reads no clock: the rim (server/host
+ * A replica without its process. It opens no socket and no file and reads no clock: the environment (server/host
  * and server/net; in tests the simulator) hands events in and gives it functions (replica_env).
  *
- * The rim calls any of the event functions below, then once per turn of its loop replica_turn(),
+ * The environment calls any of the event functions below, then once per turn of its loop replica_turn(),
  * which carries out all effects: entries are saved and sent, then applied, then answers and events go out. All
  * functions are called by the thread of the loop.
  */
@@ -77,7 +77,7 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
 uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns);
 
 /* True while the notifications of an entry span several turns. No client request may be handed in meanwhile. */
-bool replica_is_telling(const struct replica *replica);
+bool replica_is_notifying(const struct replica *replica);
 
 /* True once this replica serves clients: caught up with a commit index that the current leader
  * confirmed (docs/consensus.md, "Reads"). */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Creates a replica from its parts, starts it from the log and the tree, and frees it.
+ * Creates a replica from its modules, starts it from the log and the tree, and frees it.
  */
 #include "server/replica.h"
 
@@ -13,24 +13,24 @@
 #include "server/base/newest_members.h"
 #include "server/clients/client.h"
 #include "server/clients/forward.h"
-#include "server/clients/history.h"
 #include "server/clients/leases.h"
-#include "server/clients/member_asks.h"
+#include "server/clients/member_requests.h"
 #include "server/clients/proposal.h"
+#include "server/clients/recent_changes.h"
 #include "server/clients/session.h"
 #include "server/clients/wait.h"
-#include "server/conductor.h"
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/agreement.h"
-#include "server/ensemble/changes.h"
+#include "server/ensemble/member_changes.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reap.h"
 #include "server/ensemble/reconfig.h"
 #include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
 #include "server/native/feed.h"
-#include "server/native/kept.h"
+#include "server/native/removed_nodes.h"
 #include "server/native/watch.h"
+#include "server/replica_internal.h"
 #include "server/zk/zk.h"
 
 /* Parses the default ACL, which the configuration has already validated. */
@@ -42,14 +42,14 @@ static enum err default_acl_read(struct replica *replica, const char *text)
     return err;
 }
 
-/* The parts that need nothing but memory. */
-static bool make_parts(struct replica *replica)
+/* The modules that need nothing but memory. */
+static bool make_modules(struct replica *replica)
 {
     const struct replica_options *options = &replica->options;
-    return (replica->conductor = calloc(1, sizeof *replica->conductor)) != NULL &&
+    return (replica->loop = calloc(1, sizeof *replica->loop)) != NULL &&
            (replica->agreed_time = agreed_time_new()) != NULL &&
            (replica->agreement = agreement_new()) != NULL &&
-           (replica->changes = changes_new()) != NULL &&
+           (replica->member_changes = member_changes_new()) != NULL &&
            (replica->members = members_new()) != NULL &&
            (replica->peers = calloc(1, sizeof *replica->peers)) != NULL &&
            (replica->reaper = reaper_new()) != NULL &&
@@ -58,7 +58,7 @@ static bool make_parts(struct replica *replica)
            (replica->clients = clients_new()) != NULL && (replica->waits = waits_new()) != NULL &&
            (replica->forward = forward_new(options->seed)) != NULL &&
            (replica->leases = leases_new()) != NULL &&
-           (replica->member_asks = member_asks_new()) != NULL &&
+           (replica->member_requests = member_requests_new()) != NULL &&
            (replica->sessions = sessions_new()) != NULL &&
            (replica->watches = watches_new()) != NULL &&
            (replica->proposals = proposals_new()) != NULL &&
@@ -66,17 +66,18 @@ static bool make_parts(struct replica *replica)
            (replica->zk = zk_new(&options->zookeeper)) != NULL;
 }
 
-/* The parts that depend on the tree. */
-static bool make_parts_of_tree(struct replica *replica, const struct kv *kv)
+/* The modules that depend on the tree. */
+static bool make_modules_of_tree(struct replica *replica, const struct kv *kv)
 {
     replica->tree = tree_new(kv);
     if (replica->tree == NULL) {
         return false;
     }
     replica->applied_index = tree_applied_index(replica->tree);
-    replica->kept = kept_new(replica->tree, replica->watches);
-    replica->history = history_new(replica->applied_index, HISTORY_CHANGES_MAX, HISTORY_BYTES_MAX);
-    return replica->kept != NULL && replica->history != NULL;
+    replica->removed_nodes = removed_nodes_new(replica->tree, replica->watches);
+    replica->recent_changes =
+        recent_changes_new(replica->applied_index, RECENT_CHANGES_MAX, RECENT_CHANGES_BYTES_MAX);
+    return replica->removed_nodes != NULL && replica->recent_changes != NULL;
 }
 
 struct replica *replica_new(const struct replica_options *options, const struct replica_env *env,
@@ -91,13 +92,13 @@ struct replica *replica_new(const struct replica_options *options, const struct 
     replica->identity = options->identity;
     replica->now_ms = now_ms;
     replica->started_ms = now_ms;
-    if (!make_parts(replica) || !make_parts_of_tree(replica, kv) ||
+    if (!make_modules(replica) || !make_modules_of_tree(replica, kv) ||
         default_acl_read(replica, options->zookeeper.default_acl) != ERR_OK) {
         replica_free(replica);
         return NULL;
     }
-    replica->conductor->deadline_ms = now_ms;
-    replica->conductor->serving_index = UINT64_MAX;
+    replica->loop->deadline_ms = now_ms;
+    replica->loop->serving_index = UINT64_MAX;
     members_follow(replica, /* before the first entry */ 0);
     return replica;
 }
@@ -111,12 +112,12 @@ void replica_free(struct replica *replica)
     buffer_done(&replica->default_acl);
     zk_free(replica->zk);
     feeds_free(replica->feeds);
-    history_free(replica->history);
+    recent_changes_free(replica->recent_changes);
     proposals_free(replica->proposals);
-    kept_free(replica->kept);
+    removed_nodes_free(replica->removed_nodes);
     watches_free(replica->watches);
     sessions_free(replica->sessions);
-    member_asks_free(replica->member_asks);
+    member_requests_free(replica->member_requests);
     leases_free(replica->leases);
     forward_free(replica->forward);
     waits_free(replica->waits);
@@ -126,10 +127,10 @@ void replica_free(struct replica *replica)
     reaper_free(replica->reaper);
     free(replica->peers);
     members_free(replica->members);
-    changes_free(replica->changes);
+    member_changes_free(replica->member_changes);
     agreement_free(replica->agreement);
     agreed_time_free(replica->agreed_time);
-    free(replica->conductor);
+    free(replica->loop);
     tree_free(replica->tree);
     raft_free(replica->raft);
     free(replica);
@@ -202,7 +203,7 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
     };
     err = newest_members_find(replica->tree, &replica->identity.founders, state->last_index,
                               replica->env.log_read, replica->env.context, &newest);
-    err = err == ERR_OK ? losses_judge(replica, state, &newest, &start) : err;
+    err = err == ERR_OK ? losses_check(replica, state, &newest, &start) : err;
     if (err != ERR_OK) {
         return err;
     }
@@ -211,7 +212,7 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
     start.members_before = newest.before;
     start.members_before_index = newest.before_index;
     replica->now_ms = now_ms;
-    replica->conductor->apply_index = replica->applied_index;
+    replica->loop->apply_index = replica->applied_index;
     tree_sessions(replica->tree, 0, session_found, replica);
     leases_check_keys(replica);
     replica->raft = raft_of(replica, &start);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handles the messages of other replicas and dispatches each to the part that it concerns.
+ * Handles the messages of other replicas and dispatches each to the module that it concerns.
  *
  * Invariant: a replica's answers count only if the members list its incarnation.
  */
@@ -11,14 +11,14 @@
 #include "common/version.h"
 #include "server/clients/forward.h"
 #include "server/clients/leases.h"
-#include "server/clients/member_asks.h"
-#include "server/conductor.h"
+#include "server/clients/member_requests.h"
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/agreement.h"
 #include "server/ensemble/forming.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
 #include "server/replica.h"
+#include "server/replica_internal.h"
 
 /* Why a replica is refused, and what its operator can do. */
 #define ID_IS_OURS "it has the id of another replica: give it one of its own"
@@ -100,7 +100,7 @@ enum err replica_peer_hello(struct replica *replica, const struct replica_hello 
             return ERR_CORRUPT;
         }
         members_take_hello(replica, hello);
-        conductor_follow_members(replica);
+        replica_follow_members(replica);
     }
     if (peer == NULL && !empty) {
         peer = members_invite(replica, hello);
@@ -148,7 +148,7 @@ void replica_peer_connected(struct replica *replica, uint64_t id)
         struct raft_event event = {.type = RAFT_EV_PEER_CONNECTED, .peer = id};
         (void)replica_step(replica, &event);
     }
-    reports_hurry(replica);
+    reports_send_soon(replica);
 }
 
 void replica_peer_closed(struct replica *replica, uint64_t id)
@@ -210,7 +210,7 @@ static enum err take_form(struct replica *replica, const Wire__Form *form)
     if (!replica->identity.formed) { /* Otherwise the Form is a duplicate. */
         err = forming_join(replica, form, &identity);
         if (err == ERR_OK) {
-            conductor_formed(replica, &identity);
+            replica_set_formed(replica, &identity);
         }
     }
     return err;
@@ -240,7 +240,7 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
         forward_take_refused(replica, from, message->forward_refused);
         return ERR_OK;
     case WIRE__PEER_MESSAGE__BODY_TOUCH:
-        conductor_follow_role(replica); /* An event of this turn may have ended the leadership. */
+        replica_follow_role(replica); /* An event of this turn may have ended the leadership. */
         leases_take_touch(replica, from, message->touch);
         return ERR_OK;
     case WIRE__PEER_MESSAGE__BODY_TOUCHED:
@@ -249,9 +249,9 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
     case WIRE__PEER_MESSAGE__BODY_STATE_DIGESTS:
         return agreement_take_digests(replica, peer, message->state_digests);
     case WIRE__PEER_MESSAGE__BODY_MEMBERS_ASK:
-        return member_asks_take(replica, from, message->members_ask);
+        return member_requests_take(replica, from, message->members_ask);
     case WIRE__PEER_MESSAGE__BODY_MEMBERS_TOLD:
-        member_asks_told(replica, message->members_told);
+        member_requests_answered(replica, message->members_told);
         return ERR_OK;
     case WIRE__PEER_MESSAGE__BODY_HELLO: /* server/net handles these. */
     case WIRE__PEER_MESSAGE__BODY_REFUSED:

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The interface between a replica and its environment: identity, options and callbacks. A replica opens no socket
- * or file and reads no clock. The environment (the "rim") is server/host and server/net, or the simulator.
+ * or file and reads no clock. The environment is server/host and server/net, or the simulator.
  */
 #ifndef QUORUMFS_SERVER_BASE_ENV_H
 #define QUORUMFS_SERVER_BASE_ENV_H
@@ -16,8 +16,8 @@
 #include "server/raft/raft.h"
 
 struct replica;
-struct client;      /* one client connection, as the parts of a replica see it */
-struct client_conn; /* the same, as the rim sees it (net/client_conn.c) */
+struct client;      /* one client connection, as the modules of a replica see it */
+struct client_conn; /* the same, as the environment sees it (net/client_conn.c) */
 
 #define ENSEMBLE_ID_BYTES 16u
 
@@ -97,7 +97,7 @@ struct replica_env {
     const char *(*peer_trouble)(void *context, uint64_t replica);
     /* True if fewer than FORWARD_UNSENT_BYTES_MAX bytes to the replica are unsent. */
     bool (*peer_has_room)(void *context, uint64_t replica);
-    /* To a client: packed at once. Above SEND_QUEUE_BYTES_MAX the rim closes the connection and
+    /* To a client: packed at once. Above SEND_QUEUE_BYTES_MAX the environment closes the connection and
      * calls client_closed in a later turn. */
     void (*client_send)(void *context, struct client_conn *conn, const Wire__ToClient *message);
     /* The same to a ZooKeeper client: bytes as they are. */
@@ -190,7 +190,7 @@ struct replica_options {
 #define UID_NOBODY    65534u
 #define SUBJECT_BYTES 256u
 
-/* The remote side of a client connection, as the rim sees it. */
+/* The remote side of a client connection, as the environment sees it. */
 struct client_origin {
     bool trusted; /* unix socket and uid 0 or the uid of this daemon */
     uint32_t uid; /* SO_PEERCRED; 65534 over TCP without a certificate */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Gives the parts of a replica access to the consensus core.
+ * Gives the modules of a replica access to the consensus core.
  */
 #include "server/base/state.h"
 
@@ -58,14 +58,14 @@ uint64_t replica_clock_us(const struct replica *replica)
 
 uint64_t replica_read_begins(struct replica *replica)
 {
-    return replica->figures.reads++ % READS_FOR_ONE == 0 ? replica_clock_us(replica) : 0;
+    return replica->stats.reads++ % READS_FOR_ONE == 0 ? replica_clock_us(replica) : 0;
 }
 
 void replica_read_ends(struct replica *replica, unsigned kind, uint64_t begin_us)
 {
-    CHECK(kind < FIGURES_READS);
+    CHECK(kind < STATS_READS);
     if (begin_us != 0) {
-        histogram_add(&replica->figures.read[kind], replica_clock_us(replica) - begin_us);
+        histogram_add(&replica->stats.read[kind], replica_clock_us(replica) - begin_us);
     }
 }
 

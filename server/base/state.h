@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state shared by all parts of a replica. replica.c changes it and calls the parts in order. The parts read it
+ * The state shared by all modules of a replica. replica.c changes it and calls the modules in order. The modules read it
  * and keep their private state in opaque structs. Loop thread only.
  */
 #ifndef QUORUMFS_SERVER_BASE_STATE_H
@@ -9,7 +9,7 @@
 #include "common/buffer.h"
 #include "common/limits.h"
 #include "server/base/env.h"
-#include "server/base/figures.h"
+#include "server/base/stats.h"
 #include "server/tree/tree.h"
 
 struct replica {
@@ -28,12 +28,12 @@ struct replica {
     bool leader_ready; /* this is the leader and has applied the no-op of its term */
     bool serving;
     uint64_t events_sent; /* watch events sent to ZooKeeper clients */
-    struct figures figures;
+    struct stats stats;
 
     /* server/ensemble */
     struct agreed_time *agreed_time;
     struct agreement *agreement;
-    struct changes *changes;
+    struct member_changes *member_changes;
     struct members *members;
     struct peers *peers;
     struct reaper *reaper;
@@ -46,14 +46,14 @@ struct replica {
     struct waits *waits;
     struct forward *forward;
     struct leases *leases;
-    struct member_asks *member_asks;
+    struct member_requests *member_requests;
     struct sessions *sessions;
     struct proposals *proposals;
-    struct history *history;
+    struct recent_changes *recent_changes;
 
     /* server/native */
     struct watches *watches;
-    struct kept *kept;
+    struct removed_nodes *removed_nodes;
     struct feeds *feeds;
 
     struct zk *zk;             /* server/zk */
@@ -61,7 +61,7 @@ struct replica {
     /* default_acl is explicitly open: file modes do not restrict our ZooKeeper clients */
     bool is_free_of_modes;
 
-    struct conductor *conductor; /* server/conductor.h */
+    struct replica_loop *loop; /* server/replica_internal.h */
 };
 
 /* The clock for metrics only; all decisions use now_ms. */

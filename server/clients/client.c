@@ -3,7 +3,7 @@
  * The connections of all clients, and flow control: limits on how much each client may have pending.
  *
  * Invariants:
- *   1. client->waiting is the number of client_hold calls not yet matched by client_release.
+ *   1. client->waiting is the number of client_add_pending calls not yet matched by client_remove_pending.
  *   2. A client is ATTACHED exactly while sessions_find(client->session)->client == client.
  */
 #include "server/clients/client.h"
@@ -13,7 +13,7 @@
 
 #include "common/check.h"
 #include "server/base/state.h"
-#include "server/clients/member_asks.h"
+#include "server/clients/member_requests.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
 
@@ -72,7 +72,7 @@ struct client *client_opened(struct replica *replica, struct client_conn *conn,
     if (client == NULL) {
         return NULL;
     }
-    TAILQ_INIT(&client->crowded);
+    TAILQ_INIT(&client->blocked);
     client->conn = conn;
     client->origin = *origin;
     LIST_INSERT_HEAD(&replica->clients->all, client, link);
@@ -86,7 +86,7 @@ void client_closed(struct replica *replica, struct client *client)
     if (session != NULL && session->client == client) {
         session->client = NULL;
     }
-    member_asks_client_closed(replica, client);
+    member_requests_client_closed(replica, client);
     proposals_drop_client(replica->proposals, client);
     if (client->protocol != NULL) {
         client->protocol->closed(replica, client);
@@ -133,7 +133,7 @@ void client_touch(struct replica *replica, struct client *client)
 /* ---- flow control ---- */
 
 /* True if the pending work of all clients has reached 1/`part` of a limit. */
-static bool is_crowded(const struct replica *replica, size_t part)
+static bool is_overloaded(const struct replica *replica, size_t part)
 {
     return proposals_count(replica->proposals) >= PROPOSALS_MAX / part ||
            proposals_bytes(replica->proposals) >= PROPOSALS_BYTES_MAX / part ||
@@ -148,17 +148,17 @@ static bool has_much(const struct client *client, size_t part)
 
 bool client_is_full(struct replica *replica, struct client *client)
 {
-    bool is_crowd = client->waiting_bytes > 0 && is_crowded(replica, 1);
+    bool is_throttled = client->waiting_bytes > 0 && is_overloaded(replica, 1);
     bool is_opening = client->opening && client->protocol->needs_session;
-    bool is_full = is_crowd || is_opening || has_much(client, 1);
-    replica->clients->is_crowded = replica->clients->is_crowded || is_crowd;
+    bool is_full = is_throttled || is_opening || has_much(client, 1);
+    replica->clients->is_overloaded = replica->clients->is_overloaded || is_throttled;
     client->was_full = client->was_full || is_full;
     return is_full;
 }
 
 static void resume(struct replica *replica, struct client *client)
 {
-    if (client->was_full && !has_much(client, 2) && !replica->clients->is_crowded) {
+    if (client->was_full && !has_much(client, 2) && !replica->clients->is_overloaded) {
         client->was_full = false;
         replica->env.client_resume(replica->env.context, client->conn);
     }
@@ -166,10 +166,10 @@ static void resume(struct replica *replica, struct client *client)
 
 void clients_resume(struct replica *replica)
 {
-    if (!replica->clients->is_crowded || is_crowded(replica, 2)) {
+    if (!replica->clients->is_overloaded || is_overloaded(replica, 2)) {
         return;
     }
-    replica->clients->is_crowded = false;
+    replica->clients->is_overloaded = false;
     struct client *client = NULL;
     LIST_FOREACH(client, &replica->clients->all, link)
     {
@@ -177,13 +177,13 @@ void clients_resume(struct replica *replica)
     }
 }
 
-void client_hold(struct client *client, size_t bytes)
+void client_add_pending(struct client *client, size_t bytes)
 {
     client->waiting++;
     client->waiting_bytes += bytes;
 }
 
-void client_release(struct replica *replica, struct client *client, size_t bytes)
+void client_remove_pending(struct replica *replica, struct client *client, size_t bytes)
 {
     if (client == NULL) {
         return;

@@ -65,16 +65,16 @@ struct client {
     uint64_t ping;     /* number of the newest ping; 0: none yet */
     size_t waiting;    /* pending requests, waits and commands */
     size_t waiting_bytes;
-    struct wait_list crowded; /* finished waits, blocked until the client reads its replies */
-    TAILQ_ENTRY(client) in_crowded;
+    struct wait_list blocked; /* finished waits, blocked until the client reads its replies */
+    TAILQ_ENTRY(client) in_blocked;
 };
 
 /* All clients of this replica. */
 struct clients {
     LIST_HEAD(, client) all;
     size_t count;
-    size_t kept_bytes; /* size of the requests that protocols have queued */
-    bool is_crowded;   /* a global limit was reached and reading from clients is paused */
+    size_t kept_bytes;  /* size of the requests that protocols have queued */
+    bool is_overloaded; /* a global limit was reached and reading from clients is paused */
     uint64_t last_attachment;
     uint64_t sessions_full_due_ms; /* earliest time for the next warning about too many sessions */
 };
@@ -105,9 +105,9 @@ bool client_is_full(struct replica *replica, struct client *client);
 /* ---- for the protocols ---- */
 
 /* Counts one more pending item of `bytes` bytes for `client`. */
-void client_hold(struct client *client, size_t bytes);
-/* Undoes client_hold. `client` may be NULL if it has disconnected. */
-void client_release(struct replica *replica, struct client *client, size_t bytes);
+void client_add_pending(struct client *client, size_t bytes);
+/* Undoes client_add_pending. `client` may be NULL if it has disconnected. */
+void client_remove_pending(struct replica *replica, struct client *client, size_t bytes);
 /* Marks the client's session as alive. Any message counts. */
 void client_touch(struct replica *replica, struct client *client);
 /* Sends the queued replies, then closes the connection. */

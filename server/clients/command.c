@@ -2,7 +2,7 @@
  *
  * Turns the requests of clients into proposals (proposal.h), and matches applied commands to their proposals.
  *
- * Invariant: a proposal counts against its client (client_hold) until its outcome is reported.
+ * Invariant: a proposal counts against its client (client_add_pending) until its outcome is reported.
  */
 #include "server/clients/command.h"
 #include "server/clients/writer.h"
@@ -35,13 +35,13 @@ static enum err propose(struct replica *replica, struct proposal *proposal, Wire
         /* A reconnected client may resend a command while its old connection is still open. */
         const struct proposal *first = proposals_find(replica->proposals, &proposal->key);
         struct client *holder = first != NULL ? first->client : NULL;
-        size_t held_bytes = first != NULL ? first->bytes.len : 0;
+        size_t pending_bytes = first != NULL ? first->bytes.len : 0;
         size_t len = proposal->bytes.len;
         err = proposals_add(replica->proposals, proposal);
         if (err == ERR_OK) {
             forward_soon(replica);
-            client_hold(client, len);
-            client_release(replica, holder, held_bytes);
+            client_add_pending(client, len);
+            client_remove_pending(replica, holder, pending_bytes);
         }
     }
     buffer_done(&proposal->bytes);
@@ -67,7 +67,7 @@ enum err command_change(struct replica *replica, struct client *client, const st
     command.answered_below = change->answered_below;
     command.identity = &identity;
     command.op = change->op;
-    enum err err = change->is_judged ? ERR_OK : requests_check_op(replica, change->op);
+    enum err err = change->is_checked ? ERR_OK : requests_check_op(replica, change->op);
     return err == ERR_OK ? propose(replica, &proposal, &command) : err;
 }
 
@@ -140,18 +140,18 @@ static struct proposal_key key_of(const struct tree_result *result)
 static void count(struct replica *replica, const struct proposal *proposal,
                   const struct tree_result *result)
 {
-    struct figures *figures = &replica->figures;
+    struct stats *stats = &replica->stats;
     uint64_t us = replica_clock_us(replica) - proposal->since_us;
-    CHECK(proposal->operation < FIGURES_OPERATIONS);
-    histogram_add(&figures->operation[proposal->operation], us);
-    if (us < FIGURES_SLOW_US) {
+    CHECK(proposal->operation < STATS_OPERATIONS);
+    histogram_add(&stats->operation[proposal->operation], us);
+    if (us < STATS_SLOW_US) {
         return;
     }
-    struct figures_slow *slow = &figures->slow[figures->slow_next++ % FIGURES_SLOW];
+    struct stats_slow *slow = &stats->slow[stats->slow_next++ % STATS_SLOW];
     uint64_t offered_us = proposal->sent_ms * 1000;
     offered_us = offered_us > proposal->since_us ? offered_us : proposal->since_us;
-    uint64_t agreed_us = figures->apply_begin_us;
-    *slow = (struct figures_slow){
+    uint64_t agreed_us = stats->apply_begin_us;
+    *slow = (struct stats_slow){
         .at_ms = replica->now_ms,
         .us = us,
         .offered_us = offered_us - proposal->since_us,
@@ -191,7 +191,7 @@ static void settle(struct replica *replica, const struct proposal_key *key,
     if (key->kind == PROPOSAL_CLOSE) {
         client_end(replica, client, "session closed");
     }
-    client_release(replica, client, bytes);
+    client_remove_pending(replica, client, bytes);
 }
 
 /* True if the entry closed only part of a session. A client that waits for the close is answered after the last

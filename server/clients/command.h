@@ -24,7 +24,7 @@ struct change {
     uint64_t answered_below; /* the client has the replies to all lower sequence numbers */
     uint64_t call;           /* identifies the request in the reply */
     bool tell_me;            /* the client wants the events of its change */
-    bool is_judged;          /* stages changes that requests_check_op has already checked */
+    bool is_checked;         /* stages changes that requests_check_op has already checked */
     ProtobufCBinaryData
         program; /* the requesting program on the client's host; empty: the client itself */
     uint32_t program_uid;

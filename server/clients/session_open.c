@@ -32,7 +32,7 @@ static Wire__ClientName *name_of(const struct replica *replica, const struct cli
 }
 
 static enum err open_new(struct replica *replica, struct client *client,
-                         const struct session_wish *wish)
+                         const struct session_request *wish)
 {
     uint8_t password[PASSWORD_BYTES];
     Wire__SessionOpenOp open = WIRE__SESSION_OPEN_OP__INIT;
@@ -54,7 +54,7 @@ static enum err open_new(struct replica *replica, struct client *client,
 }
 
 static enum err attach(struct replica *replica, struct client *client,
-                       const struct session_wish *wish)
+                       const struct session_request *wish)
 {
     Wire__SessionAttachOp attach = WIRE__SESSION_ATTACH_OP__INIT;
     Wire__ClientName name;
@@ -71,10 +71,10 @@ static enum err attach(struct replica *replica, struct client *client,
 }
 
 enum err session_begin(struct replica *replica, struct client *client,
-                       const struct session_wish *wish)
+                       const struct session_request *wish)
 {
     uint8_t nonce[NONCE_BYTES];
-    struct session_wish with_nonce = *wish;
+    struct session_request with_nonce = *wish;
     if (wish->nonce.len == 0) {
         replica->env.random(replica->env.context, nonce, sizeof nonce);
         with_nonce.nonce = wire_bytes(nonce, sizeof nonce);

@@ -27,7 +27,7 @@ struct session_limits {
 
 uint32_t session_clamp(uint32_t wanted_ms, const struct session_limits *limits);
 
-struct session_wish {
+struct session_request {
     uint64_t session;             /* 0: open a new session */
     ProtobufCBinaryData password; /* of the existing session; PASSWORD_BYTES */
     /* NONCE_BYTES that identify this request if the client repeats it on another connection. Empty: it never does. */
@@ -39,7 +39,7 @@ struct session_wish {
 /* Proposes the open or attach; client_protocol.opened reports the outcome. ERR_LIMIT: too many sessions.
  * ERR_UNSUPPORTED, ERR_MEMORY. */
 enum err session_begin(struct replica *replica, struct client *client,
-                       const struct session_wish *wish);
+                       const struct session_request *wish);
 /* Handles the applied open or attach of the client. */
 void session_opened(struct replica *replica, struct client *client,
                     const struct tree_result *result);

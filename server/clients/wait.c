@@ -6,9 +6,9 @@
  * waits that may be over:
  *   1. One read index serves all waits that arrived before it was requested. They are queued in order of arrival.
  *   2. Waits that know their zxid are sorted by it.
- *   3. Only the first few waits for rows on disk (`far`) are visited: the store fetches no more at a time, and each
+ *   3. Only the first few waits for rows on disk (`cold`) are visited: the store fetches no more at a time, and each
  *      fetched row triggers another turn.
- *   4. Only the first wait of a client with a full send queue (`crowded`) is visited.
+ *   4. Only the first wait of a client with a full send queue (`blocked`) is visited.
  */
 #include "server/clients/wait.h"
 
@@ -24,8 +24,8 @@ RB_HEAD(wait_tree, wait);
 struct waits {
     struct wait_list asking;
     struct wait_tree applying;
-    struct wait_list far;
-    TAILQ_HEAD(, client) crowded; /* clients with waits in WAIT_CROWDED */
+    struct wait_list cold;
+    TAILQ_HEAD(, client) blocked; /* clients with waits in WAIT_BLOCKED */
     size_t count;                 /* sync waits, in any place */
     uint64_t last;                /* the last wait number assigned */
     uint64_t asked;               /* the newest wait number with a read index request; 0: none */
@@ -49,8 +49,8 @@ struct waits *waits_new(void)
     if (waits != NULL) {
         TAILQ_INIT(&waits->asking);
         RB_INIT(&waits->applying);
-        TAILQ_INIT(&waits->far);
-        TAILQ_INIT(&waits->crowded);
+        TAILQ_INIT(&waits->cold);
+        TAILQ_INIT(&waits->blocked);
     }
     return waits;
 }
@@ -58,7 +58,7 @@ struct waits *waits_new(void)
 void waits_free(struct waits *waits)
 {
     CHECK(waits == NULL || (TAILQ_EMPTY(&waits->asking) && RB_EMPTY(&waits->applying) &&
-                            TAILQ_EMPTY(&waits->far) && TAILQ_EMPTY(&waits->crowded)));
+                            TAILQ_EMPTY(&waits->cold) && TAILQ_EMPTY(&waits->blocked)));
     free(waits);
 }
 
@@ -76,13 +76,13 @@ static void leave(struct waits *waits, struct wait *wait)
     case WAIT_APPLIES:
         RB_REMOVE(wait_tree, &waits->applying, wait);
         break;
-    case WAIT_FAR:
-        TAILQ_REMOVE(&waits->far, wait, link);
+    case WAIT_COLD:
+        TAILQ_REMOVE(&waits->cold, wait, link);
         break;
-    case WAIT_CROWDED:
-        TAILQ_REMOVE(&client->crowded, wait, link);
-        if (TAILQ_EMPTY(&client->crowded)) {
-            TAILQ_REMOVE(&waits->crowded, client, in_crowded);
+    case WAIT_BLOCKED:
+        TAILQ_REMOVE(&client->blocked, wait, link);
+        if (TAILQ_EMPTY(&client->blocked)) {
+            TAILQ_REMOVE(&waits->blocked, client, in_blocked);
         }
         break;
     }
@@ -103,14 +103,14 @@ static void move(struct waits *waits, struct wait *wait, enum wait_place place)
     case WAIT_APPLIES:
         RB_INSERT(wait_tree, &waits->applying, wait);
         break;
-    case WAIT_FAR:
-        TAILQ_INSERT_TAIL(&waits->far, wait, link);
+    case WAIT_COLD:
+        TAILQ_INSERT_TAIL(&waits->cold, wait, link);
         break;
-    case WAIT_CROWDED:
-        if (TAILQ_EMPTY(&client->crowded)) {
-            TAILQ_INSERT_TAIL(&waits->crowded, client, in_crowded);
+    case WAIT_BLOCKED:
+        if (TAILQ_EMPTY(&client->blocked)) {
+            TAILQ_INSERT_TAIL(&waits->blocked, client, in_blocked);
         }
-        TAILQ_INSERT_TAIL(&client->crowded, wait, link);
+        TAILQ_INSERT_TAIL(&client->blocked, wait, link);
         break;
     }
 }
@@ -123,7 +123,7 @@ static void begin(struct replica *replica, struct client *client, struct wait *w
     wait->client = client;
     wait->number = ++replica->waits->last;
     move(replica->waits, wait, place);
-    client_hold(client, 0);
+    client_add_pending(client, 0);
 }
 
 void wait_for_zxid(struct replica *replica, struct client *client, uint64_t zxid, struct wait *wait)
@@ -155,14 +155,14 @@ static bool end(struct replica *replica, struct wait *wait)
     enum wait_obstacle obstacle =
         wait->check != NULL ? wait->check(replica, client, wait) : WAIT_READY;
     if (obstacle != WAIT_READY) {
-        enum wait_place place = obstacle == WAIT_ON_DISK ? WAIT_FAR : WAIT_CROWDED;
+        enum wait_place place = obstacle == WAIT_ON_DISK ? WAIT_COLD : WAIT_BLOCKED;
         if (wait->place != place) {
             move(replica->waits, wait, place);
         }
         return false;
     }
     wait_drop(replica, wait);
-    client_release(replica, client, 0);
+    client_remove_pending(replica, client, 0);
     wait->over(replica, client, wait);
     return true;
 }
@@ -215,9 +215,9 @@ void waits_turn(struct replica *replica)
     }
 }
 
-static void look_at_far(struct replica *replica)
+static void check_cold(struct replica *replica)
 {
-    struct wait *wait = TAILQ_FIRST(&replica->waits->far);
+    struct wait *wait = TAILQ_FIRST(&replica->waits->cold);
     size_t left = ROWS_FETCHED_MAX;
     while (wait != NULL && left > 0) {
         struct wait *next = TAILQ_NEXT(wait, link);
@@ -226,16 +226,16 @@ static void look_at_far(struct replica *replica)
     }
 }
 
-void waits_look_again(struct replica *replica)
+void waits_recheck(struct replica *replica)
 {
-    struct client *client = TAILQ_FIRST(&replica->waits->crowded);
+    struct client *client = TAILQ_FIRST(&replica->waits->blocked);
     while (client != NULL) {
-        struct client *next = TAILQ_NEXT(client, in_crowded);
+        struct client *next = TAILQ_NEXT(client, in_blocked);
         struct wait *wait = NULL;
         do {
-            wait = TAILQ_FIRST(&client->crowded);
-        } while (wait != NULL && (end(replica, wait) || wait->place != WAIT_CROWDED));
+            wait = TAILQ_FIRST(&client->blocked);
+        } while (wait != NULL && (end(replica, wait) || wait->place != WAIT_BLOCKED));
         client = next;
     }
-    look_at_far(replica);
+    check_cold(replica);
 }

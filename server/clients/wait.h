@@ -21,20 +21,20 @@ struct replica;
  *                                                           v
  *     wait_for_zxid -----------------------------------> APPLIES --applied--> check() --WAIT_READY--> over()
  *                                                                             ^   |
- *                                           FAR or CROWDED, looked at again --+   +--else--> there */
+ *                                           COLD or BLOCKED, checked again  --+   +--else--> there */
 enum wait_place {
     WAIT_NOWHERE,
     WAIT_ASKS,
     WAIT_APPLIES,
-    WAIT_FAR,
-    WAIT_CROWDED,
+    WAIT_COLD,
+    WAIT_BLOCKED,
 };
 
 /* The obstacles that can delay a reply after the awaited entry is applied. */
 enum wait_obstacle {
     WAIT_READY,   /* none */
-    WAIT_ON_DISK, /* the store is still fetching rows; the wait moves to WAIT_FAR */
-    WAIT_NO_ROOM, /* the client is not reading its replies; the wait moves to WAIT_CROWDED */
+    WAIT_ON_DISK, /* the store is still fetching rows; the wait moves to WAIT_COLD */
+    WAIT_NO_ROOM, /* the client is not reading its replies; the wait moves to WAIT_BLOCKED */
 };
 
 /* Embedded in the waiting request; must start zeroed. */
@@ -73,6 +73,6 @@ size_t waits_count(const struct replica *replica);
 /* Call once per round. Completes the waits whose entry is applied. */
 void waits_turn(struct replica *replica);
 /* Call once per turn. Retries the waits that had an obstacle. */
-void waits_look_again(struct replica *replica);
+void waits_recheck(struct replica *replica);
 
 #endif

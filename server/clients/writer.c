@@ -94,17 +94,17 @@ size_t writer_mark(uint64_t key, char *text, size_t len)
     return len + KEY_MARK_BYTES;
 }
 
-ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *kept)
+ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *stored)
 {
     static const char hidden[] = "- - -";
     /* The first zero byte is the mark: the text has none, but the key may contain some. */
-    const uint8_t *mark = kept->len == 0 ? NULL : memchr(kept->data, '\0', kept->len);
-    size_t len = mark == NULL ? kept->len : (size_t)(mark - kept->data);
-    bool has_key = mark != NULL && kept->len == len + KEY_MARK_BYTES;
+    const uint8_t *mark = stored->len == 0 ? NULL : memchr(stored->data, '\0', stored->len);
+    size_t len = mark == NULL ? stored->len : (size_t)(mark - stored->data);
+    bool has_key = mark != NULL && stored->len == len + KEY_MARK_BYTES;
     uint64_t key = has_key ? get_be64(mark + 1) : 0;
 
     if (len != 0 && asker->origin.is_bound && key != asker->origin.key) {
         return wire_bytes(hidden, sizeof hidden - 1);
     }
-    return wire_bytes(kept->data, len);
+    return wire_bytes(stored->data, len);
 }

@@ -25,7 +25,7 @@ ProtobufCBinaryData writer_of(const struct replica *replica, const struct client
  * length. */
 size_t writer_mark(uint64_t key, char *text, size_t len);
 
-/* Returns the part of the stored text `kept` that `asker` may see. Points into `kept` or to a constant. */
-ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *kept);
+/* Returns the part of the stored text `stored` that `asker` may see. Points into `stored` or to a constant. */
+ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *stored);
 
 #endif

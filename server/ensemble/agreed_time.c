@@ -11,9 +11,9 @@
 #include "common/logging.h"
 #include "server/base/state.h"
 
-#define NS_PER_MS INT64_C(1000000)
-#define NEAR_NS   (CLOCK_NEAR_MS * NS_PER_MS)
-#define HEARD_MS  3000u /* a reading is valid this long: many heartbeats */
+#define NS_PER_MS    INT64_C(1000000)
+#define TOLERANCE_NS (CLOCK_TOLERANCE_MS * NS_PER_MS)
+#define HEARD_MS     3000u /* a reading is valid this long: many heartbeats */
 
 struct agreed_time *agreed_time_new(void)
 {
@@ -37,26 +37,26 @@ static int64_t distance(int64_t a, int64_t b)
 
 void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, uint64_t now_ms)
 {
-    struct clock_told *told = &time->told[0];
+    struct clock_report *told = &time->told[0];
     size_t i = 0;
 
-    while (i < time->told_count && time->told[i].id != id) {
+    while (i < time->report_count && time->told[i].id != id) {
         told = time->told[i].heard_ms < told->heard_ms ? &time->told[i] : told;
         i++;
     }
     if (i < MEMBERS_MAX) {
         told = &time->told[i];
-        time->told_count += i == time->told_count ? 1 : 0;
+        time->report_count += i == time->report_count ? 1 : 0;
     }
     if (told->id != id) {
-        *told = (struct clock_told){.id = id};
+        *told = (struct clock_report){.id = id};
     }
     told->offset_ns = clock_ns - (int64_t)now_ms * NS_PER_MS;
     told->heard_ms = now_ms;
 }
 
 /* True if this clock belongs to a voter and was heard recently. */
-static bool counts(const struct clock_told *told, const struct raft_members *members,
+static bool counts(const struct clock_report *told, const struct raft_members *members,
                    uint64_t now_ms)
 {
     const struct raft_member *member = raft_members_find(members, told->id);
@@ -64,15 +64,15 @@ static bool counts(const struct clock_told *told, const struct raft_members *mem
     return member != NULL && member->voter && now_ms - told->heard_ms <= HEARD_MS;
 }
 
-/* True if a majority of the voters is within near_ns of this offset. */
+/* True if a majority of the voters is within tolerance_ns of this offset. */
 static bool has_majority(const struct agreed_time *time, const struct raft_members *members,
-                         uint64_t now_ms, int64_t offset_ns, int64_t near_ns)
+                         uint64_t now_ms, int64_t offset_ns, int64_t tolerance_ns)
 {
     size_t near = 0;
 
-    for (size_t i = 0; i < time->told_count; i++) {
+    for (size_t i = 0; i < time->report_count; i++) {
         near += counts(&time->told[i], members, now_ms) &&
-                        distance(time->told[i].offset_ns, offset_ns) <= near_ns
+                        distance(time->told[i].offset_ns, offset_ns) <= tolerance_ns
                     ? 1
                     : 0;
     }
@@ -80,16 +80,16 @@ static bool has_majority(const struct agreed_time *time, const struct raft_membe
 }
 
 /* Returns a clock that a majority is near, preferably the local one; NULL: none. */
-static const struct clock_told *agreed(const struct agreed_time *time,
-                                       const struct raft_members *members, uint64_t self,
-                                       uint64_t now_ms)
+static const struct clock_report *agreed(const struct agreed_time *time,
+                                         const struct raft_members *members, uint64_t self,
+                                         uint64_t now_ms)
 {
-    const struct clock_told *found = NULL;
+    const struct clock_report *found = NULL;
 
-    for (size_t i = 0; i < time->told_count; i++) {
-        const struct clock_told *told = &time->told[i];
+    for (size_t i = 0; i < time->report_count; i++) {
+        const struct clock_report *told = &time->told[i];
         if (counts(told, members, now_ms) && (found == NULL || told->id == self) &&
-            has_majority(time, members, now_ms, told->offset_ns, NEAR_NS)) {
+            has_majority(time, members, now_ms, told->offset_ns, TOLERANCE_NS)) {
             found = told;
         }
     }
@@ -103,7 +103,7 @@ static int64_t guess(const struct agreed_time *time, uint64_t now_ms, int64_t la
     int64_t last_offset_ns = last_ns - (int64_t)now_ms * NS_PER_MS;
     int64_t best_ns = INT64_MAX;
 
-    for (size_t i = 0; i < time->told_count; i++) {
+    for (size_t i = 0; i < time->report_count; i++) {
         int64_t offset_ns = time->told[i].offset_ns;
         if (now_ms - time->told[i].heard_ms <= HEARD_MS && offset_ns >= last_offset_ns &&
             offset_ns < best_ns) {
@@ -113,8 +113,8 @@ static int64_t guess(const struct agreed_time *time, uint64_t now_ms, int64_t la
     return best_ns != INT64_MAX ? best_ns : last_offset_ns;
 }
 
-static void tell(struct agreed_time *time, const struct raft_members *members, uint64_t now_ms,
-                 bool has_agreed)
+static void log_clock_state(struct agreed_time *time, const struct raft_members *members,
+                            uint64_t now_ms, bool has_agreed)
 {
     /* Older releases do not send their clocks. Log nothing unless a majority has been heard. */
     if (!has_majority(time, members, now_ms, 0, INT64_MAX)) {
@@ -127,10 +127,10 @@ static void tell(struct agreed_time *time, const struct raft_members *members, u
                       has_agreed ? "files get the time of the majority"
                                  : "time goes on from the last date that a majority agreed on");
     }
-    for (size_t i = 0; i < time->told_count && has_agreed; i++) {
-        struct clock_told *told = &time->told[i];
+    for (size_t i = 0; i < time->report_count && has_agreed; i++) {
+        struct clock_report *told = &time->told[i];
         int64_t ahead_ns = told->offset_ns - time->offset_ns;
-        bool is_wrong = distance(told->offset_ns, time->offset_ns) > NEAR_NS;
+        bool is_wrong = distance(told->offset_ns, time->offset_ns) > TOLERANCE_NS;
         if (!counts(told, members, now_ms) || is_wrong == told->is_wrong) {
             continue;
         }
@@ -146,7 +146,7 @@ static void tell(struct agreed_time *time, const struct raft_members *members, u
 int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *members, uint64_t self,
                         uint64_t now_ms, int64_t last_ns, bool leads)
 {
-    const struct clock_told *told = agreed(time, members, self, now_ms);
+    const struct clock_report *told = agreed(time, members, self, now_ms);
 
     /* Another replica's reading is delayed by the network, so ignore small differences. */
     if (told != NULL && (told->id == self || !time->is_known ||
@@ -157,7 +157,7 @@ int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *mem
     }
     time->is_known = time->is_known || told != NULL;
     if (leads) {
-        tell(time, members, now_ms, told != NULL);
+        log_clock_state(time, members, now_ms, told != NULL);
     }
     return time->offset_ns + (int64_t)now_ms * NS_PER_MS;
 }
@@ -165,8 +165,8 @@ int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *mem
 bool agreed_time_ahead(const struct agreed_time *time, uint64_t id, uint64_t now_ms,
                        int64_t *out_ms)
 {
-    for (size_t i = 0; i < time->told_count; i++) {
-        const struct clock_told *told = &time->told[i];
+    for (size_t i = 0; i < time->report_count; i++) {
+        const struct clock_report *told = &time->told[i];
         if (told->id == id && now_ms - told->heard_ms <= HEARD_MS) {
             *out_ms = told->offset_ns / NS_PER_MS - time->offset_ns / NS_PER_MS;
             return true;

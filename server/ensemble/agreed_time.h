@@ -13,9 +13,9 @@
 #include "server/raft/raft.h"
 
 /* Clocks within this distance agree: many machines are seconds apart, which does no harm. */
-#define CLOCK_NEAR_MS 10000
+#define CLOCK_TOLERANCE_MS 10000
 
-struct clock_told {
+struct clock_report {
     uint64_t id;
     int64_t offset_ns; /* from our monotonic clock */
     uint64_t heard_ms;
@@ -24,8 +24,8 @@ struct clock_told {
 
 /* All zeros: nothing was heard yet. */
 struct agreed_time {
-    struct clock_told told[MEMBERS_MAX];
-    size_t told_count;
+    struct clock_report told[MEMBERS_MAX];
+    size_t report_count;
     int64_t offset_ns;    /* of the agreed time from our monotonic clock */
     bool is_known;        /* a majority has agreed since the start */
     bool has_no_majority; /* no majority agrees, and that has been logged */

@@ -28,7 +28,7 @@
 
 struct agreement {
     struct digest_note digests[DIGEST_NOTES]; /* of this replica */
-    uint64_t told_index;                      /* digests up to here have been sent */
+    uint64_t sent_index;                      /* digests up to here have been sent */
     uint64_t due_ms;
 };
 
@@ -50,7 +50,8 @@ static struct digest_note *note_at(struct digest_note *notes, uint64_t index)
 }
 
 /* Returns a voter's digest at the index; NULL if it was not received or is forgotten. */
-static const struct digest_note *told_by(const struct replica *replica, uint64_t id, uint64_t index)
+static const struct digest_note *digest_from(const struct replica *replica, uint64_t id,
+                                             uint64_t index)
 {
     struct digest_note *note = note_at(replica->agreement->digests, index);
 
@@ -68,14 +69,14 @@ static size_t supporters(const struct replica *replica, uint64_t index, uint64_t
     size_t count = 0;
 
     for (size_t i = 0; i < members->count; i++) {
-        const struct digest_note *note = told_by(replica, members->member[i].id, index);
+        const struct digest_note *note = digest_from(replica, members->member[i].id, index);
         count += members->member[i].voter && note != NULL && note->digest == digest ? 1 : 0;
     }
     return count;
 }
 
 /* Compares a peer's digest with ours and, if they differ, decides which has the majority. */
-static void judge(const struct replica *replica, struct peer *peer, uint64_t index)
+static void compare_digest(const struct replica *replica, struct peer *peer, uint64_t index)
 {
     const struct digest_note *own = note_at(replica->agreement->digests, index);
     const struct digest_note *other = note_at(peer->digests, index);
@@ -109,10 +110,10 @@ static void judge(const struct replica *replica, struct peer *peer, uint64_t ind
     }
 }
 
-static void judge_all(const struct replica *replica, uint64_t index)
+static void compare_with_peers(const struct replica *replica, uint64_t index)
 {
     for (size_t i = 0; i < replica->peers->count; i++) {
-        judge(replica, &replica->peers->peer[i], index);
+        compare_digest(replica, &replica->peers->peer[i], index);
     }
 }
 
@@ -123,7 +124,7 @@ void agreement_applied(const struct replica *replica)
     if (index % DIGEST_EVERY == 0) {
         *note_at(replica->agreement->digests, index) =
             (struct digest_note){.index = index, .digest = tree_digest(replica->tree)};
-        judge_all(replica, index);
+        compare_with_peers(replica, index);
     }
 }
 
@@ -136,10 +137,10 @@ void agreement_met(const struct replica *replica, struct peer *peer,
         peer->alarm = PEER_AGREES;
     }
     peer->feature_level = hello->feature_level;
-    agreement_look(replica); /* Its level may be the last that was missing. */
+    agreement_check(replica); /* Its level may be the last that was missing. */
 }
 
-void agreement_look(const struct replica *replica)
+void agreement_check(const struct replica *replica)
 {
     replica->agreement->due_ms = 0;
 }
@@ -160,7 +161,7 @@ enum err agreement_take_digests(const struct replica *replica, struct peer *from
         *note_at(from->digests, digests->index[i]) =
             (struct digest_note){.index = digests->index[i], .digest = digests->digest[i]};
         /* With this digest there may be a majority where there was none before. */
-        judge_all(replica, digests->index[i]);
+        compare_with_peers(replica, digests->index[i]);
     }
     return ERR_OK;
 }
@@ -173,7 +174,7 @@ static void tell_digests(const struct replica *replica)
     uint64_t digest[DIGEST_NOTES];
 
     for (size_t i = 0; i < DIGEST_NOTES; i++) {
-        if (replica->agreement->digests[i].index > replica->agreement->told_index) {
+        if (replica->agreement->digests[i].index > replica->agreement->sent_index) {
             index[digests.n_index] = replica->agreement->digests[i].index;
             digest[digests.n_index++] = replica->agreement->digests[i].digest;
         }
@@ -181,7 +182,7 @@ static void tell_digests(const struct replica *replica)
     if (digests.n_index == 0) {
         return;
     }
-    replica->agreement->told_index = replica->applied_index / DIGEST_EVERY * DIGEST_EVERY;
+    replica->agreement->sent_index = replica->applied_index / DIGEST_EVERY * DIGEST_EVERY;
     digests.index = index;
     digests.n_digest = digests.n_index;
     digests.digest = digest;

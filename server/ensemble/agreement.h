@@ -26,7 +26,7 @@ bool agreement_knows_level(const struct replica *replica);
 /* The highest level that all members support; 0 if not all have reported theirs. */
 uint32_t agreement_common_level(const struct replica *replica);
 /* Makes the next turn check levels and digests, even if that is not due. */
-void agreement_look(const struct replica *replica);
+void agreement_check(const struct replica *replica);
 void agreement_turn(const struct replica *replica);
 
 #endif

@@ -105,7 +105,7 @@ static void look_at(const struct replica *replica, const struct raft_member *mem
     look_at_disk(replica, peer, out);
     out->has_clock =
         agreed_time_ahead(replica->agreed_time, member->id, replica->now_ms, &out->clock_ahead_ms);
-    out->has[RISK_CLOCK] = out->has_clock && imaxabs(out->clock_ahead_ms) > CLOCK_NEAR_MS;
+    out->has[RISK_CLOCK] = out->has_clock && imaxabs(out->clock_ahead_ms) > CLOCK_TOLERANCE_MS;
     out->has[RISK_BEHIND] = progress.is_behind || member->joining;
 }
 
@@ -382,7 +382,7 @@ static void summarize(struct health *health)
     }
 }
 
-void health_judge(const struct replica *replica, struct health *out)
+void health_evaluate(const struct replica *replica, struct health *out)
 {
     memset(out, 0, sizeof *out);
     look_at_members(replica, out);

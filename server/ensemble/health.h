@@ -63,7 +63,7 @@ struct health {
     struct health_reason reason[MEMBERS_MAX * HEALTH_RISKS];
 };
 
-void health_judge(const struct replica *replica, struct health *out);
+void health_evaluate(const struct replica *replica, struct health *out);
 
 /* Machine-readable names: "at_risk", "unreachable". */
 const char *health_state_name(enum health_state state);

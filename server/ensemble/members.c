@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Decides which replicas may talk to this one and which it dials, and detects its removal (docs/consensus.md,
- * "Members"). changes.c changes the members.
+ * "Members"). member_changes.c changes the members.
  *
  * Invariants:
  *   1. A vote or an acknowledgement counts only for the incarnation listed in the members: answers of another one

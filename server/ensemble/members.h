@@ -28,7 +28,7 @@ struct peer *members_invite(const struct replica *replica, const struct replica_
 /* Checks whether a peer's hello shows that this replica was removed. */
 void members_take_hello(const struct replica *replica, const struct replica_hello *hello);
 
-/* Rebuilds the peers from the members of entry `index`, and tells the rim which replicas to dial. */
+/* Rebuilds the peers from the members of entry `index`, and tells the environment which replicas to dial. */
 void members_follow(const struct replica *replica, uint64_t index);
 /* Follows changes of the core's members, and detects the removal of this replica. */
 void members_turn(const struct replica *replica);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The other replicas that this one talks to, with each part's state about them. members.c maintains the list.
+ * The other replicas that this one talks to, with each module's state about them. members.c maintains the list.
  */
 #ifndef QUORUMFS_SERVER_ENSEMBLE_PEER_H
 #define QUORUMFS_SERVER_ENSEMBLE_PEER_H

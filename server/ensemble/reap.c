@@ -45,9 +45,9 @@ static void note(void *arg, uint64_t ino)
 static uint64_t age_now(const struct replica *replica)
 {
     struct reaper *reaper = replica->reaper;
-    uint64_t told_ms = tree_age_ms(replica->tree);
-    if (reaper->age_seen_ms == 0 || told_ms != reaper->age_ms) {
-        reaper->age_ms = told_ms;
+    uint64_t recorded_ms = tree_age_ms(replica->tree);
+    if (reaper->age_seen_ms == 0 || recorded_ms != reaper->age_ms) {
+        reaper->age_ms = recorded_ms;
         reaper->age_seen_ms = replica->now_ms;
     }
     return reaper->age_ms + (replica->now_ms - reaper->age_seen_ms);

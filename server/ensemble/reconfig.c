@@ -30,8 +30,8 @@ void reconfig_free(struct reconfig *reconfig)
 }
 
 /* Reads and parses the text in the tree. */
-static enum err read_told(const struct replica *replica, struct buffer *text,
-                          struct quorum_servers *out_servers, uint64_t *out_version)
+static enum err read_published(const struct replica *replica, struct buffer *text,
+                               struct quorum_servers *out_servers, uint64_t *out_version)
 {
     struct buffer error = {0};
     enum err err = ERR_OK;
@@ -51,10 +51,10 @@ static enum err read_told(const struct replica *replica, struct buffer *text,
 
 /* Returns a member's client address: the one it announced or, if it is away, the one in the tree. */
 static const char *clients_of(const struct replica *replica, const struct raft_member *member,
-                              const struct quorum_servers *told)
+                              const struct quorum_servers *published)
 {
     const struct peer *peer = peers_find(replica->peers, member->id);
-    const struct quorum_server *server = quorum_servers_find(told, member->id);
+    const struct quorum_server *server = quorum_servers_find(published, member->id);
 
     if (member->id == replica->identity.id) {
         return replica->options.clients_at;
@@ -92,7 +92,7 @@ static void forget_loopback(struct quorum_servers *servers)
 }
 
 static void fill_servers(const struct replica *replica, const struct raft_members *members,
-                         const struct quorum_servers *told, struct quorum_servers *out)
+                         const struct quorum_servers *published, struct quorum_servers *out)
 {
     out->count = members->count;
     for (size_t i = 0; i < members->count; i++) {
@@ -101,7 +101,7 @@ static void fill_servers(const struct replica *replica, const struct raft_member
         *server = (struct quorum_server){.id = member->id, .voter = member->voter};
         memcpy(server->address, member->address, sizeof server->address);
         (void)snprintf(server->clients, sizeof server->clients, "%s",
-                       clients_of(replica, member, told));
+                       clients_of(replica, member, published));
     }
     forget_loopback(out);
 }
@@ -109,14 +109,14 @@ static void fill_servers(const struct replica *replica, const struct raft_member
 enum err reconfig_servers(const struct replica *replica, const struct raft_members *members,
                           struct quorum_servers *out)
 {
-    struct quorum_servers told;
+    struct quorum_servers published;
     struct buffer text = {0};
     uint64_t version = 0;
-    enum err err = read_told(replica, &text, &told, &version);
+    enum err err = read_published(replica, &text, &published, &version);
 
     buffer_done(&text);
     if (err == ERR_OK) {
-        fill_servers(replica, members, &told, out);
+        fill_servers(replica, members, &published, out);
     }
     return err;
 }
@@ -127,21 +127,21 @@ static enum err compare(const struct replica *replica, struct buffer *wanted, bo
 {
     uint64_t index = 0;
     const struct raft_members *members = raft_members_committed(replica->raft, &index);
-    struct quorum_servers told;
+    struct quorum_servers published;
     struct quorum_servers servers = {.count = 0};
     struct buffer text = {0};
-    enum err err = read_told(replica, &text, &told, out_version);
+    enum err err = read_published(replica, &text, &published, out_version);
 
     if (err == ERR_OK && (raft_members_is_joint(members) || members_now(replica) != members)) {
         err = ERR_MEMBERS_BUSY;
     }
     if (err == ERR_OK) {
-        fill_servers(replica, members, &told, &servers);
+        fill_servers(replica, members, &published, &servers);
     }
     for (size_t i = 0; i < servers.count && err == ERR_OK; i++) {
         err = quorum_text_put(wanted, &servers.server[i]);
     }
-    *out_same = (members->count == 1 && told.count == 0) ||
+    *out_same = (members->count == 1 && published.count == 0) ||
                 (wanted->len != 0 && wanted->len == text.len &&
                  memcmp(wanted->data, text.data, text.len) == 0);
     buffer_done(&text);
@@ -182,7 +182,7 @@ void reconfig_turn(const struct replica *replica)
     buffer_done(&wanted);
 }
 
-bool reconfig_is_told(const struct replica *replica, uint64_t *out_version)
+bool reconfig_is_published(const struct replica *replica, uint64_t *out_version)
 {
     struct buffer wanted = {.max = CONFIG_BYTES_MAX};
     bool same = false;

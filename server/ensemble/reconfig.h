@@ -29,6 +29,6 @@ void reconfig_turn(const struct replica *replica);
 
 /* On the leader: true if the text in the tree matches the current members. *out_version is the version of that
  * text. */
-bool reconfig_is_told(const struct replica *replica, uint64_t *out_version);
+bool reconfig_is_published(const struct replica *replica, uint64_t *out_version);
 
 #endif

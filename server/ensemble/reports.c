@@ -43,7 +43,7 @@ void reports_free(struct reports *reports)
 
 /* ---- rounds ---- */
 
-static void pursue(struct goal *goal, uint64_t reached_index, uint64_t last_index)
+static void update_goal(struct goal *goal, uint64_t reached_index, uint64_t last_index)
 {
     if (reached_index >= goal->index) {
         *goal = (struct goal){.index = last_index};
@@ -79,18 +79,18 @@ static void take_round(const struct replica *replica)
         return;
     }
     replica_raft_status(replica, &raft);
-    pursue(&replica->reports->commit, raft.commit_index, raft.last_index);
+    update_goal(&replica->reports->commit, raft.commit_index, raft.last_index);
     for (size_t i = 0; i < raft.peer_count; i++) {
         struct peer *peer = peers_find(replica->peers, raft.peer[i].id);
         if (peer != NULL) {
-            pursue(&peer->goal, raft.peer[i].match_index, raft.last_index);
+            update_goal(&peer->goal, raft.peer[i].match_index, raft.last_index);
         }
     }
 }
 
 /* Followers of older releases say nothing to each other, nor do replicas before the ensemble has formed. Then the
  * connection is the only sign of life. */
-static void excuse_silence(const struct replica *replica, struct peer *peer)
+static void reset_silence(const struct replica *replica, struct peer *peer)
 {
     bool should_speak = peer->version[0] != '\0' || peer->id == replica->leader ||
                         (replica->role == RAFT_LEADER && !peer->empty);
@@ -187,7 +187,7 @@ void reports_turn(const struct replica *replica, int64_t clock_ns)
 
     follow_term(replica);
     for (size_t i = 0; i < replica->peers->count; i++) {
-        excuse_silence(replica, &replica->peers->peer[i]);
+        reset_silence(replica, &replica->peers->peer[i]);
     }
     if (replica->now_ms >= reports->round_due_ms) {
         reports->round_due_ms = replica->now_ms + ROUND_MS;
@@ -200,7 +200,7 @@ void reports_turn(const struct replica *replica, int64_t clock_ns)
     }
 }
 
-void reports_hurry(const struct replica *replica)
+void reports_send_soon(const struct replica *replica)
 {
     replica->reports->is_due = true;
 }

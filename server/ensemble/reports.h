@@ -31,7 +31,7 @@ void reports_free(struct reports *reports);
 /* Sends the report when it is due. `clock_ns` is the clock of this machine. */
 void reports_turn(const struct replica *replica, int64_t clock_ns);
 /* The next turn sends a report. */
-void reports_hurry(const struct replica *replica);
+void reports_send_soon(const struct replica *replica);
 /* Records a sign of life of the peer. It counts only while this replica can answer. */
 void reports_heard(const struct replica *replica, struct peer *peer);
 /* ERR_MALFORMED: the report has too many members. */

@@ -17,11 +17,11 @@
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
 
-#define COMPACT_MS      1000u  /* interval of the compaction check */
-#define SLOW_SYNC_MS    500u   /* a leader whose disk takes longer than this hands over */
-#define SLOW_AGAIN_MS   10000u /* but not twice within this */
-#define STUCK_MS        2000u  /* clients must move if a full disk blocks applying this long */
-#define SPACE_BELIEF_MS 5000u  /* a peer's space report is valid this long */
+#define COMPACT_MS            1000u  /* interval of the compaction check */
+#define SLOW_SYNC_MS          500u   /* a leader whose disk takes longer than this hands over */
+#define SLOW_AGAIN_MS         10000u /* but not twice within this */
+#define STUCK_MS              2000u /* clients must move if a full disk blocks applying this long */
+#define SPACE_REPORT_VALID_MS 5000u /* a peer's space report is valid this long */
 
 struct upkeep {
     uint64_t compact_due_ms;
@@ -63,7 +63,7 @@ static void compact(const struct replica *replica)
     uint64_t durable =
         PLANT(COMPACT_UNFLUSHED, replica->applied_index, tree_durable_index(replica->tree));
 
-    /* While its notifications are sent, an entry may be durable but not yet count as applied (server/telling.c). */
+    /* While its notifications are sent, an entry may be durable but not yet count as applied (server/notify.c). */
     durable = durable < replica->applied_index ? durable : replica->applied_index;
     if (index > durable + 1) {
         index = durable + 1;
@@ -87,7 +87,7 @@ bool upkeep_is_low(const struct replica *replica, uint64_t id)
         return replica->upkeep->low_space;
     }
     return peer != NULL && peer->low_space_ms != 0 &&
-           replica->now_ms - peer->low_space_ms < SPACE_BELIEF_MS;
+           replica->now_ms - peer->low_space_ms < SPACE_REPORT_VALID_MS;
 }
 
 bool upkeep_refuses_growth(const struct replica *replica)
@@ -118,7 +118,7 @@ static void leave_low_disk(const struct replica *replica)
     }
     if (refuses != upkeep->refuses_growth) {
         upkeep->refuses_growth = refuses;
-        reports_hurry(replica);
+        reports_send_soon(replica);
         log_warn("replica", "growing_writes", "refused=%d", refuses ? 1 : 0);
     }
 }
@@ -147,7 +147,7 @@ static void follow_space(const struct replica *replica, bool low)
         return;
     }
     upkeep->low_space = low;
-    reports_hurry(replica);
+    reports_send_soon(replica);
     if (low) {
         log_error("replica", "disk_low",
                   "applied=%" PRIu64 " action=\"a leader hands over or refuses writes that grow\"",

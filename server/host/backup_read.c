@@ -95,12 +95,12 @@ static enum err read_rows(const struct reading *reading, const struct kv *to,
                           void (*each_mib)(void *arg), void *arg)
 {
     uint64_t count = 0;
-    z_off_t told = 0;
+    z_off_t reported = 0;
     enum err err = ERR_OK;
 
     for (; read_row(reading, to, count, &err); count++) {
-        if (gztell(reading->file) - told >= (z_off_t)MIB) {
-            told = gztell(reading->file);
+        if (gztell(reading->file) - reported >= (z_off_t)MIB) {
+            reported = gztell(reading->file);
             each_mib(arg);
         }
     }

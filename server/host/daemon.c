@@ -24,13 +24,13 @@
 #include "common/check.h"
 #include "common/clock.h"
 #include "server/host/data.h"
+#include "server/host/health_log.h"
 #include "server/host/host.h"
 #include "server/host/identity.h"
 #include "server/host/login.h"
 #include "server/host/ports.h"
 #include "server/host/reload.h"
 #include "server/host/snapshots.h"
-#include "server/host/verdict.h"
 #include "server/http/http.h"
 #include "server/net/client_conn.h"
 #include "server/net/peer_conn.h"
@@ -63,7 +63,7 @@ struct daemon {
     struct ports ports;
     struct http *http;
     struct snapshots *snapshots;
-    struct verdict verdict;
+    struct health_log health_log;
     bool start_due; /* consensus starts in the next turn */
     bool is_serving;
     uint64_t sweep_ms;
@@ -397,12 +397,12 @@ static void turn(uv_prepare_t *prepare)
     poll_log(daemon, now_ms);
     deadline = peer_conns_turn(daemon->peers, now_ms);
     deadline = least(deadline, replica_turn(daemon->replica, now_ms, clock_realtime_ns()));
-    daemon->hub.is_held = replica_is_telling(daemon->replica);
+    daemon->hub.is_suspended = replica_is_notifying(daemon->replica);
     deadline = least(deadline, store_deadline_ms(daemon->data.store));
     snapshots_turn(daemon->snapshots, now_ms);
     if (now_ms >= daemon->sweep_ms) {
         client_conns_sweep(daemon->clients, now_ms);
-        verdict_tell(&daemon->verdict, daemon->replica);
+        health_log_update(&daemon->health_log, daemon->replica);
         daemon->sweep_ms = now_ms + SWEEP_MS;
     }
     tell_serving(daemon);

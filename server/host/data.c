@@ -12,7 +12,7 @@
 #include <stdio.h>
 
 #include "common/logging.h"
-#include "server/host/data_look.h"
+#include "server/host/data_inspect.h"
 #include "server/host/identity.h"
 #include "server/host/memory.h"
 #include "server/store/snapshot.h"
@@ -75,8 +75,8 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
     err = err == ERR_OK ? open_store(data, config->cache_bytes_max, wake, arg, error) : err;
     if (err == ERR_OK) {
         const struct kv rows = store_kv(data->store);
-        err = data_look_vote(data->folder, &data->identity, &rows, data->log, &data->log_state,
-                             error);
+        err = data_inspect_vote(data->folder, &data->identity, &rows, data->log, &data->log_state,
+                                error);
     }
     return err;
 }

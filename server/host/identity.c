@@ -286,7 +286,7 @@ enum err identity_refuse_diverged(const char *data, struct buffer *error)
     return ERR_CORRUPT;
 }
 
-enum err identity_forgive_diverged(const char *data, struct buffer *error)
+enum err identity_clear_diverged(const char *data, struct buffer *error)
 {
     char path[PATH_BYTES];
 
@@ -475,7 +475,7 @@ static bool has_comment(const char *entry, const char *name)
 
 /* Older releases took a comment after `data = FOLDER` as part of the name. When such a comment is removed, the
  * replica must not start with an empty folder beside the old one. */
-static enum err refuse_namesake(const char *data, struct buffer *error)
+static enum err refuse_commented_name(const char *data, struct buffer *error)
 {
     char folder[PATH_BYTES];
     char name[PATH_BYTES];
@@ -508,7 +508,7 @@ static enum err refuse_old(const char *data, struct buffer *error)
     enum err err = refuse_files(data, "log", error);
 
     err = err == ERR_OK ? refuse_files(data, "store", error) : err;
-    return err == ERR_OK ? refuse_namesake(data, error) : err;
+    return err == ERR_OK ? refuse_commented_name(data, error) : err;
 }
 
 static enum err make_identity(const char *data, uint64_t id, uint64_t incarnation,
@@ -591,8 +591,8 @@ static void look_at_lock(const char *data, struct identity_found *out)
     (void)close(fd);
 }
 
-enum err identity_look(const char *data, uint64_t id, struct identity_found *out,
-                       struct buffer *error)
+enum err identity_inspect(const char *data, uint64_t id, struct identity_found *out,
+                          struct buffer *error)
 {
     char folder[PATH_BYTES];
     char path[PATH_BYTES];
@@ -603,7 +603,7 @@ enum err identity_look(const char *data, uint64_t id, struct identity_found *out
     if (stat(data, &attr) != 0) {
         split(data, folder, path);
         err = try_writing(data, folder, "make", error);
-        return err == ERR_OK ? refuse_namesake(data, error) : err;
+        return err == ERR_OK ? refuse_commented_name(data, error) : err;
     }
     (void)snprintf(path, sizeof(path), "%s/lock", data);
     err = try_writing(path, data, "write", error);

@@ -27,10 +27,10 @@
  * ERR_NO_SPACE, ...; `error` gets one sentence with the path. */
 enum err identity_lock(const char *data, int *out_lock_fd, struct buffer *error);
 
-/* Records the replica's TCP ports in the lock file, for identity_look. */
+/* Records the replica's TCP ports in the lock file, for identity_inspect. */
 void identity_note_ports(int lock_fd, const uint16_t *ports, size_t count);
 
-/* The state of a data folder, as identity_look finds it. */
+/* The state of a data folder, as identity_inspect finds it. */
 struct identity_found {
     bool is_used; /* a replica is running on the folder */
     bool has_identity;
@@ -40,8 +40,8 @@ struct identity_found {
 };
 
 /* Makes the checks of identity_lock and identity_open without changing anything. A folder in use is no error. */
-enum err identity_look(const char *data, uint64_t id, struct identity_found *out,
-                       struct buffer *error);
+enum err identity_inspect(const char *data, uint64_t id, struct identity_found *out,
+                          struct buffer *error);
 
 /* Reads DATA/identity. If there is none, durably creates one that is not formed, with `id` and `incarnation` (a
  * random number from the caller). ERR_CONFIG: the file has another id; ERR_CORRUPT; the errors of identity_lock. */
@@ -54,7 +54,7 @@ bool identity_is_diverged(const char *data);
 /* ERR_CORRUPT, with a sentence in `error`, if a divergence was recorded. */
 enum err identity_refuse_diverged(const char *data, struct buffer *error);
 /* Removes the record of a divergence. */
-enum err identity_forgive_diverged(const char *data, struct buffer *error);
+enum err identity_clear_diverged(const char *data, struct buffer *error);
 
 /* Replaces DATA/identity durably. */
 enum err identity_save(const char *data, const struct replica_identity *identity,

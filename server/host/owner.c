@@ -129,7 +129,8 @@ static enum err refuse_running(const struct config *config)
     struct stat process;
     char path[32];
 
-    (void)identity_look(config->data, config->id, &found, &ignored); /* The start reports damage. */
+    (void)identity_inspect(config->data, config->id, &found,
+                           &ignored); /* The start reports damage. */
     buffer_done(&ignored);
     (void)snprintf(path, sizeof(path), "/proc/%" PRIu64, found.pid);
     if (!found.is_used || stat(path, &process) != 0 || process.st_uid == walk.user->pw_uid) {

@@ -11,7 +11,7 @@
 #include "common/logging.h"
 #include "net/tls.h"
 #include "server/host/addresses.h"
-#include "server/host/data_look.h"
+#include "server/host/data_inspect.h"
 #include "server/host/identity.h"
 #include "server/net/listener.h"
 
@@ -99,13 +99,13 @@ static enum err try_certificates(const struct config *config, struct buffer *err
 enum err preflight(const struct config *config, bool *out_is_running, struct buffer *error)
 {
     struct identity_found found;
-    enum err err = identity_look(config->data, config->id, &found, error);
+    enum err err = identity_inspect(config->data, config->id, &found, error);
 
     *out_is_running = found.is_used;
     err = err == ERR_OK ? try_addresses(config, &found, error) : err;
     err = err == ERR_OK ? try_certificates(config, error) : err;
     err = err == ERR_OK ? try_members(config, &found, error) : err;
     return err == ERR_OK && found.has_identity && !found.is_used
-               ? data_look(config, &found.identity, error)
+               ? data_inspect(config, &found.identity, error)
                : err;
 }

@@ -17,7 +17,7 @@
 #include "common/clock.h"
 #include "server/base/newest_members.h"
 #include "server/host/identity.h"
-#include "server/host/log_look.h"
+#include "server/host/log_inspect.h"
 #include "server/log/log.h"
 #include "server/store/store.h"
 #include "server/tree/tree.h"
@@ -118,8 +118,8 @@ static enum err open_log(struct survivor *survivor, bool yes, struct buffer *err
     }
     buffer_clear(error);
     survivor->is_damaged = true;
-    return log_look_open(survivor->config, /* give_up_damaged */ true, &survivor->log,
-                         &survivor->state, error);
+    return log_inspect_open(survivor->config, /* give_up_damaged */ true, &survivor->log,
+                            &survivor->state, error);
 }
 
 static enum err open_tree(struct survivor *survivor, struct buffer *error)
@@ -390,7 +390,7 @@ static enum err carry_out(struct survivor *survivor, struct buffer *text, struct
         return err;
     }
     say_ensemble(text, "This replica is now by itself the ensemble ", survivor);
-    return identity_forgive_diverged(survivor->config->data, error);
+    return identity_clear_diverged(survivor->config->data, error);
 }
 
 enum err recover_alone(const struct config *config, bool yes, enum recover_result *out,

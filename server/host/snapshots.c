@@ -15,8 +15,8 @@
 #include "common/limits.h"
 #include "common/logging.h"
 #include "server/host/saver.h"
+#include "server/net/snapshot_receive.h"
 #include "server/net/snapshot_send.h"
-#include "server/net/snapshot_take.h"
 
 #define BYTES_PER_S ((uint64_t)64 * MIB) /* rate limit per receiver */
 
@@ -27,7 +27,7 @@ struct snapshots {
     struct replica *replica;
     struct store *store;
     struct snapshot_sender *sender;
-    struct snapshot_taker *taker;
+    struct snapshot_receiver *receiver;
     struct saver *saver;
     uint64_t pinned; /* UINT64_MAX: nothing is pinned */
     bool started;
@@ -74,8 +74,8 @@ static enum err on_offer(void *arg, uint64_t from, const Wire__SnapshotOffer *of
     if (!snapshots->started) {
         return ERR_OK; /* It will be offered again. */
     }
-    return snapshot_taker_offer(snapshots->taker, from, offer,
-                                replica_applied(snapshots->replica, &term));
+    return snapshot_receiver_offer(snapshots->receiver, from, offer,
+                                   replica_applied(snapshots->replica, &term));
 }
 
 static enum err on_end(void *arg, uint64_t from, const Wire__SnapshotEnd *end)
@@ -85,7 +85,7 @@ static enum err on_end(void *arg, uint64_t from, const Wire__SnapshotEnd *end)
 
 static void on_opened(void *arg, struct peer_conn *conn)
 {
-    snapshot_taker_opened(((struct snapshots *)arg)->taker, conn);
+    snapshot_receiver_opened(((struct snapshots *)arg)->receiver, conn);
 }
 
 static enum err on_read(void *arg, struct peer_conn *conn, const Wire__SnapshotRead *read)
@@ -96,7 +96,7 @@ static enum err on_read(void *arg, struct peer_conn *conn, const Wire__SnapshotR
 static enum err on_chunk(void *arg, struct peer_conn *conn, const Wire__SnapshotChunk *chunk,
                          const uint8_t *bytes, size_t len)
 {
-    return snapshot_taker_chunk(((struct snapshots *)arg)->taker, conn, chunk, bytes, len);
+    return snapshot_receiver_chunk(((struct snapshots *)arg)->receiver, conn, chunk, bytes, len);
 }
 
 static void on_closed(void *arg, struct peer_conn *conn)
@@ -104,7 +104,7 @@ static void on_closed(void *arg, struct peer_conn *conn)
     struct snapshots *snapshots = arg;
 
     snapshot_sender_closed(snapshots->sender, conn);
-    snapshot_taker_closed(snapshots->taker, conn);
+    snapshot_receiver_closed(snapshots->receiver, conn);
 }
 
 struct bulk_events snapshots_events(struct snapshots *snapshots)
@@ -149,10 +149,10 @@ enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct rep
     snapshots->replica = replica;
     snapshots->store = store;
     snapshots->sender = snapshot_sender_new(loop, peers, snapshots->data, BYTES_PER_S, &env);
-    snapshots->taker =
-        snapshot_taker_new(loop, peers, snapshots->data, snapshots->complete, snapshots->arg);
+    snapshots->receiver =
+        snapshot_receiver_new(loop, peers, snapshots->data, snapshots->complete, snapshots->arg);
     snapshots->saver = saver_new(loop, store, snapshots->data);
-    return snapshots->sender != NULL && snapshots->taker != NULL && snapshots->saver != NULL
+    return snapshots->sender != NULL && snapshots->receiver != NULL && snapshots->saver != NULL
                ? ERR_OK
                : ERR_MEMORY;
 }
@@ -170,7 +170,7 @@ void snapshots_wanted(struct snapshots *snapshots, uint64_t replica)
 
 uint64_t snapshots_compactable(const struct snapshots *snapshots, uint64_t index)
 {
-    uint64_t taken = snapshot_taker_index(snapshots->taker);
+    uint64_t taken = snapshot_receiver_index(snapshots->receiver);
     uint64_t last = taken < snapshots->pinned ? taken : snapshots->pinned;
 
     return last < index ? last + 1 : index;
@@ -191,14 +191,14 @@ void snapshots_turn(struct snapshots *snapshots, uint64_t now_ms)
         snapshot_sender_checkpointed(snapshots->sender, err);
     }
     snapshot_sender_turn(snapshots->sender, now_ms);
-    snapshot_taker_turn(snapshots->taker, replica_applied(snapshots->replica, &term), now_ms);
+    snapshot_receiver_turn(snapshots->receiver, replica_applied(snapshots->replica, &term), now_ms);
     saver_turn(snapshots->saver, now_ms);
 }
 
 void snapshots_stop(struct snapshots *snapshots)
 {
     snapshot_sender_stop(snapshots->sender);
-    snapshot_taker_stop(snapshots->taker);
+    snapshot_receiver_stop(snapshots->receiver);
     saver_stop(snapshots->saver);
 }
 
@@ -206,7 +206,7 @@ void snapshots_free(struct snapshots *snapshots)
 {
     if (snapshots != NULL) {
         snapshot_sender_free(snapshots->sender);
-        snapshot_taker_free(snapshots->taker);
+        snapshot_receiver_free(snapshots->receiver);
         saver_free(snapshots->saver);
         free(snapshots);
     }

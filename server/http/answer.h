@@ -10,13 +10,13 @@
 
 #include "common/buffer.h"
 
-struct past;
+struct time_series;
 struct replica;
 struct tree_identity;
 
 struct question {
     struct replica *replica;
-    const struct past *past;
+    const struct time_series *series;
     const char *rest; /* the path after the name of the page */
     /* Returns a query parameter of the URL; NULL: not present. */
     const char *(*argument)(const struct question *question, const char *name);

@@ -112,7 +112,7 @@ static void put_read_only(struct replica *replica, json_t *to)
 {
     struct health health;
 
-    health_judge(replica, &health);
+    health_evaluate(replica, &health);
     (void)json_object_set_new(to, "read_only", json_boolean(health.state == HEALTH_NO_CHANGES));
 }
 

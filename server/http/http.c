@@ -16,7 +16,7 @@
 #include "common/logging.h"
 #include "common/parse.h"
 #include "server/http/answer.h"
-#include "server/http/past.h"
+#include "server/http/time_series.h"
 
 #define CONNECTIONS_HTTP_MAX 64u
 #define CONNECTIONS_LEAVING  64u /* evicted connections, which the next run of the library closes */
@@ -35,8 +35,8 @@ struct http {
     uv_poll_t poll;
     uint64_t run_ns;     /* start of the library's current run */
     uv_timer_t timer;    /* the library's next deadline */
-    uv_timer_t recorder; /* fires every PAST_STEP_MS */
-    struct past past;
+    uv_timer_t recorder; /* fires every TIME_SERIES_STEP_MS */
+    struct time_series series;
     size_t visitor_count;
     struct visitor visitors[CONNECTIONS_HTTP_MAX + CONNECTIONS_LEAVING];
     struct http_names names;
@@ -209,7 +209,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
 {
     struct http *http = arg;
     struct question question = {.replica = http->replica,
-                                .past = &http->past,
+                                .series = &http->series,
                                 .argument = argument,
                                 .connection = connection};
     struct answer answer = {.status = MHD_HTTP_OK, .type = "text/plain; charset=utf-8"};
@@ -268,7 +268,7 @@ static void on_recorder(uv_timer_t *timer)
 {
     struct http *http = timer->data;
 
-    past_take(&http->past, http->replica);
+    time_series_take(&http->series, http->replica);
 }
 
 void http_accept(void *arg, int fd)
@@ -336,7 +336,7 @@ struct http *http_new(uv_loop_t *loop, struct replica *replica, const struct htt
     http->timer.data = http;
     http->recorder.data = http;
     (void)uv_poll_start(&http->poll, UV_READABLE, on_ready);
-    (void)uv_timer_start(&http->recorder, on_recorder, PAST_STEP_MS, PAST_STEP_MS);
+    (void)uv_timer_start(&http->recorder, on_recorder, TIME_SERIES_STEP_MS, TIME_SERIES_STEP_MS);
     return http;
 }
 

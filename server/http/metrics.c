@@ -17,7 +17,7 @@
 #include "server/native/native.h"
 
 /* The sources of the metrics, collected once per request. */
-struct scene {
+struct sources {
     struct replica *replica;
     struct raft_status raft;
     struct replica_host host;
@@ -30,44 +30,44 @@ struct metric {
     const char *name; /* without the prefix quorumfs_ */
     const char *type;
     const char *help;
-    uint64_t (*value)(const struct scene *scene);
+    uint64_t (*value)(const struct sources *sources);
 };
 
 /* ---- values ---- */
 
-#define VALUE(name, expression)                     \
-    static uint64_t name(const struct scene *scene) \
-    {                                               \
-        return (uint64_t)(expression);              \
+#define VALUE(name, expression)                         \
+    static uint64_t name(const struct sources *sources) \
+    {                                                   \
+        return (uint64_t)(expression);                  \
     }
 
-VALUE(get_up, scene->replica->serving)
-VALUE(get_ready, scene->health.state != HEALTH_NO_CHANGES)
-VALUE(get_is_leader, scene->replica->leader == scene->replica->identity.id)
-VALUE(get_term, scene->raft.term)
-VALUE(get_commit, scene->raft.commit_index)
-VALUE(get_applied, scene->replica->applied_index)
-VALUE(get_lag, scene->raft.commit_index > scene->replica->applied_index
-                   ? scene->raft.commit_index - scene->replica->applied_index
+VALUE(get_up, sources->replica->serving)
+VALUE(get_ready, sources->health.state != HEALTH_NO_CHANGES)
+VALUE(get_is_leader, sources->replica->leader == sources->replica->identity.id)
+VALUE(get_term, sources->raft.term)
+VALUE(get_commit, sources->raft.commit_index)
+VALUE(get_applied, sources->replica->applied_index)
+VALUE(get_lag, sources->raft.commit_index > sources->replica->applied_index
+                   ? sources->raft.commit_index - sources->replica->applied_index
                    : 0)
-VALUE(get_level, tree_feature_level(scene->replica->tree))
-VALUE(get_nodes, tree_node_count(scene->replica->tree))
-VALUE(get_data, tree_data_bytes(scene->replica->tree))
-VALUE(get_sessions, sessions_count(scene->replica->sessions))
-VALUE(get_locks, tree_lock_count(scene->replica->tree))
-VALUE(get_promises, watches_count(scene->replica->watches))
-VALUE(get_connections, scene->replica->clients->count)
-VALUE(get_pending, proposals_count(scene->replica->proposals))
-VALUE(get_pending_bytes, proposals_bytes(scene->replica->proposals))
-VALUE(get_reads, scene->replica->figures.reads)
-VALUE(get_events, scene->replica->events_sent)
-VALUE(get_store_bytes, scene->host.store_bytes)
-VALUE(get_log_bytes, scene->host.log_bytes)
-VALUE(get_disk, scene->disk_bytes)
-VALUE(get_disk_free, scene->disk_free_bytes)
-VALUE(get_files, scene->host.files_open)
-VALUE(get_files_max, scene->host.files_max)
-VALUE(get_uptime, (scene->replica->now_ms - scene->replica->started_ms) / 1000)
+VALUE(get_level, tree_feature_level(sources->replica->tree))
+VALUE(get_nodes, tree_node_count(sources->replica->tree))
+VALUE(get_data, tree_data_bytes(sources->replica->tree))
+VALUE(get_sessions, sessions_count(sources->replica->sessions))
+VALUE(get_locks, tree_lock_count(sources->replica->tree))
+VALUE(get_promises, watches_count(sources->replica->watches))
+VALUE(get_connections, sources->replica->clients->count)
+VALUE(get_pending, proposals_count(sources->replica->proposals))
+VALUE(get_pending_bytes, proposals_bytes(sources->replica->proposals))
+VALUE(get_reads, sources->replica->stats.reads)
+VALUE(get_events, sources->replica->events_sent)
+VALUE(get_store_bytes, sources->host.store_bytes)
+VALUE(get_log_bytes, sources->host.log_bytes)
+VALUE(get_disk, sources->disk_bytes)
+VALUE(get_disk_free, sources->disk_free_bytes)
+VALUE(get_files, sources->host.files_open)
+VALUE(get_files_max, sources->host.files_max)
+VALUE(get_uptime, (sources->replica->now_ms - sources->replica->started_ms) / 1000)
 
 static const struct metric metrics[] = {
     {"up", "gauge", "1: this replica answers reads", get_up},
@@ -117,33 +117,33 @@ static enum err put_kinds(struct buffer *out, const char *name,
     return err;
 }
 
-static enum err put_requests(struct buffer *out, const struct figures *figures)
+static enum err put_requests(struct buffer *out, const struct stats *stats)
 {
     enum err err = prometheus_head(out, "change_seconds", "histogram",
                                    "from the arrival of a change to its answer");
 
-    err = err == ERR_OK ? put_kinds(out, "change_seconds", &wire__op__descriptor,
-                                    figures->operation, FIGURES_OPERATIONS)
+    err = err == ERR_OK ? put_kinds(out, "change_seconds", &wire__op__descriptor, stats->operation,
+                                    STATS_OPERATIONS)
                         : err;
     err = err == ERR_OK ? prometheus_head(out, "read_seconds", "histogram",
                                           "the same of reads, of which one in 16 is measured")
                         : err;
-    return err == ERR_OK ? put_kinds(out, "read_seconds", &wire__request__descriptor, figures->read,
-                                     FIGURES_READS)
+    return err == ERR_OK ? put_kinds(out, "read_seconds", &wire__request__descriptor, stats->read,
+                                     STATS_READS)
                          : err;
 }
 
-static enum err put_latencies(struct buffer *out, const struct figures *figures)
+static enum err put_latencies(struct buffer *out, const struct stats *stats)
 {
     const struct {
         const char *name;
         const char *help;
         const struct histogram *from;
     } rows[] = {
-        {"log_sync_seconds", "writing a group of entries to the disk", &figures->sync},
+        {"log_sync_seconds", "writing a group of entries to the disk", &stats->sync},
         {"commit_seconds", "on the leader: from the append of an entry to a majority",
-         &figures->commit},
-        {"apply_seconds", "applying a group of committed entries", &figures->apply},
+         &stats->commit},
+        {"apply_seconds", "applying a group of committed entries", &stats->apply},
     };
     enum err err = ERR_OK;
 
@@ -158,7 +158,7 @@ enum err answer_metrics(const struct question *question, struct answer *answer)
 {
     struct replica *replica = question->replica;
     const struct replica_env *env = &replica->env;
-    struct scene scene = {.replica = replica};
+    struct sources sources = {.replica = replica};
     struct buffer *out = &answer->body;
     enum err err = buffer_printf(out,
                                  "# HELP quorumfs_info version of the program\n"
@@ -166,17 +166,18 @@ enum err answer_metrics(const struct question *question, struct answer *answer)
                                  "quorumfs_info{version=\"%s\",id=\"%" PRIu64 "\"} 1\n",
                                  version_text, replica->identity.id);
 
-    replica_raft_status(replica, &scene.raft);
-    health_judge(replica, &scene.health);
-    env->host(env->context, &scene.host);
-    env->disk_space(env->context, &scene.disk_bytes, &scene.disk_free_bytes);
+    replica_raft_status(replica, &sources.raft);
+    health_evaluate(replica, &sources.health);
+    env->host(env->context, &sources.host);
+    env->disk_space(env->context, &sources.disk_bytes, &sources.disk_free_bytes);
     for (size_t i = 0; i < sizeof(metrics) / sizeof(metrics[0]) && err == ERR_OK; i++) {
         const struct metric *metric = &metrics[i];
         err = prometheus_head(out, metric->name, metric->type, metric->help);
-        err = err == ERR_OK ? prometheus_value(out, metric->name, "", metric->value(&scene)) : err;
+        err =
+            err == ERR_OK ? prometheus_value(out, metric->name, "", metric->value(&sources)) : err;
     }
-    err = err == ERR_OK ? put_latencies(out, &replica->figures) : err;
-    err = err == ERR_OK ? put_requests(out, &replica->figures) : err;
+    err = err == ERR_OK ? put_latencies(out, &replica->stats) : err;
+    err = err == ERR_OK ? put_requests(out, &replica->stats) : err;
     answer->type = "text/plain; version=0.0.4";
-    return err == ERR_OK ? metrics_put_health(out, &scene.health) : err;
+    return err == ERR_OK ? metrics_put_health(out, &sources.health) : err;
 }

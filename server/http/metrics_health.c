@@ -29,7 +29,7 @@ static const struct figure {
     const char *name;
     const char *help;
     figure_fn *get;
-} figures[] = {
+} stats[] = {
     {"member_up", "1: this replica and the leader reach the member", get_up},
     {"member_disk_bytes", "size of the file system of its data folder", get_disk},
     {"member_disk_free_bytes", "free there", get_disk_free},
@@ -103,8 +103,8 @@ enum err metrics_put_health(struct buffer *out, const struct health *health)
 {
     enum err err = put_state(out, health);
 
-    for (size_t i = 0; i < sizeof(figures) / sizeof(figures[0]) && err == ERR_OK; i++) {
-        err = put_figure(out, health, &figures[i]);
+    for (size_t i = 0; i < sizeof(stats) / sizeof(stats[0]) && err == ERR_OK; i++) {
+        err = put_figure(out, health, &stats[i]);
     }
     if (err == ERR_OK) {
         err = put_versions(out, health);

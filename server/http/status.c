@@ -16,7 +16,7 @@
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
 #include "server/http/answer.h"
-#include "server/http/past.h"
+#include "server/http/time_series.h"
 #include "server/native/native.h"
 
 #define SESSIONS_SHOWN 200u
@@ -78,16 +78,16 @@ static json_t *health_json(const struct health *health)
 
 /* ---- the last minutes ---- */
 
-static json_t *past_json(const struct past *past)
+static json_t *time_series_json(const struct time_series *series)
 {
-    size_t count = past->count < PAST_STEPS ? past->count : PAST_STEPS;
+    size_t count = series->count < TIME_SERIES_STEPS ? series->count : TIME_SERIES_STEPS;
     json_t *list = json_array();
 
-    for (size_t i = past->count - count; i < past->count; i++) {
-        const struct past_step *step = &past->step[i % PAST_STEPS];
+    for (size_t i = series->count - count; i < series->count; i++) {
+        const struct time_series_step *step = &series->step[i % TIME_SERIES_STEPS];
         (void)json_array_append_new(
-            list, json_pack("[f, f, f, f]", (double)step->changes * 1000 / PAST_STEP_MS,
-                            (double)step->reads * 1000 / PAST_STEP_MS,
+            list, json_pack("[f, f, f, f]", (double)step->changes * 1000 / TIME_SERIES_STEP_MS,
+                            (double)step->reads * 1000 / TIME_SERIES_STEP_MS,
                             (double)step->change_us / 1000, (double)step->sync_us / 1000));
     }
     return list;
@@ -207,11 +207,11 @@ static void put_sessions(struct replica *replica, json_t *to)
 
 static json_t *slow_json(struct replica *replica)
 {
-    const struct figures *figures = &replica->figures;
+    const struct stats *stats = &replica->stats;
     json_t *list = json_array();
 
-    for (uint32_t i = 0; i < FIGURES_SLOW; i++) {
-        const struct figures_slow *slow = figures_slow(figures, i);
+    for (uint32_t i = 0; i < STATS_SLOW; i++) {
+        const struct stats_slow *slow = stats_slow(stats, i);
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(&wire__op__descriptor, slow->operation);
         if (slow->at_ms == 0 || field == NULL) {
@@ -229,20 +229,20 @@ static json_t *slow_json(struct replica *replica)
 
 static int compare_children(const void *a, const void *b)
 {
-    const struct figures_large *left = a;
-    const struct figures_large *right = b;
+    const struct stats_large *left = a;
+    const struct stats_large *right = b;
 
     return left->children < right->children ? 1 : left->children > right->children ? -1 : 0;
 }
 
 static json_t *large_json(struct replica *replica)
 {
-    struct figures_large large[FIGURES_LARGE];
+    struct stats_large large[STATS_LARGE];
     json_t *list = json_array();
 
-    memcpy(large, replica->figures.large, sizeof(large));
-    qsort(large, FIGURES_LARGE, sizeof(large[0]), compare_children);
-    for (size_t i = 0; i < FIGURES_LARGE && large[i].children != 0; i++) {
+    memcpy(large, replica->stats.large, sizeof(large));
+    qsort(large, STATS_LARGE, sizeof(large[0]), compare_children);
+    for (size_t i = 0; i < STATS_LARGE && large[i].children != 0; i++) {
         (void)json_array_append_new(list, json_pack("{s:o, s:I}", "path",
                                                     json_of_path(replica, large[i].ino), "children",
                                                     (json_int_t)large[i].children));
@@ -255,21 +255,22 @@ enum err answer_status(const struct question *question, struct answer *answer)
     struct replica *replica = question->replica;
     struct health health;
 
-    health_judge(replica, &health);
+    health_evaluate(replica, &health);
     const char *refusal = health.state == HEALTH_NO_CHANGES ? health.refusal : NULL;
-    json_t *json = json_pack(
-        "{s:s, s:I, s:I, s:I, s:s?, s:I, s:I, s:I, s:I, s:I, s:I}", "version", version_text,
-        "replica", (json_int_t)replica->identity.id, "leader", (json_int_t)replica->leader, "term",
-        (json_int_t)replica->term, "refusal", refusal, "applied",
-        (json_int_t)replica->applied_index, "nodes", (json_int_t)tree_node_count(replica->tree),
-        "data_bytes", (json_int_t)tree_data_bytes(replica->tree), "uptime_s",
-        (json_int_t)((replica->now_ms - replica->started_ms) / 1000), "step_s",
-        (json_int_t)(PAST_STEP_MS / 1000), "connections", (json_int_t)replica->clients->count);
+    json_t *json = json_pack("{s:s, s:I, s:I, s:I, s:s?, s:I, s:I, s:I, s:I, s:I, s:I}", "version",
+                             version_text, "replica", (json_int_t)replica->identity.id, "leader",
+                             (json_int_t)replica->leader, "term", (json_int_t)replica->term,
+                             "refusal", refusal, "applied", (json_int_t)replica->applied_index,
+                             "nodes", (json_int_t)tree_node_count(replica->tree), "data_bytes",
+                             (json_int_t)tree_data_bytes(replica->tree), "uptime_s",
+                             (json_int_t)((replica->now_ms - replica->started_ms) / 1000), "step_s",
+                             (json_int_t)(TIME_SERIES_STEP_MS / 1000), "connections",
+                             (json_int_t)replica->clients->count);
 
     (void)json_object_set_new(json, "time_ms", json_integer(replica->time_ns / 1000000));
     (void)json_object_set_new(json, "health", health_json(&health));
     (void)json_object_set_new(json, "members", members_json(replica, &health));
-    (void)json_object_set_new(json, "past", past_json(question->past));
+    (void)json_object_set_new(json, "past", time_series_json(question->series));
     (void)json_object_set_new(json, "slow", slow_json(replica));
     (void)json_object_set_new(json, "large", large_json(replica));
     put_sessions(replica, json);

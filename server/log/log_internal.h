@@ -185,7 +185,7 @@ struct log_segment {
 };
 
 /* The part of a segment to search for an index. */
-struct log_stretch {
+struct log_extent {
     uint64_t segment; /* its first index */
     uint64_t offset;
     uint64_t end;
@@ -196,7 +196,7 @@ struct log_stretch {
 enum err log_segment_reserve(struct log_segment *segment);
 /* Takes the group that begins at segment->end into the index. */
 void log_segment_add(struct log_segment *segment, const struct log_group *group);
-void log_segment_find(const struct log_segment *segment, uint64_t index, struct log_stretch *out);
+void log_segment_find(const struct log_segment *segment, uint64_t index, struct log_extent *out);
 
 /* ---- reading through a window (log_read.c) ---- */
 

@@ -149,14 +149,14 @@ static int system_list(void *context, const char *folder, void (*each)(void *arg
 
 static int system_space(void *context, const char *folder, uint64_t *out_total, uint64_t *out_free)
 {
-    struct statvfs figures;
+    struct statvfs stats;
 
     (void)context;
-    if (statvfs(folder, &figures) != 0) {
+    if (statvfs(folder, &stats) != 0) {
         return -1;
     }
-    *out_total = (uint64_t)figures.f_blocks * figures.f_frsize;
-    *out_free = (uint64_t)figures.f_bavail * figures.f_frsize;
+    *out_total = (uint64_t)stats.f_blocks * stats.f_frsize;
+    *out_free = (uint64_t)stats.f_bavail * stats.f_frsize;
     return 0;
 }
 

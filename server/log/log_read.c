@@ -78,7 +78,7 @@ enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, 
 /* ---- entries ---- */
 
 /* Finds the stretch that holds an index. */
-static enum err locate(struct log *log, uint64_t index, struct log_stretch *out)
+static enum err locate(struct log *log, uint64_t index, struct log_extent *out)
 {
     enum err err = ERR_NO_NODE;
 
@@ -132,37 +132,37 @@ static enum err walk_group(struct walk *walk, const uint8_t *bytes, const struct
 }
 
 /* Walks the groups of one stretch. The caller holds read_lock. */
-static enum err walk_stretch(struct log *log, struct walk *walk, const struct log_stretch *stretch,
-                             bool *out_more)
+static enum err walk_extent(struct log *log, struct walk *walk, const struct log_extent *extent,
+                            bool *out_more)
 {
     struct log_window *window = &log->window;
-    uint64_t offset = stretch->offset;
-    enum err err = log_window_open(window, stretch->segment);
+    uint64_t offset = extent->offset;
+    enum err err = log_window_open(window, extent->segment);
 
-    while (err == ERR_OK && *out_more && walk->index < stretch->index_end) {
+    while (err == ERR_OK && *out_more && walk->index < extent->index_end) {
         const uint8_t *bytes = NULL;
         struct log_group group;
         /* The group with the index was durable, so it must be met before the end. */
-        if (offset >= stretch->end) {
+        if (offset >= extent->end) {
             return ERR_CORRUPT;
         }
-        err = log_window_get(window, offset, LOG_SECTOR_BYTES, stretch->end, &bytes);
+        err = log_window_get(window, offset, LOG_SECTOR_BYTES, extent->end, &bytes);
         if (err != ERR_OK) {
             break;
         }
-        if (!log_group_peek(bytes, offset, stretch->end, &group)) {
+        if (!log_group_peek(bytes, offset, extent->end, &group)) {
             return ERR_CORRUPT;
         }
         if (group.kind == LOG_GROUP_ENTRIES && walk->index < group.first_index + group.count) {
             if (walk->index < group.first_index) {
                 return ERR_CORRUPT;
             }
-            err = log_window_get(window, offset, group.bytes, stretch->end, &bytes);
+            err = log_window_get(window, offset, group.bytes, extent->end, &bytes);
             if (err == ERR_OK && !log_group_is_whole(bytes, &group)) {
                 return ERR_CORRUPT;
             }
             if (err == ERR_OK) {
-                err = walk_group(walk, bytes, &group, stretch->index_end, out_more);
+                err = walk_group(walk, bytes, &group, extent->index_end, out_more);
             }
         }
         offset += group.bytes;
@@ -173,16 +173,16 @@ static enum err walk_stretch(struct log *log, struct walk *walk, const struct lo
 /* Walks from walk->index to the end or until `take` stops. ERR_NO_NODE: no entry was found. */
 static enum err walk_log(struct log *log, struct walk *walk)
 {
-    struct log_stretch stretch;
+    struct log_extent extent;
     uint64_t start = walk->index;
     bool more = true;
     enum err err = ERR_OK;
 
     CHECK(pthread_mutex_lock(&log->read_lock) == 0);
     while (err == ERR_OK && more) {
-        err = locate(log, walk->index, &stretch);
+        err = locate(log, walk->index, &extent);
         if (err == ERR_OK) {
-            err = walk_stretch(log, walk, &stretch, &more);
+            err = walk_extent(log, walk, &extent, &more);
         }
     }
     CHECK(pthread_mutex_unlock(&log->read_lock) == 0);

@@ -164,7 +164,7 @@ static enum err take_group(struct recovery *recovery, const struct log_group *gr
 }
 
 /* Classifies the rest of the file when no intact group begins at tail->end: end of log, torn group or damage. */
-static enum err judge_rest(struct recovery *recovery)
+static enum err check_rest(struct recovery *recovery)
 {
     struct log_window *window = &recovery->log->window;
     const struct log_segment *tail = log_tail(recovery->log);
@@ -282,7 +282,7 @@ static enum err recover_segment(struct recovery *recovery, uint64_t first_index)
             err = take_group(recovery, &group, bytes);
         }
     }
-    return err == ERR_OK ? judge_rest(recovery) : err;
+    return err == ERR_OK ? check_rest(recovery) : err;
 }
 
 /* Writes the intact part of the tail to tail_fd. */

@@ -298,7 +298,7 @@ void log_segment_add(struct log_segment *segment, const struct log_group *group)
     }
 }
 
-void log_segment_find(const struct log_segment *segment, uint64_t index, struct log_stretch *out)
+void log_segment_find(const struct log_segment *segment, uint64_t index, struct log_extent *out)
 {
     size_t low = 0;
     size_t high = segment->mark_count;
@@ -313,10 +313,10 @@ void log_segment_find(const struct log_segment *segment, uint64_t index, struct 
             high = middle;
         }
     }
-    *out = (struct log_stretch){.segment = segment->first_index,
-                                .offset = segment->marks[low].offset,
-                                .end = segment->end,
-                                .index_end = UINT64_MAX};
+    *out = (struct log_extent){.segment = segment->first_index,
+                               .offset = segment->marks[low].offset,
+                               .end = segment->end,
+                               .index_end = UINT64_MAX};
     if (low + 1 < segment->mark_count) {
         out->end = segment->marks[low + 1].offset;
         out->index_end = segment->marks[low + 1].index;

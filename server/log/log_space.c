@@ -18,7 +18,7 @@
 #include "common/check.h"
 #include "server/log/log_internal.h"
 
-struct figures {
+struct stats {
     uint64_t free_bytes;
     uint64_t low_bytes;     /* below this much free, space is low */
     uint64_t reserve_bytes; /* of the reserve file */
@@ -29,7 +29,7 @@ static uint64_t smaller(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static enum err get_figures(struct log *log, struct figures *out)
+static enum err get_stats(struct log *log, struct stats *out)
 {
     uint64_t total = 0;
     enum err err = log_disk_space(&log->disk, &total, &out->free_bytes);
@@ -81,24 +81,24 @@ static enum err make_reserve(struct log *log, uint64_t bytes)
 
 enum err log_check_space(struct log *log, bool *out_low)
 {
-    struct figures figures = {0};
+    struct stats stats = {0};
     uint64_t enough = 0;
-    enum err err = get_figures(log, &figures);
+    enum err err = get_stats(log, &stats);
 
     *out_low = log->low_space;
     if (err != ERR_OK) {
         return err;
     }
-    enough = figures.low_bytes;
+    enough = stats.low_bytes;
     if (log->low_space) {
-        enough += figures.low_bytes / 4; /* hysteresis */
+        enough += stats.low_bytes / 4; /* hysteresis */
     }
-    if (!log->has_reserve && !log->no_reserve && figures.free_bytes >= enough &&
-        figures.free_bytes - enough >= figures.reserve_bytes) {
-        err = make_reserve(log, figures.reserve_bytes);
-        figures.free_bytes -= figures.reserve_bytes;
+    if (!log->has_reserve && !log->no_reserve && stats.free_bytes >= enough &&
+        stats.free_bytes - enough >= stats.reserve_bytes) {
+        err = make_reserve(log, stats.reserve_bytes);
+        stats.free_bytes -= stats.reserve_bytes;
     }
-    log->low_space = (!log->has_reserve && !log->no_reserve) || figures.free_bytes < enough;
+    log->low_space = (!log->has_reserve && !log->no_reserve) || stats.free_bytes < enough;
     *out_low = log->low_space;
     return err;
 }

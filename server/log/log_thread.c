@@ -59,10 +59,10 @@ struct log_thread {
     struct job_queue done;
     struct job_queue dropped; /* jobs blocked by a full disk at the stop */
     bool stop;
-    uint64_t compact_index;   /* 0: nothing to do */
-    struct log_saved figures; /* for the next poll: the results that belong to no job */
-    bool has_figures;         /* `figures` has changed */
-    uint64_t busy_since_us;   /* 0: no write or sync is under way */
+    uint64_t compact_index; /* 0: nothing to do */
+    struct log_saved stats; /* for the next poll: the results that belong to no job */
+    bool has_stats;         /* `stats` has changed */
+    uint64_t busy_since_us; /* 0: no write or sync is under way */
 };
 
 static uint64_t now_us(void)
@@ -217,9 +217,9 @@ static void tell_low_space(struct log_thread *thread, bool low)
     bool is_news = false;
 
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
-    is_news = thread->figures.low_space != low;
-    thread->figures.low_space = low;
-    thread->has_figures = thread->has_figures || is_news;
+    is_news = thread->stats.low_space != low;
+    thread->stats.low_space = low;
+    thread->has_stats = thread->has_stats || is_news;
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     if (is_news) {
         logging_write(low ? LOG_LEVEL_WARN : LOG_LEVEL_INFO, "log",
@@ -247,8 +247,8 @@ static void end_busy_time(struct log_thread *thread)
     uint64_t us = now_us() - thread->busy_since_us;
 
     thread->busy_since_us = 0;
-    if (us > thread->figures.sync_us_max) {
-        thread->figures.sync_us_max = us;
+    if (us > thread->stats.sync_us_max) {
+        thread->stats.sync_us_max = us;
     }
 }
 
@@ -294,10 +294,10 @@ static void compact(struct log_thread *thread)
         give_up(thread, &nothing, "removing old segments", err);
     }
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
-    thread->figures.compacted = true;
-    thread->figures.first_index = log->before.index + 1;
-    thread->figures.before_term = log->before.term;
-    thread->has_figures = true;
+    thread->stats.compacted = true;
+    thread->stats.first_index = log->before.index + 1;
+    thread->stats.before_term = log->before.term;
+    thread->has_stats = true;
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     thread->wake(thread->arg);
 }
@@ -504,13 +504,13 @@ bool log_thread_poll(struct log_thread *thread, struct log_saved *out)
     queue_init(&done);
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     queue_move(&done, &thread->done);
-    *out = thread->figures;
-    is_news = thread->has_figures;
+    *out = thread->stats;
+    is_news = thread->has_stats;
     if (thread->busy_since_us != 0 && now_us() - thread->busy_since_us > out->sync_us_max) {
         out->sync_us_max = now_us() - thread->busy_since_us;
     }
-    thread->figures = (struct log_saved){.low_space = out->low_space};
-    thread->has_figures = false;
+    thread->stats = (struct log_saved){.low_space = out->low_space};
+    thread->has_stats = false;
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     for (const struct job *job = done.first; job != NULL; job = job->next) {
         if (job->save.save_term) {

@@ -2,7 +2,7 @@
  *
  * The output filter for clients whose key is bound to a directory.
  *
- * Requests for nodes outside it are refused earlier (read.c, server/tree/tree_reach.c). This module handles the
+ * Requests for nodes outside it are refused earlier (read.c, server/tree/tree_scope.c). This module handles the
  * rest: neighbours that come with an answer (the directory's own parent, a quota above it), nodes that have moved
  * away since, and events. A node that leaves the directory appears removed, and one that enters appears created. A
  * promise on a node outside is revoked at the node's next change.
@@ -21,7 +21,7 @@ static void send(struct replica *replica, struct client *client, const Wire__ToC
 
 static bool is_inside(struct replica *replica, const struct client *client, uint64_t ino)
 {
-    return tree_reach_has(replica->tree, client->origin.key, ino);
+    return tree_scope_has(replica->tree, client->origin.key, ino);
 }
 
 /* Copies the attributes, as the client may see them, to `room`. NULL: the client may not see the node. */
@@ -33,7 +33,7 @@ static Wire__Attr *shown(struct replica *replica, const struct client *client,
     }
     bool is_elsewhere = !is_inside(replica, client, attr->parent);
     *room = *attr;
-    if (is_elsewhere || tree_reach_is_top(replica->tree, client->origin.key, attr->ino)) {
+    if (is_elsewhere || tree_scope_is_top(replica->tree, client->origin.key, attr->ino)) {
         room->parent = ROOT_INO;
     }
     return room;
@@ -98,7 +98,7 @@ static void hide_path(struct replica *replica, const struct client *client, Wire
     size_t len = answer->name.len;
 
     if (len != 0 && path[0] == '/' &&
-        !tree_reach_cut(replica->tree, client->origin.key, &path, &len)) {
+        !tree_scope_cut(replica->tree, client->origin.key, &path, &len)) {
         answer->name = wire_bytes(NULL, 0);
     }
 }
@@ -193,7 +193,7 @@ static void send_whole(struct replica *replica, struct client *client, const Wir
     message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
     message.event = &event;
     set_left(replica, client, &event, &left_attr);
-    if (tree_reach_is_top(replica->tree, client->origin.key, event.ino)) {
+    if (tree_scope_is_top(replica->tree, client->origin.key, event.ino)) {
         event.parent = ROOT_INO;
         event.name = wire_bytes(NULL, 0);
         event.attr = shown(replica, client, whole->attr, &attr);

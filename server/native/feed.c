@@ -2,7 +2,7 @@
  *
  * The change streams that clients watch: handles Watch, WatchMore and Unwatch, and sends WatchChanges.
  *
- * A stream is only a position in the history (history.h), so a slow reader costs no memory. If the history drops
+ * A stream is only a position in recent_changes.h, so a slow reader costs no memory. If that list drops
  * changes that a reader has not seen, the reader is told of a gap.
  *
  * Invariants:
@@ -17,7 +17,7 @@
 #include "common/check.h"
 #include "common/path.h"
 #include "server/base/state.h"
-#include "server/clients/history.h"
+#include "server/clients/recent_changes.h"
 #include "server/native/feed.h"
 #include "server/native/read.h"
 
@@ -35,9 +35,9 @@ struct feed {
     uint64_t watch; /* the stream's number, chosen by the client */
     bool recursive;
     bool wanted; /* a WatchMore came */
-    struct history_position at;
-    uint64_t told_zxid;
-    uint64_t told_ms;
+    struct change_position at;
+    uint64_t sent_zxid;
+    uint64_t recorded_ms;
     size_t path_len;
     uint8_t path[]; /* "" for the root, so that every path below is this plus a slash */
 };
@@ -111,14 +111,14 @@ static void refuse(struct replica *replica, struct client *client, uint64_t watc
 }
 
 /* Sends a progress message: the stream's position, without changes. */
-static void tell(struct replica *replica, struct feed *feed)
+static void send_changes(struct replica *replica, struct feed *feed)
 {
     Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
 
     changes.watch = feed->watch;
     changes.zxid = feed->at.zxid;
-    feed->told_zxid = changes.zxid;
-    feed->told_ms = replica->now_ms;
+    feed->sent_zxid = changes.zxid;
+    feed->recorded_ms = replica->now_ms;
     send_message(replica, feed->client, &changes);
 }
 
@@ -128,7 +128,7 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
     const struct tree_address at = {.path = watch->path.data, .path_len = watch->path.len};
     enum err err = path_check(path, watch->path.len, NAME_BYTES_MAX);
 
-    err = err == ERR_OK ? tree_reach_check(replica->tree, client->origin.key, &at) : err;
+    err = err == ERR_OK ? tree_scope_check(replica->tree, client->origin.key, &at) : err;
     if (err != ERR_OK) {
         return err;
     }
@@ -143,15 +143,15 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
     feed->client = client;
     feed->watch = watch->watch;
     feed->recursive = watch->recursive;
-    feed->at = watch->has_since ? (struct history_position){watch->since_zxid, watch->since_skip}
-                                : (struct history_position){replica->applied_index, 0};
+    feed->at = watch->has_since ? (struct change_position){watch->since_zxid, watch->since_skip}
+                                : (struct change_position){replica->applied_index, 0};
     feed->path_len = len;
     memcpy(feed->path, path, len);
     TAILQ_INSERT_HEAD(&replica->feeds->list, feed, link);
     LIST_INSERT_HEAD(&native_of(client)->feeds, feed, in_client);
     replica->feeds->count++;
     native_of(client)->feed_count++;
-    tell(replica, feed);
+    send_changes(replica, feed);
     return ERR_OK;
 }
 
@@ -216,7 +216,7 @@ static bool moves_whole(const struct feed *feed, const uint8_t *path, size_t len
     return is_below(feed->path, feed->path_len, path, len);
 }
 
-static bool matches(const struct feed *feed, const struct history_record *record)
+static bool matches(const struct feed *feed, const struct change_record *record)
 {
     const uint8_t *to_path = record->bytes + record->path_len;
 
@@ -260,7 +260,7 @@ static bool may_see(struct replica *replica, const struct client *client, uint64
 {
     const uint8_t *bytes = path->data;
     size_t len = path->len;
-    bool is_reached = tree_reach_cut(replica->tree, client->origin.key, &bytes, &len);
+    bool is_reached = tree_scope_cut(replica->tree, client->origin.key, &bytes, &len);
 
     *path = wire_bytes(bytes, len);
     return is_reached && may_list(replica, client, dir);
@@ -273,7 +273,7 @@ static void spend(struct feeds *feeds, size_t work)
     feeds->work -= work < feeds->work ? work : feeds->work;
 }
 
-static void batch_add(struct feeds *feeds, const struct history_record *record)
+static void batch_add(struct feeds *feeds, const struct change_record *record)
 {
     Wire__Change *change = &feeds->change[feeds->change_count];
 
@@ -296,7 +296,7 @@ static void batch_add(struct feeds *feeds, const struct history_record *record)
 /* Like batch_add, but only as far as the client may see the record. A half-visible rename becomes a removal or a
  * creation. */
 static void batch_add_seen(struct replica *replica, const struct feed *feed,
-                           const struct history_record *record)
+                           const struct change_record *record)
 {
     struct feeds *feeds = replica->feeds;
     bool renamed = record->kind == CHANGE_RENAMED;
@@ -320,28 +320,28 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     change->path = sees_from ? path : to_path;
     change->to_path = wire_bytes(NULL, 0);
     change->exchanged = false;
-    bool is_told = path_matches(feed, change->path.data, change->path.len) ||
-                   moves_whole(feed, change->path.data, change->path.len);
-    feeds->change_count -= is_told ? 0 : 1;
+    bool is_match = path_matches(feed, change->path.data, change->path.len) ||
+                    moves_whole(feed, change->path.data, change->path.len);
+    feeds->change_count -= is_match ? 0 : 1;
 }
 
 /* The position before the record `next`; after all records if it is NULL. */
-static struct history_position position_before(const struct replica *replica,
-                                               const struct history_record *next)
+static struct change_position position_before(const struct replica *replica,
+                                              const struct change_record *next)
 {
-    struct history_position behind_all = {.zxid = replica->applied_index};
+    struct change_position behind_all = {.zxid = replica->applied_index};
 
     return next == NULL
                ? behind_all
-               : (struct history_position){.zxid = next->zxid - 1, .skip = next->number - 1};
+               : (struct change_position){.zxid = next->zxid - 1, .skip = next->number - 1};
 }
 
 /* Collects the next changes of the stream, and advances its position past them. */
 static void gather(struct replica *replica, struct feed *feed)
 {
     struct feeds *feeds = replica->feeds;
-    uint64_t at = history_seek(replica->history, &feed->at);
-    const struct history_record *record = history_at(replica->history, at);
+    uint64_t at = recent_changes_seek(replica->recent_changes, &feed->at);
+    const struct change_record *record = recent_changes_at(replica->recent_changes, at);
 
     feeds->change_count = 0;
     feeds->bytes = 0;
@@ -351,11 +351,12 @@ static void gather(struct replica *replica, struct feed *feed)
             batch_add_seen(replica, feed, record);
         }
         spend(feeds, 1);
-        record = history_at(replica->history, ++at);
+        record = recent_changes_at(replica->recent_changes, ++at);
     }
     spend(feeds, feeds->bytes / WORK_BYTES);
-    struct history_position behind = position_before(replica, record);
-    if (history_before(&feed->at, &behind)) { /* The client may have asked for a future position. */
+    struct change_position behind = position_before(replica, record);
+    if (change_position_is_before(&feed->at,
+                                  &behind)) { /* The client may have asked for a future position. */
         feed->at = behind;
     }
 }
@@ -369,16 +370,16 @@ static void send_batch(struct replica *replica, struct feed *feed)
     changes.changes = replica->feeds->change_at;
     changes.zxid = feed->at.zxid;
     feed->wanted = false;
-    feed->told_zxid = changes.zxid;
-    feed->told_ms = replica->now_ms;
+    feed->sent_zxid = changes.zxid;
+    feed->recorded_ms = replica->now_ms;
     send_message(replica, feed->client, &changes);
 }
 
-/* Reports that the history has dropped the stream's next changes, or never had them. */
+/* Reports that the list of recent changes has dropped the stream's next changes, or never had them. */
 static void send_gap(struct replica *replica, struct feed *feed)
 {
     Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
-    struct history_position begin = history_begin(replica->history);
+    struct change_position begin = recent_changes_begin(replica->recent_changes);
 
     changes.watch = feed->watch;
     changes.gap = true;
@@ -387,19 +388,19 @@ static void send_gap(struct replica *replica, struct feed *feed)
     changes.zxid = begin.zxid;
     feed->at = begin;
     feed->wanted = false;
-    feed->told_zxid = changes.zxid;
-    feed->told_ms = replica->now_ms;
+    feed->sent_zxid = changes.zxid;
+    feed->recorded_ms = replica->now_ms;
     send_message(replica, feed->client, &changes);
 }
 
 static void feed_turn(struct replica *replica, struct feed *feed)
 {
-    struct history_position begin = history_begin(replica->history);
+    struct change_position begin = recent_changes_begin(replica->recent_changes);
 
     if (!feed->wanted) {
         return;
     }
-    if (history_before(&feed->at, &begin)) {
+    if (change_position_is_before(&feed->at, &begin)) {
         send_gap(replica, feed);
         return;
     }
@@ -410,8 +411,8 @@ static void feed_turn(struct replica *replica, struct feed *feed)
             return;
         }
     }
-    if (feed->at.zxid > feed->told_zxid && replica->now_ms >= feed->told_ms + TELL_MS) {
-        tell(replica, feed);
+    if (feed->at.zxid > feed->sent_zxid && replica->now_ms >= feed->recorded_ms + TELL_MS) {
+        send_changes(replica, feed);
     }
 }
 

@@ -86,14 +86,14 @@ void read_locks(struct replica *replica, struct client *client, const Wire__Requ
 
 void read_slow(struct replica *replica, struct client *client, const Wire__Request *request)
 {
-    const struct figures *figures = &replica->figures;
+    const struct stats *stats = &replica->stats;
     Wire__Answer answer = read_answer(replica, request, 0);
-    Wire__SlowChange rows[FIGURES_SLOW];
-    Wire__SlowChange *pointers[FIGURES_SLOW];
-    struct buffer paths[FIGURES_SLOW] = {{0}};
+    Wire__SlowChange rows[STATS_SLOW];
+    Wire__SlowChange *pointers[STATS_SLOW];
+    struct buffer paths[STATS_SLOW] = {{0}};
 
-    for (uint32_t i = 0; i < FIGURES_SLOW; i++) {
-        const struct figures_slow *slow = figures_slow(figures, i);
+    for (uint32_t i = 0; i < STATS_SLOW; i++) {
+        const struct stats_slow *slow = stats_slow(stats, i);
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(&wire__op__descriptor, slow->operation);
         Wire__SlowChange *row = &rows[answer.n_slow];
@@ -114,7 +114,7 @@ void read_slow(struct replica *replica, struct client *client, const Wire__Reque
     }
     answer.slow = pointers;
     answer_send(replica, client, &answer);
-    for (size_t i = 0; i < FIGURES_SLOW; i++) {
+    for (size_t i = 0; i < STATS_SLOW; i++) {
         buffer_done(&paths[i]);
     }
 }

@@ -132,9 +132,9 @@ static void send_pong(struct replica *replica, struct client *client)
     pong.file_bytes_max = requests_file_bytes_max(replica);
     pong.mark = restored_mark(replica);
     pong.ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS);
-    if (pong.confirmed_ping > native_of(client)->told_ping) {
-        native_of(client)->told_ping = pong.confirmed_ping;
-        native_of(client)->told_ms = replica->now_ms;
+    if (pong.confirmed_ping > native_of(client)->reported_ping) {
+        native_of(client)->reported_ping = pong.confirmed_ping;
+        native_of(client)->recorded_ms = replica->now_ms;
     }
     Wire__ToClient message = WIRE__TO_CLIENT__INIT;
     message.body_case = WIRE__TO_CLIENT__BODY_PONG;
@@ -152,7 +152,7 @@ static void ping_confirmed(struct replica *replica, struct client *client, uint6
     }
     native->confirmed_ping = ping;
     if (session == NULL ||
-        replica->now_ms - native->told_ms >= session->timeout_ms / CONFIRMED_PARTS) {
+        replica->now_ms - native->recorded_ms >= session->timeout_ms / CONFIRMED_PARTS) {
         send_pong(replica, client);
     }
 }
@@ -205,7 +205,7 @@ static enum err take_open(struct replica *replica, struct client *client,
         (open->session != 0 && open->password.len != PASSWORD_BYTES)) {
         return ERR_MALFORMED;
     }
-    const struct session_wish wish = {
+    const struct session_request wish = {
         .session = open->session,
         .password = open->password,
         .nonce = open->nonce,

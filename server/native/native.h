@@ -27,9 +27,9 @@ struct native_client {
     bool knows_faces;      /* false for an older mount, which types nodes by content alone */
     size_t name_bytes_max; /* longer names are sent shortened (short_names.h) */
     uint64_t confirmed_ping;
-    uint64_t told_ping;   /* the newest confirmed ping reported to the client */
-    uint64_t told_ms;     /* time of that report */
-    uint64_t marked_zxid; /* the newest entry the client knows (restored.h); 0: none */
+    uint64_t reported_ping; /* the newest confirmed ping reported to the client */
+    uint64_t recorded_ms;   /* time of that report */
+    uint64_t marked_zxid;   /* the newest entry the client knows (restored.h); 0: none */
     uint64_t mark;
     struct watcher watcher; /* the client's promises */
     size_t feed_count;
@@ -77,8 +77,8 @@ void attr_to_wire(const struct node_attr *attr, Wire__Attr *out);
 void answer_send(struct replica *replica, struct client *client, Wire__Answer *answer);
 /* Executes a read of the tree at its present state and sends the Answer, with promises. */
 void answer_read(struct replica *replica, struct client *client, const Wire__Request *request);
-/* True if the read would not block on the disk (tree_near.h). */
-bool answer_is_near(struct replica *replica, const Wire__Request *request);
+/* True if the read would not block on the disk (tree_cached.h). */
+bool answer_is_cached(struct replica *replica, const Wire__Request *request);
 /* Sends the Answer of a write. With tell_me it grants no promises, except on the nodes of a transaction. */
 void answer_write(struct replica *replica, struct client *client, uint64_t call,
                   const struct tree_result *result, bool tell_me);

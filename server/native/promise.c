@@ -57,7 +57,7 @@ static void resync(struct replica *replica, struct client *client, const Wire__R
     struct tree_address at = {.ino = known->ino};
     struct tree_identity trusted = {.trusted = true};
     struct node_attr attr;
-    enum err err = tree_reach_check(replica->tree, client->origin.key, &at);
+    enum err err = tree_scope_check(replica->tree, client->origin.key, &at);
     err = err == ERR_OK ? tree_lookup(replica->tree, &at, &trusted, &attr, NULL) : err;
     if (err == ERR_OK && attr.azxid <= known->zxid) {
         return;
@@ -90,7 +90,7 @@ enum err promises_reclaim(struct replica *replica, struct client *client,
     }
     native_of(client)->watcher.last_grant++;
     for (size_t i = 0; i < reclaim->n_nodes; i++) {
-        if (tree_reach_has(replica->tree, client->origin.key, reclaim->nodes[i]->ino)) {
+        if (tree_scope_has(replica->tree, client->origin.key, reclaim->nodes[i]->ino)) {
             PLANT(RECLAIM_NO_PROMISE, (void)0,
                   answer_grant(replica, client, reclaim->nodes[i]->ino));
         }

@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 
 #include "common/check.h"
-#include "server/native/kept.h"
-#include "server/tree/tree_near.h"
+#include "server/native/removed_nodes.h"
+#include "server/tree/tree_cached.h"
 
 Wire__Answer read_answer(const struct replica *replica, const Wire__Request *request,
                          uint64_t grant)
@@ -102,7 +102,7 @@ static enum err read_removed(struct replica *replica, const struct client *clien
                              const struct tree_identity *who, const Wire__DataRead *read,
                              uint64_t bytes_max, struct node_attr *out_attr, struct buffer *out)
 {
-    const struct node_attr *attr = kept_find(replica->kept, read->at->ino);
+    const struct node_attr *attr = removed_nodes_find(replica->removed_nodes, read->at->ino);
     if (attr == NULL || read->at->name.len > 0 || read->at->path.len > 0) {
         return ERR_STALE;
     }
@@ -114,7 +114,9 @@ static enum err read_removed(struct replica *replica, const struct client *clien
     uint64_t rest = read->offset < attr->data_bytes ? attr->data_bytes - read->offset : 0;
     uint64_t len = rest < bytes_max ? rest : bytes_max;
     *out_attr = *attr;
-    return len > 0 ? kept_read(replica->kept, attr->ino, read->offset, (size_t)len, out) : ERR_OK;
+    return len > 0 ? removed_nodes_read(replica->removed_nodes, attr->ino, read->offset,
+                                        (size_t)len, out)
+                   : ERR_OK;
 }
 
 /* The identity for a data read. A mount's kernel has checked the mode at open, so the file's owner may go on reading
@@ -243,7 +245,7 @@ static void read_members(struct replica *replica, struct client *client,
 static enum err check_nodes(struct replica *replica, const struct client *client,
                             const ProtobufCMessage *message)
 {
-    return tree_reach_check_all(replica->tree, client->origin.key, message);
+    return tree_scope_check_all(replica->tree, client->origin.key, message);
 }
 
 /* A removed node is in no directory any more. A client that holds a promise on it may go on reading it. */
@@ -253,7 +255,7 @@ static enum err check_data(struct replica *replica, const struct client *client,
     const Wire__DataRead *read = (const void *)message;
     enum err err = check_nodes(replica, client, message);
     bool is_known = err == ERR_STALE && read->at != NULL &&
-                    kept_find(replica->kept, read->at->ino) != NULL &&
+                    removed_nodes_find(replica->removed_nodes, read->at->ino) != NULL &&
                     watch_has(replica->watches, &native_of(client)->watcher, read->at->ino);
 
     return is_known ? ERR_OK : err;
@@ -265,9 +267,9 @@ static enum err check_lock(struct replica *replica, const struct client *client,
 {
     const Wire__LockRead *read = (const void *)message;
     const struct tree_address at = {.ino = read->ino};
-    enum err err = tree_reach_check(replica->tree, client->origin.key, &at);
+    enum err err = tree_scope_check(replica->tree, client->origin.key, &at);
     bool is_party =
-        err == ERR_STALE && tree_lock_is_party(replica->tree, read->ino, client->session);
+        err == ERR_STALE && tree_lock_involves(replica->tree, read->ino, client->session);
 
     return is_party ? ERR_OK : err;
 }
@@ -328,10 +330,10 @@ void answer_read(struct replica *replica, struct client *client, const Wire__Req
     }
 }
 
-bool answer_is_near(struct replica *replica, const Wire__Request *request)
+bool answer_is_cached(struct replica *replica, const Wire__Request *request)
 {
     const Wire__Address *at = NULL;
-    struct tree_rest rest = {0};
+    struct tree_extra_rows rest = {0};
 
     if (request->body_case == WIRE__REQUEST__BODY_LOOKUP) {
         at = request->lookup->at;
@@ -352,5 +354,5 @@ bool answer_is_near(struct replica *replica, const Wire__Request *request)
         return true; /* The request reads no node. */
     }
     const struct tree_address address = read_address(at);
-    return tree_is_near(replica->tree, &address, &rest);
+    return tree_is_cached(replica->tree, &address, &rest);
 }

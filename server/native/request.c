@@ -16,14 +16,14 @@
 /* ---- reads that wait ---- */
 
 /* A read waits this long for other threads to fetch its rows from disk; then it reads them itself. */
-#define FAR_MS_MAX 10000u
+#define COLD_WAIT_MS_MAX 10000u
 
 struct native_wait {
     struct wait wait; /* must be first: callbacks cast from it */
     LIST_ENTRY(native_wait) link;
-    Wire__ToReplica *message; /* owned */
-    uint64_t begin_us;        /* replica_read_begins */
-    uint64_t near_ms;         /* after this time, read even from disk; 0: not set yet */
+    Wire__ToReplica *message;   /* owned */
+    uint64_t begin_us;          /* replica_read_begins */
+    uint64_t fetch_deadline_ms; /* after this time, read even from disk; 0: not set yet */
 };
 
 static void wait_free(struct native_wait *wait)
@@ -42,8 +42,10 @@ static enum wait_obstacle find_obstacle(struct replica *replica, struct client *
     if (!env->client_has_room(env->context, client->conn, /* for_large */ false)) {
         return WAIT_NO_ROOM;
     }
-    wait->near_ms = wait->near_ms != 0 ? wait->near_ms : replica->now_ms + FAR_MS_MAX;
-    return replica->now_ms < wait->near_ms && !answer_is_near(replica, wait->message->request)
+    wait->fetch_deadline_ms =
+        wait->fetch_deadline_ms != 0 ? wait->fetch_deadline_ms : replica->now_ms + COLD_WAIT_MS_MAX;
+    return replica->now_ms < wait->fetch_deadline_ms &&
+                   !answer_is_cached(replica, wait->message->request)
                ? WAIT_ON_DISK
                : WAIT_READY;
 }
@@ -222,7 +224,7 @@ enum err native_request(struct replica *replica, struct client *client,
     uint64_t begin_us = replica_read_begins(replica);
     client->reads++;
     if (request->body_case == WIRE__REQUEST__BODY_SYNC ||
-        request->zxid_seen > replica->applied_index || !answer_is_near(replica, request)) {
+        request->zxid_seen > replica->applied_index || !answer_is_cached(replica, request)) {
         enum err err = read_later(replica, client, message, begin_us);
         if (err != ERR_OK) {
             answer_error(replica, client, request->call, err);

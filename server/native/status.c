@@ -10,7 +10,7 @@
 #include "common/logging.h"
 #include "server/base/state.h"
 #include "server/clients/command.h"
-#include "server/clients/member_asks.h"
+#include "server/clients/member_requests.h"
 #include "server/clients/session.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
@@ -109,7 +109,8 @@ void status_members_answer(struct replica *replica, struct client *client, uint6
 void status_members_change(struct replica *replica, struct client *client,
                            const Wire__Request *request)
 {
-    enum err err = member_asks_begin(replica, client, request->call, request->members_change, NULL);
+    enum err err =
+        member_requests_begin(replica, client, request->call, request->members_change, NULL);
     if (err != ERR_OK) {
         answer_error(replica, client, request->call, err);
     }

@@ -34,7 +34,7 @@ void status_health_fill(const struct replica *replica, const struct client *clie
     const struct health *health = &out->health;
     Wire__Health *message = &out->message;
 
-    health_judge(replica, &out->health);
+    health_evaluate(replica, &out->health);
     wire__health__init(message);
     message->state = text_of(health_state_name(health->state));
     message->spare_voters = health->spare_voters;

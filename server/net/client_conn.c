@@ -354,9 +354,9 @@ void client_conn_send_bytes(struct client_conn *conn, const void *bytes, size_t 
 
 bool client_conn_has_room(const struct client_conn *conn, bool for_large)
 {
-    bool is_crowded = for_large && conn->conns->hub->large_bytes > LARGE_ANSWERS_BYTES_MAX;
+    bool is_overloaded = for_large && conn->conns->hub->large_bytes > LARGE_ANSWERS_BYTES_MAX;
 
-    return conn->has_left || (!stream_is_choked(conn->stream) && !is_crowded);
+    return conn->has_left || (!stream_is_backlogged(conn->stream) && !is_overloaded);
 }
 
 void client_conn_end(struct client_conn *conn, const char *reason)
@@ -531,14 +531,14 @@ void client_conns_accept(void *arg, int fd)
 static size_t find_count_max(void)
 {
     struct rlimit files = {0};
-    rlim_t kept = FILES_KEPT;
+    rlim_t reserved = FILES_RESERVED;
 
     if (getrlimit(RLIMIT_NOFILE, &files) != 0) {
         return CONNECTIONS_MAX;
     }
-    kept = files.rlim_cur / 2 < kept ? files.rlim_cur / 2 : kept;
-    return files.rlim_cur - kept < CONNECTIONS_MAX ? (size_t)(files.rlim_cur - kept)
-                                                   : CONNECTIONS_MAX;
+    reserved = files.rlim_cur / 2 < reserved ? files.rlim_cur / 2 : reserved;
+    return files.rlim_cur - reserved < CONNECTIONS_MAX ? (size_t)(files.rlim_cur - reserved)
+                                                       : CONNECTIONS_MAX;
 }
 
 struct client_conns *client_conns_new(struct stream_hub *hub, struct replica *replica,

@@ -242,7 +242,7 @@ static enum frame_state cut_piece(const struct cutting *cutting, struct frame *o
 static void leave(struct large_request *request, bool goes_on, struct frame *out)
 {
     if (request->is_in_packets) {
-        put_be32(request->rest.data + TYPE_AT, TYPE_MULTI | (goes_on ? ZK_GOES_ON : 0));
+        put_be32(request->rest.data + TYPE_AT, TYPE_MULTI | (goes_on ? ZK_CONTINUES : 0));
     }
     request->is_piece = false;
     request->has_left = true;

@@ -3,7 +3,7 @@
  * Splits a ZooKeeper request that does not fit in one log entry: a create, a set or a transaction with long data.
  * The data is passed on in pieces as it arrives, so that neither memory use nor the length of a loop turn grows with
  * it. The remaining fields (the "rest") follow as a packet that refers to the pieces. The rest of a long transaction
- * is split too, into packets of whole parts; the type of all but the last has ZK_GOES_ON. Pure.
+ * is split too, into packets of whole parts; the type of all but the last has ZK_CONTINUES. Pure.
  */
 #ifndef QUORUMFS_NET_LARGE_REQUEST_H
 #define QUORUMFS_NET_LARGE_REQUEST_H

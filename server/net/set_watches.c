@@ -75,7 +75,7 @@ static enum err end_part(struct cutting *cutting, bool is_last)
     uint8_t *type = all->part.data + TYPE_AT;
     enum err err = ERR_OK;
 
-    put_be32(type, get_be32(type) | (is_last ? 0 : ZK_GOES_ON));
+    put_be32(type, get_be32(type) | (is_last ? 0 : ZK_CONTINUES));
     for (unsigned i = all->list; i < all->lists && err == ERR_OK; i++) {
         err = buffer_append_be32(&all->part, 0);
     }

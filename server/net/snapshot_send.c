@@ -3,9 +3,9 @@
  * The sending side of snapshots. The files come from a checkpoint of the store.
  *
  * Invariants:
- *   1. While a taker is served, the checkpoint stays and the log after it is pinned. Otherwise the taker would need
+ *   1. While a receiver is served, the checkpoint stays and the log after it is pinned. Otherwise the receiver would need
  *      another snapshot as soon as it has this one.
- *   2. Each connection has at most one read in progress, so a taker cannot make us hold more than one chunk beyond
+ *   2. Each connection has at most one read in progress, so a receiver cannot make us hold more than one chunk beyond
  *      its stream's buffer.
  */
 #include "server/net/snapshot_send.h"
@@ -24,24 +24,24 @@
 #include "common/logging.h"
 #include "server/store/snapshot.h"
 
-#define TAKER_SILENT_MS 30000u /* timeout for a taker that does not read */
-#define OFFER_AGAIN_MS  500u   /* the offer was lost, or the taker was not ready for it */
-#define PATH_BYTES      700u
-#define READS_MAX       4u /* queued reads per connection */
+#define RECEIVER_SILENT_MS 30000u /* timeout for a receiver that does not read */
+#define OFFER_AGAIN_MS     500u   /* the offer was lost, or the receiver was not ready for it */
+#define PATH_BYTES         700u
+#define READS_MAX          4u /* queued reads per connection */
 
 /* A replica that is fetching the snapshot, or waiting for the checkpoint. */
-struct taker {
+struct receiver {
     uint64_t replica;    /* 0: free */
-    bool reads;          /* the taker has begun to read */
+    bool reads;          /* the receiver has begun to read */
     uint64_t offered_ms; /* 0: not yet */
     uint64_t heard_ms;
 };
 
-/* One bulk connection from a taker. */
+/* One bulk connection from a receiver. */
 struct reader {
     LIST_ENTRY(reader) link;
     struct snapshot_sender *sender;
-    uint64_t replica;       /* the taker */
+    uint64_t replica;       /* the receiver */
     struct peer_conn *conn; /* NULL: closed; the reader is freed once it is not busy */
     Wire__SnapshotRead wanted[READS_MAX];
     size_t wanted_count;
@@ -66,26 +66,26 @@ struct snapshot_sender {
     bool removing; /* an old checkpoint is being removed; the next one starts afterwards */
     bool checkpointing;
     bool stopped;
-    struct taker taker[MEMBERS_MAX];
+    struct receiver receiver[MEMBERS_MAX];
     LIST_HEAD(, reader) readers;
 };
 
-/* ---- takers ---- */
+/* ---- receivers ---- */
 
-static struct taker *find_taker(struct snapshot_sender *sender, uint64_t replica)
+static struct receiver *find_receiver(struct snapshot_sender *sender, uint64_t replica)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (sender->taker[i].replica == replica) {
-            return &sender->taker[i];
+        if (sender->receiver[i].replica == replica) {
+            return &sender->receiver[i];
         }
     }
     return NULL;
 }
 
-static bool has_takers(const struct snapshot_sender *sender)
+static bool has_receivers(const struct snapshot_sender *sender)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (sender->taker[i].replica != 0) {
+        if (sender->receiver[i].replica != 0) {
             return true;
         }
     }
@@ -119,20 +119,20 @@ static void drop_snapshot(struct snapshot_sender *sender)
     sender->env.pin(sender->env.context, UINT64_MAX);
 }
 
-static void end_taker(struct snapshot_sender *sender, struct taker *taker, uint64_t index)
+static void end_receiver(struct snapshot_sender *sender, struct receiver *receiver, uint64_t index)
 {
-    uint64_t replica = taker->replica;
+    uint64_t replica = receiver->replica;
 
-    *taker = (struct taker){.replica = 0};
+    *receiver = (struct receiver){.replica = 0};
     log_info("snapshot", index != 0 ? "given" : "not_given", "peer=%" PRIu64 " index=%" PRIu64,
              replica, index);
     sender->env.ended(sender->env.context, replica, index);
-    if (!has_takers(sender) && !sender->checkpointing) {
+    if (!has_receivers(sender) && !sender->checkpointing) {
         drop_snapshot(sender);
     }
 }
 
-static void offer(struct snapshot_sender *sender, struct taker *taker)
+static void offer(struct snapshot_sender *sender, struct receiver *receiver)
 {
     const struct snapshot *snapshot = &sender->snapshot;
     Wire__SnapshotOffer message_offer = WIRE__SNAPSHOT_OFFER__INIT;
@@ -154,8 +154,8 @@ static void offer(struct snapshot_sender *sender, struct taker *taker)
         message_offer.files = list;
         message.body_case = WIRE__PEER_MESSAGE__BODY_SNAPSHOT_OFFER;
         message.snapshot_offer = &message_offer;
-        peer_conns_send(sender->peers, taker->replica, &message);
-        taker->offered_ms = clock_monotonic_ms();
+        peer_conns_send(sender->peers, receiver->replica, &message);
+        receiver->offered_ms = clock_monotonic_ms();
     }
     free(files);
     free(list);
@@ -164,8 +164,8 @@ static void offer(struct snapshot_sender *sender, struct taker *taker)
 static void offer_all(struct snapshot_sender *sender)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (sender->taker[i].replica != 0 && sender->taker[i].offered_ms == 0) {
-            offer(sender, &sender->taker[i]);
+        if (sender->receiver[i].replica != 0 && sender->receiver[i].offered_ms == 0) {
+            offer(sender, &sender->receiver[i]);
         }
     }
 }
@@ -173,8 +173,8 @@ static void offer_all(struct snapshot_sender *sender)
 static void end_all(struct snapshot_sender *sender)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (sender->taker[i].replica != 0) {
-            end_taker(sender, &sender->taker[i], 0);
+        if (sender->receiver[i].replica != 0) {
+            end_receiver(sender, &sender->receiver[i], 0);
         }
     }
 }
@@ -200,26 +200,26 @@ static void on_removed(uv_work_t *work, int status)
 
     (void)status;
     sender->removing = false;
-    if (!sender->stopped && has_takers(sender)) {
+    if (!sender->stopped && has_receivers(sender)) {
         take_checkpoint(sender);
     }
 }
 
 void snapshot_sender_wanted(struct snapshot_sender *sender, uint64_t replica)
 {
-    struct taker *taker = find_taker(sender, replica);
+    struct receiver *receiver = find_receiver(sender, replica);
 
-    if (sender->stopped || taker != NULL) {
+    if (sender->stopped || receiver != NULL) {
         return;
     }
-    taker = find_taker(sender, 0);
-    if (taker == NULL) {
+    receiver = find_receiver(sender, 0);
+    if (receiver == NULL) {
         sender->env.ended(sender->env.context, replica, 0);
         return;
     }
-    *taker = (struct taker){.replica = replica, .heard_ms = clock_monotonic_ms()};
+    *receiver = (struct receiver){.replica = replica, .heard_ms = clock_monotonic_ms()};
     if (sender->snapshot.id != 0) {
-        offer(sender, taker);
+        offer(sender, receiver);
     } else if (!sender->checkpointing && !sender->removing) {
         start_removing(sender); /* leftovers of an earlier process */
     }
@@ -242,12 +242,13 @@ void snapshot_sender_checkpointed(struct snapshot_sender *sender, enum err err)
     }
     sender->snapshot.id = sender->env.random(sender->env.context);
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        sender->taker[i].heard_ms = clock_monotonic_ms(); /* do not count the checkpoint's time */
+        sender->receiver[i].heard_ms =
+            clock_monotonic_ms(); /* do not count the checkpoint's time */
     }
     log_info("snapshot", "checkpoint", "index=%" PRIu64 " files=%zu", sender->snapshot.index,
              sender->snapshot.file_count);
     offer_all(sender);
-    if (!has_takers(sender)) {
+    if (!has_receivers(sender)) {
         drop_snapshot(sender);
     }
 }
@@ -255,14 +256,14 @@ void snapshot_sender_checkpointed(struct snapshot_sender *sender, enum err err)
 void snapshot_sender_turn(struct snapshot_sender *sender, uint64_t now_ms)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        struct taker *taker = &sender->taker[i];
-        if (taker->replica == 0 || taker->offered_ms == 0) {
+        struct receiver *receiver = &sender->receiver[i];
+        if (receiver->replica == 0 || receiver->offered_ms == 0) {
             continue;
         }
-        if (now_ms > taker->heard_ms + TAKER_SILENT_MS) {
-            end_taker(sender, taker, 0);
-        } else if (!taker->reads && now_ms > taker->offered_ms + OFFER_AGAIN_MS) {
-            offer(sender, taker);
+        if (now_ms > receiver->heard_ms + RECEIVER_SILENT_MS) {
+            end_receiver(sender, receiver, 0);
+        } else if (!receiver->reads && now_ms > receiver->offered_ms + OFFER_AGAIN_MS) {
+            offer(sender, receiver);
         }
     }
 }
@@ -270,10 +271,10 @@ void snapshot_sender_turn(struct snapshot_sender *sender, uint64_t now_ms)
 enum err snapshot_sender_end(struct snapshot_sender *sender, uint64_t from,
                              const Wire__SnapshotEnd *end)
 {
-    struct taker *taker = find_taker(sender, from);
+    struct receiver *receiver = find_receiver(sender, from);
 
-    if (from != 0 && taker != NULL && sender->snapshot.id == end->snapshot) {
-        end_taker(sender, taker, end->installed ? sender->snapshot.index : 0);
+    if (from != 0 && receiver != NULL && sender->snapshot.id == end->snapshot) {
+        end_receiver(sender, receiver, end->installed ? sender->snapshot.index : 0);
     }
     return ERR_OK;
 }
@@ -309,7 +310,7 @@ static void let_go(struct reader *reader)
 
 static void serve(struct reader *reader);
 
-/* Closes the connection after a failed read. The taker then starts again. */
+/* Closes the connection after a failed read. The receiver then starts again. */
 static void fail(struct reader *reader, enum err err)
 {
     log_warn("snapshot", "read_failed", "peer=%" PRIu64 " err=%s", peer_conn_replica(reader->conn),
@@ -324,7 +325,7 @@ static void send_chunk(struct reader *reader, size_t len)
     struct snapshot_sender *sender = reader->sender;
     Wire__SnapshotChunk chunk = WIRE__SNAPSHOT_CHUNK__INIT;
     Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
-    struct taker *taker = find_taker(sender, peer_conn_replica(reader->conn));
+    struct receiver *receiver = find_receiver(sender, peer_conn_replica(reader->conn));
 
     chunk.snapshot = wanted->snapshot;
     chunk.file = wanted->file;
@@ -332,9 +333,9 @@ static void send_chunk(struct reader *reader, size_t len)
     message.body_case = WIRE__PEER_MESSAGE__BODY_SNAPSHOT_CHUNK;
     message.snapshot_chunk = &chunk;
     peer_conn_send_bulk(reader->conn, &message, reader->bytes, len);
-    if (taker != NULL) {
-        taker->reads = true;
-        taker->heard_ms = clock_monotonic_ms();
+    if (receiver != NULL) {
+        receiver->reads = true;
+        receiver->heard_ms = clock_monotonic_ms();
     }
     reader->due_ms = clock_monotonic_ms() + len * 1000u / sender->bytes_per_s;
     reader->wanted_count--;
@@ -390,7 +391,7 @@ static void on_due(uv_timer_t *timer)
 }
 
 /* The buffer for the wanted chunk, limited to the offered file size. The checkpoint may link a table that a
- * compaction is still writing. That table is not needed, but the taker checks the byte count. */
+ * compaction is still writing. That table is not needed, but the receiver checks the byte count. */
 static uv_buf_t chunk_of(const struct reader *reader, const Wire__SnapshotRead *wanted)
 {
     uint64_t bytes = reader->sender->snapshot.files[wanted->file].bytes;
@@ -496,11 +497,11 @@ enum err snapshot_sender_read(struct snapshot_sender *sender, struct peer_conn *
 void snapshot_sender_closed(struct snapshot_sender *sender, struct peer_conn *conn)
 {
     struct reader *reader = find_reader(sender, conn);
-    struct taker *taker = reader != NULL ? find_taker(sender, reader->replica) : NULL;
+    struct receiver *receiver = reader != NULL ? find_receiver(sender, reader->replica) : NULL;
 
-    if (taker != NULL) {
-        taker->reads = false; /* the taker may have restarted and forgotten the offer */
-        taker->offered_ms = clock_monotonic_ms();
+    if (receiver != NULL) {
+        receiver->reads = false; /* the receiver may have restarted and forgotten the offer */
+        receiver->offered_ms = clock_monotonic_ms();
     }
     if (reader != NULL) {
         let_go(reader);

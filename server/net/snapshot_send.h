@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends the tree as files to replicas ("takers") whose next entries are no longer in the log. Makes a checkpoint,
- * offers it, and answers their reads at a limited rate. One checkpoint at a time serves any number of takers. Event
+ * Sends the tree as files to replicas ("receivers") whose next entries are no longer in the log. Makes a checkpoint,
+ * offers it, and answers their reads at a limited rate. One checkpoint at a time serves any number of receivers. Event
  * loop thread only; files are read on libuv's pool.
  */
 #ifndef QUORUMFS_NET_SNAPSHOT_SEND_H
@@ -26,7 +26,7 @@ struct snapshot_sender_env {
                            uint64_t *out_term);
     /* Keeps the entries above `index` in the log; UINT64_MAX releases them. */
     void (*pin)(void *context, uint64_t index);
-    /* A taker has installed the snapshot at `index`, or has given up (0). */
+    /* A receiver has installed the snapshot at `index`, or has given up (0). */
     void (*ended)(void *context, uint64_t replica, uint64_t index);
     uint64_t (*random)(void *context);
 };
@@ -42,7 +42,7 @@ void snapshot_sender_wanted(struct snapshot_sender *sender, uint64_t replica);
 /* Reports the outcome of the requested checkpoint. */
 void snapshot_sender_checkpointed(struct snapshot_sender *sender, enum err err);
 
-/* Call about once a second. Gives up on takers that do not read. */
+/* Call about once a second. Gives up on receivers that do not read. */
 void snapshot_sender_turn(struct snapshot_sender *sender, uint64_t now_ms);
 
 /* ---- struct bulk_events ---- */

@@ -4,7 +4,7 @@
  *
  * Invariants:
  *   1. term only grows; vote changes from 0 to one id within a term, never back.
- *   2. While {term, vote} is not durable, messages go to `held` (docs/consensus.md,
+ *   2. While {term, vote} is not durable, messages go to `deferred` (docs/consensus.md,
  *      "Terms and votes"). At most one record is being saved, so a report always refers to that record.
  *   3. Effects stay until raft_effects_done. Events may be stepped between raft_effects and
  *      raft_effects_done (their effects are the next turn's), but none that truncates the log.
@@ -60,7 +60,7 @@ void raft_free(struct raft *raft)
         return;
     }
     raft_outbox_done(&raft->out);
-    raft_outbox_done(&raft->held);
+    raft_outbox_done(&raft->deferred);
     raft_log_done(&raft->log);
     raft_reads_done(&raft->reads);
     free(raft->done_reads);
@@ -275,10 +275,10 @@ static void step_term_saved(struct raft *raft, uint64_t term)
     if (!raft_record_is_durable(raft)) {
         return; /* it has changed meanwhile */
     }
-    for (size_t i = 0; i < raft->held.count; i++) {
-        raft_outbox_add(raft, &raft->out, &raft->held.messages[i]);
+    for (size_t i = 0; i < raft->deferred.count; i++) {
+        raft_outbox_add(raft, &raft->out, &raft->deferred.messages[i]);
     }
-    raft_outbox_clear(&raft->held);
+    raft_outbox_clear(&raft->deferred);
     raft_election_on_record_durable(raft);
 }
 

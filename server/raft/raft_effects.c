@@ -99,7 +99,7 @@ void raft_send(struct raft *raft, struct raft_message message)
         raft_outbox_add(raft, &raft->out, &message);
     } else {
         CHECK(message.entry_count == 0); /* a leader's record is durable */
-        raft_outbox_add(raft, &raft->held, &message);
+        raft_outbox_add(raft, &raft->deferred, &message);
     }
 }
 

@@ -92,7 +92,7 @@ static void enter_term(struct raft *raft, uint64_t term, uint64_t vote)
     raft->ack_wanted = false;
     raft->leader_durable = 0;
     raft->transfer_waits = false;
-    raft_outbox_clear(&raft->held);
+    raft_outbox_clear(&raft->deferred);
     raft_loss_enter_term(raft);
 }
 
@@ -192,12 +192,12 @@ static bool is_won(const struct raft *raft)
 {
     uint64_t own = raft->own_vote == RAFT_VOTE_GRANTED ? 1 : 0;
 
-    return raft_voters_reach(raft, own, granted_by) == 1;
+    return raft_majority_value(raft, own, granted_by) == 1;
 }
 
 static bool is_lost(const struct raft *raft)
 {
-    return raft_voters_reach(raft, 1 /* our own vote */, possible_of) == 0;
+    return raft_majority_value(raft, 1 /* our own vote */, possible_of) == 0;
 }
 
 static void win_if_won(struct raft *raft)

@@ -92,8 +92,8 @@ bool raft_may_campaign(const struct raft *raft);
 bool raft_peer_votes(const struct raft_progress *peer);
 /* Returns the value that a majority of the voters has reached (both the old and the new voters, if joint). `self`
  * is this replica's value. */
-uint64_t raft_voters_reach(const struct raft *raft, uint64_t self,
-                           uint64_t (*value_of)(const struct raft_progress *peer));
+uint64_t raft_majority_value(const struct raft *raft, uint64_t self,
+                             uint64_t (*value_of)(const struct raft_progress *peer));
 void raft_progress_snapshot(struct raft *raft, struct raft_progress *peer);
 void raft_progress_probe(struct raft *raft, struct raft_progress *peer);
 void raft_progress_replicate(struct raft *raft, struct raft_progress *peer);

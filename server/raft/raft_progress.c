@@ -103,8 +103,8 @@ bool raft_peer_votes(const struct raft_progress *peer)
 }
 
 /* The value that a majority of the old (`was`) or the new voters has reached. */
-static uint64_t kind_reaches(const struct raft *raft, bool was, uint64_t self,
-                             uint64_t (*value_of)(const struct raft_progress *peer))
+static uint64_t majority_value(const struct raft *raft, bool was, uint64_t self,
+                               uint64_t (*value_of)(const struct raft_progress *peer))
 {
     uint64_t values[MEMBERS_MAX + 1];
     size_t count = 0;
@@ -121,14 +121,14 @@ static uint64_t kind_reaches(const struct raft *raft, bool was, uint64_t self,
     return raft_quorum(values, count);
 }
 
-uint64_t raft_voters_reach(const struct raft *raft, uint64_t self,
-                           uint64_t (*value_of)(const struct raft_progress *peer))
+uint64_t raft_majority_value(const struct raft *raft, uint64_t self,
+                             uint64_t (*value_of)(const struct raft_progress *peer))
 {
-    uint64_t to_come = kind_reaches(raft, false /* new voters */, self, value_of);
+    uint64_t to_come = majority_value(raft, false /* new voters */, self, value_of);
     uint64_t before = UINT64_MAX;
 
     if (raft->is_joint) {
-        before = kind_reaches(raft, true /* old voters */, self, value_of);
+        before = majority_value(raft, true /* old voters */, self, value_of);
     }
     return to_come < before ? to_come : before;
 }

@@ -110,9 +110,9 @@ static struct raft_waiting_read pop(struct raft_reads *reads)
 /* A follower may have committed every entry that we reported as durable here. */
 static uint64_t committed_anywhere(const struct raft *raft)
 {
-    uint64_t told = PLANT(READ_BEHIND_FOLLOWER, 0, raft->durable_told);
+    uint64_t announced = PLANT(READ_BEHIND_FOLLOWER, 0, raft->durable_announced);
 
-    return told > raft->log.commit_index ? told : raft->log.commit_index;
+    return announced > raft->log.commit_index ? announced : raft->log.commit_index;
 }
 
 void raft_reads_ask(struct raft *raft, uint64_t round)

@@ -67,7 +67,7 @@ void raft_become_leader(struct raft *raft)
     raft->leader_gone = false;
     raft->attempts = 0;
     raft->noop_index = raft->log.last_index + 1;
-    raft->durable_told = 0;
+    raft->durable_announced = 0;
     raft->uncommitted_bytes = 0;
     raft->transfer_to = 0;
     raft->heartbeat_wanted = true;
@@ -116,7 +116,7 @@ enum err raft_propose(struct raft *raft, struct raft_entry *entry, int64_t time_
 
 static void confirm_round(struct raft *raft)
 {
-    uint64_t round = raft_voters_reach(raft, raft->round, round_of);
+    uint64_t round = raft_majority_value(raft, raft->round, round_of);
 
     raft_reads_confirm(raft, round);
 }
@@ -124,7 +124,7 @@ static void confirm_round(struct raft *raft)
 void raft_leader_commit(struct raft *raft)
 {
     struct raft_log *log = &raft->log;
-    uint64_t index = raft_voters_reach(raft, log->durable_index, match_of);
+    uint64_t index = raft_majority_value(raft, log->durable_index, match_of);
 
     if (index <= log->commit_index || PLANT(OLD_TERM_COMMIT, false, index < raft->noop_index)) {
         return;
@@ -155,7 +155,7 @@ bool raft_is_majority_with(const struct raft *raft, struct raft_progress *peer)
     uint64_t acked = peer->round_acked;
 
     peer->round_acked = UINT64_MAX;
-    bool is_majority = raft_voters_reach(raft, UINT64_MAX, round_of) == UINT64_MAX;
+    bool is_majority = raft_majority_value(raft, UINT64_MAX, round_of) == UINT64_MAX;
     peer->round_acked = acked;
     return is_majority;
 }
@@ -168,7 +168,7 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
     peer->commit_sent = commit_for(raft, peer);
     if (raft_is_majority_with(raft, peer)) {
         peer->durable_sent = raft->log.durable_index;
-        raft->durable_told = raft->log.durable_index;
+        raft->durable_announced = raft->log.durable_index;
     } else {
         /* The peer remembers this index (raft_loss.c). It must be committed: a peer with older
          * members may take the two of us for a majority and commit up to it, and our reads would
@@ -362,7 +362,7 @@ static void resend_lost(struct raft *raft, struct raft_progress *peer)
 
 void raft_leader_tick(struct raft *raft)
 {
-    uint64_t heard_ms = raft_voters_reach(raft, raft->now_ms, heard_of);
+    uint64_t heard_ms = raft_majority_value(raft, raft->now_ms, heard_of);
 
     if (raft->now_ms - heard_ms >= raft->config.election_max_ms) {
         raft_become_follower(raft, raft->term, 0 /* no leader: CheckQuorum */);

@@ -152,7 +152,7 @@ struct raft {
     bool no_memory;
 
     /* The {term, vote} record in three versions: current, being saved (one at a time) and durable. Messages wait in
-     * `held` while the current and the durable version differ. */
+     * `deferred` while the current and the durable version differ. */
     uint64_t term;
     uint64_t vote;
     bool record_in_flight;
@@ -195,8 +195,8 @@ struct raft {
     bool loss_is_news;       /* log.lost_index is to be saved */
 
     /* Leader. */
-    uint64_t noop_index;   /* the first entry of this term */
-    uint64_t durable_told; /* a follower may have committed up to here */
+    uint64_t noop_index;        /* the first entry of this term */
+    uint64_t durable_announced; /* a follower may have committed up to here */
     size_t uncommitted_bytes;
     uint64_t heartbeat_deadline_ms;
     bool heartbeat_wanted;
@@ -209,7 +209,7 @@ struct raft {
 
     /* Effects. */
     struct raft_outbox out;
-    struct raft_outbox held;
+    struct raft_outbox deferred;
     struct raft_fetch fetches[MEMBERS_MAX + 1];
     size_t fetch_count;
     uint64_t snapshots[MEMBERS_MAX];

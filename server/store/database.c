@@ -91,8 +91,8 @@ static bool get(const struct database *database, const rocksdb_readoptions_t *op
     return take_slice(slice, error, out);
 }
 
-bool database_get_near(const struct database *database, const void *key, size_t key_len,
-                       struct buffer *out, bool *out_found)
+bool database_get_cached(const struct database *database, const void *key, size_t key_len,
+                         struct buffer *out, bool *out_found)
 {
     char *error = NULL;
 
@@ -121,7 +121,7 @@ bool database_get_persisted(const struct database *database, const void *key, si
 }
 
 /* Classifies and frees the error of a write: the caller waits for space or for RocksDB, or the process ends. */
-static enum err judge(const char *event, char *error)
+static enum err classify_error(const char *event, char *error)
 {
     if (error == NULL) {
         return ERR_OK;
@@ -170,7 +170,7 @@ enum err database_write(struct database *database, const struct omap *map)
     CHECK_OP(rocksdb_writebatch_count(batch), ==, count);
     rocksdb_write(database->db, database->write_options, batch, &error);
     renew_batch(database);
-    return judge("write_failed", error);
+    return classify_error("write_failed", error);
 }
 
 /* True if any write is only in a memtable. */
@@ -195,7 +195,7 @@ enum err database_flush(struct database *database, bool wait)
     rocksdb_flushoptions_set_wait(options, wait);
     rocksdb_flush(database->db, options, &error);
     rocksdb_flushoptions_destroy(options);
-    err = judge("flush_failed", error);
+    err = classify_error("flush_failed", error);
     /* A flush that found the disk full while RocksDB was recovering from another is reported as successful
      * (facebook/rocksdb#8046). */
     return err == ERR_OK && wait && has_unflushed(database) ? ERR_NO_SPACE : err;

@@ -4,7 +4,7 @@
  * ends the process, because a replica that cannot trust its disk must stop; the log has all that the store lacks.
  * The exception is a full disk, which is waited out.
  *
- * A row is "near" if it can be read without waiting for the disk, else "far".
+ * A row is "cached" if it can be read without waiting for the disk, else "cold".
  */
 #ifndef QUORUMFS_STORE_DATABASE_H
 #define QUORUMFS_STORE_DATABASE_H
@@ -33,8 +33,8 @@ bool database_get(const struct database *database, const void *key, size_t key_l
                   struct buffer *out);
 
 /* The same without waiting for the disk. False if the read would block; *out_found is then meaningless. */
-bool database_get_near(const struct database *database, const void *key, size_t key_len,
-                       struct buffer *out, bool *out_found);
+bool database_get_cached(const struct database *database, const void *key, size_t key_len,
+                         struct buffer *out, bool *out_found);
 
 /* Any thread. Loads the first rows with a prefix into memory, as many as one page of a listing has. With only_looks
  * it only checks that they are in memory, and returns false if they are not. */

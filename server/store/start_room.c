@@ -17,8 +17,8 @@
 
 #include "common/limits.h"
 
-#define KEPT_BYTES (2u * MIB) /* a MANIFEST of some thousand table files */
-#define STEP_BYTES (64u * KIB)
+#define RESERVED_BYTES (2u * MIB) /* a MANIFEST of some thousand table files */
+#define STEP_BYTES     (64u * KIB)
 /* With less RocksDB is not opened: it aborts the process if its first lines find the disk full. */
 #define NEEDED_BYTES (128u * KIB)
 
@@ -57,7 +57,7 @@ enum err start_room_release(const char *folder, struct buffer *error)
         (void)buffer_printf(error,
                             "cannot open the data folder %s: its disk is full; free %u MiB there "
                             "and start again",
-                            folder, (unsigned)(KEPT_BYTES / MIB));
+                            folder, (unsigned)(RESERVED_BYTES / MIB));
         return ERR_NO_SPACE;
     }
     (void)unlink(path);
@@ -69,6 +69,6 @@ void start_room_keep(const char *folder)
     char path[PATH_MAX];
 
     if (name_reserve(folder, path)) {
-        (void)take_space(path, KEPT_BYTES);
+        (void)take_space(path, RESERVED_BYTES);
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rows of the tree: implements struct kv over the overlay, the row cache and RocksDB. "Near" and "far" are
+ * The rows of the tree: implements struct kv over the overlay, the row cache and RocksDB. "Near" and "cold" are
  * explained in database.h.
  *
  * Invariants:
@@ -32,8 +32,8 @@
 #include "server/store/store_thread.h"
 #include "server/store/warm.h"
 
-#define KEPT_IN_A_TURN 1024u  /* rows copied to the cache per turn */
-#define FAR_MS         10000u /* after a far read, expect more for this long */
+#define CACHED_IN_A_TURN 1024u  /* rows copied to the cache per turn */
+#define COLD_MS          10000u /* after a cold read, expect more for this long */
 
 enum checkpoint_state {
     CHECKPOINT_NONE,
@@ -49,9 +49,9 @@ struct store {
     struct store_thread *thread; /* owned */
     struct store_warm *warm;     /* owned; may be NULL */
     struct fetch *fetch;         /* owned */
-    struct buffer near;          /* memory for a row */
-    bool has_far;                /* a far row was seen recently */
-    uint64_t far_ms;             /* when the last one was seen */
+    struct buffer cached_row;    /* memory for a row */
+    bool has_cold_rows;          /* a cold row was seen recently */
+    uint64_t cold_ms;            /* when the last one was seen */
     bool only_looks;
     uint64_t now_ms;   /* of the last store_poll */
     uint64_t since_ms; /* when store_poll first saw rows in the active overlay */
@@ -78,10 +78,10 @@ static void read_out(struct buffer *out, const void *value, size_t value_len)
     }
 }
 
-static void meet_far(struct store *store)
+static void note_cold_row(struct store *store)
 {
-    store->has_far = true;
-    store->far_ms = clock_monotonic_ms();
+    store->has_cold_rows = true;
+    store->cold_ms = clock_monotonic_ms();
 }
 
 /* Reads a row that is not in the overlay. */
@@ -95,8 +95,8 @@ static bool row_get_below(struct store *store, const void *key, size_t key_len, 
         read_out(out, value, value_len);
         return true;
     }
-    if (!database_get_near(store->database, key, key_len, out, &is_found)) {
-        meet_far(store);
+    if (!database_get_cached(store->database, key, key_len, out, &is_found)) {
+        note_cold_row(store);
         is_found = database_get(store->database, key, key_len, out);
     }
     if (!is_found) {
@@ -122,35 +122,36 @@ static bool row_get(void *context, const void *key, size_t key_len, struct buffe
     return true;
 }
 
-static bool page_is_near(struct store *store, const void *from, size_t from_len, size_t prefix_len)
+static bool page_is_cached(struct store *store, const void *from, size_t from_len,
+                           size_t prefix_len)
 {
     if (database_read_page(store->database, from, from_len, prefix_len, /* only_looks */ true)) {
         return true;
     }
-    meet_far(store);
+    note_cold_row(store);
     return fetch_row(store->fetch, from, from_len, prefix_len);
 }
 
-static bool row_is_near(void *context, const void *key, size_t key_len, size_t prefix_len)
+static bool row_is_cached(void *context, const void *key, size_t key_len, size_t prefix_len)
 {
     struct store *store = context;
     size_t len = 0;
     bool is_found = false;
 
     if (prefix_len != 0) {
-        return page_is_near(store, key, key_len, prefix_len);
+        return page_is_cached(store, key, key_len, prefix_len);
     }
     if (overlay_get(&store->overlay, key, key_len) != NULL ||
         row_cache_get(&store->cache, key, key_len, &len) != NULL) {
         return true;
     }
-    buffer_clear(&store->near);
-    if (!database_get_near(store->database, key, key_len, &store->near, &is_found)) {
-        meet_far(store);
+    buffer_clear(&store->cached_row);
+    if (!database_get_cached(store->database, key, key_len, &store->cached_row, &is_found)) {
+        note_cold_row(store);
         return fetch_row(store->fetch, key, key_len, 0);
     }
     if (is_found) {
-        row_cache_put(&store->cache, key, key_len, store->near.data, store->near.len);
+        row_cache_put(&store->cache, key, key_len, store->cached_row.data, store->cached_row.len);
     }
     return true;
 }
@@ -262,8 +263,8 @@ struct kv store_kv(struct store *store)
         .context = store,
         .get = row_get,
         .get_durable = row_get_durable,
-        .has_far = store->fetch != NULL ? &store->has_far : NULL,
-        .is_near = row_is_near,
+        .has_cold_rows = store->fetch != NULL ? &store->has_cold_rows : NULL,
+        .is_cached = row_is_cached,
         .put = row_put,
         .remove = row_remove,
         .take = row_take,
@@ -314,7 +315,7 @@ static void keep_rows(struct store *store)
 {
     const struct omap_entry *row = store->to_keep;
 
-    for (size_t i = 0; i < KEPT_IN_A_TURN && row != NULL; i++) {
+    for (size_t i = 0; i < CACHED_IN_A_TURN && row != NULL; i++) {
         if (row->deleted) {
             row_cache_forget(&store->cache, row->key, row->key_len);
         } else {
@@ -367,7 +368,7 @@ void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes)
 
     go_on(store);
     store->now_ms = now_ms;
-    store->has_far = store->has_far && now_ms < store->far_ms + FAR_MS;
+    store->has_cold_rows = store->has_cold_rows && now_ms < store->cold_ms + COLD_MS;
     if (!is_empty && !store->has_since) {
         store->has_since = true;
         store->since_ms = now_ms;
@@ -491,7 +492,7 @@ enum err store_open(const struct store_options *options, struct store **out, str
     if (options->wake != NULL) {
         store->fetch = fetch_new(store->database, options->wake, options->wake_arg);
     }
-    meet_far(store); /* rows are far after a reboot */
+    note_cold_row(store); /* rows are cold after a reboot */
     store->warm = options->only_looks ? NULL : store_warm_begin(options->folder);
     *out = store;
     store = NULL;
@@ -534,7 +535,7 @@ void store_close(struct store *store)
     database_close(store->database);
     overlay_done(&store->overlay);
     row_cache_done(&store->cache);
-    buffer_done(&store->near);
+    buffer_done(&store->cached_row);
     free(store->checkpoint_folder);
     free(store);
 }

@@ -103,13 +103,13 @@ static struct timespec time_after(long ms)
 
 static void renew_disk_space(struct store_thread *thread)
 {
-    struct statfs figures;
+    struct statfs stats;
 
-    if (fstatfs(thread->folder_fd, &figures) != 0) {
+    if (fstatfs(thread->folder_fd, &stats) != 0) {
         return; /* the old figures are better than none */
     }
-    atomic_store(&thread->disk_total, (uint64_t)figures.f_blocks * (uint64_t)figures.f_bsize);
-    atomic_store(&thread->disk_free, (uint64_t)figures.f_bavail * (uint64_t)figures.f_bsize);
+    atomic_store(&thread->disk_total, (uint64_t)stats.f_blocks * (uint64_t)stats.f_bsize);
+    atomic_store(&thread->disk_free, (uint64_t)stats.f_bavail * (uint64_t)stats.f_bsize);
 }
 
 /* Sleeps until there is work or the disk figures are stale. The caller holds the lock. */

@@ -22,11 +22,11 @@ struct kv {
     bool (*get)(void *context, const void *key, size_t key_len, struct buffer *out);
     /* Like `get`, but reads the state that would survive a crash now. */
     bool (*get_durable)(void *context, const void *key, size_t key_len, struct buffer *out);
-    /* True if rows were recently only on disk ("far"), so that is_near() is worth calling. NULL: never. */
-    const bool *has_far;
+    /* True if rows were recently only on disk ("cold"), so that is_cached() is worth calling. NULL: never. */
+    const bool *has_cold_rows;
     /* True if `get` needs no disk access; with a prefix_len, if the first part of `scan` needs none. If false, the
      * store starts fetching the rows and wakes the event loop when it has them. */
-    bool (*is_near)(void *context, const void *key, size_t key_len, size_t prefix_len);
+    bool (*is_cached)(void *context, const void *key, size_t key_len, size_t prefix_len);
     void (*put)(void *context, const void *key, size_t key_len, const void *value,
                 size_t value_len);
     void (*remove)(void *context, const void *key, size_t key_len);

@@ -11,7 +11,7 @@
 
 #include "common/check.h"
 #include "common/version.h"
-#include "server/tree/tree_heir.h"
+#include "server/tree/tree_inherit.h"
 #include "server/tree/tree_internal.h"
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_patch.h"
@@ -137,7 +137,7 @@ struct tree *tree_new(const struct kv *kv)
         found(tree);
     }
     quotas_load(tree);
-    heirs_load(tree);
+    inherit_load(tree);
     sessions_load(tree);
     locks_load(tree);
     zxid_bases_load(tree);
@@ -170,15 +170,15 @@ void tree_free(struct tree *tree)
     buffer_done(&tree->gone_acls);
     place_done(&tree->at);
     place_done(&tree->to);
-    buffer_done(&tree->way.path);
+    buffer_done(&tree->path_cache.path);
     node_done(&tree->walker);
     tree_event_done(tree);
     free(tree);
 }
 
-void tree_set_keeper(struct tree *tree, const struct tree_keeper *keeper)
+void tree_set_removal_hook(struct tree *tree, const struct tree_removal_hook *removal_hook)
 {
-    tree->keeper = *keeper;
+    tree->removal_hook = *removal_hook;
 }
 
 uint64_t tree_applied_index(const struct tree *tree)

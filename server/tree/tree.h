@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The replicated tree: applies committed commands to nodes, sessions and kept answers, and reads them. Pure and
+ * The replicated tree: applies committed commands to nodes, sessions and saved answers, and reads them. Pure and
  * deterministic: results depend only on the rows in the kv and on the entry, which supplies times, ids and identities
- * (docs/consensus.md, "Applying entries"). A "kept answer" is the stored result of a command, for its retries. A "turn"
+ * (docs/consensus.md, "Applying entries"). A "saved answer" is the stored result of a command, for its retries. A "turn"
  * is one iteration of the event loop.
  * Call all functions from one thread. Names are bytes, not NUL-terminated.
  */
@@ -40,13 +40,13 @@ struct tree;
 struct tree *tree_new(const struct kv *kv);
 
 /* Keeps the data of removed nodes, outside the replicated state. */
-struct tree_keeper {
+struct tree_removal_hook {
     void *context;
     /* Offers a removed node; returns true to keep it. `small_data` is valid during the call. If it is NULL, the data
      * stays in the kv until tree_removed_drop. Must not call into the tree. */
     bool (*take)(void *context, const struct node_attr *attr, const uint8_t *small_data);
 };
-void tree_set_keeper(struct tree *tree, const struct tree_keeper *keeper);
+void tree_set_removal_hook(struct tree *tree, const struct tree_removal_hook *removal_hook);
 /* Appends data[offset, offset + len) of a removed node whose data stayed in the kv. The whole range must exist.
  * ERR_MEMORY. */
 enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint64_t offset,
@@ -56,8 +56,8 @@ void tree_removed_drop(struct tree *tree, uint64_t ino);
 void tree_free(struct tree *tree);
 
 /* Applies one committed entry: writes rows, applied index, term and digest to the kv, and the outcome to *out. A
- * malformed or refused command sets out->err and changes only the applied index and the kept answer. Order of checks:
- * session (SESSION_EXPIRED), epoch (SESSION_MOVED), kept answer (replayed), then the operation.
+ * malformed or refused command sets out->err and changes only the applied index and the saved answer. Order of checks:
+ * session (SESSION_EXPIRED), epoch (SESSION_MOVED), saved answer (replayed), then the operation.
  * Returns false if the entry needs more than one turn. Readers then see no change yet, and the caller must apply the
  * same entry again, before any other, until the function returns true. */
 bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_result *out);
@@ -112,7 +112,7 @@ struct tree_identity {
     const uint8_t *zookeeper; /* its ids, as an ACL; not empty: a ZooKeeper client */
     size_t zookeeper_len;
     bool free_of_modes; /* a ZooKeeper client restricted by ACLs only */
-    uint64_t key;       /* of its connection, 0: none; checked for operations only (tree_reach.c) */
+    uint64_t key;       /* of its connection, 0: none; checked for operations only (tree_scope.c) */
     const uint8_t *writer; /* name to record as the writer of data; operations only */
     size_t writer_len;
     uint32_t uid;
@@ -231,7 +231,7 @@ uint64_t tree_lock_count(const struct tree *tree);
 typedef bool tree_lock_fn(void *arg, uint64_t ino, enum lock_space space, bool waits);
 void tree_locks_of_session(struct tree *tree, uint64_t session, tree_lock_fn *each, void *arg);
 /* True if the session holds a lock on the node, or waits for one. */
-bool tree_lock_is_party(struct tree *tree, uint64_t ino, uint64_t session);
+bool tree_lock_involves(struct tree *tree, uint64_t ino, uint64_t session);
 /* The zxid of the newest lock held on the node; 0: none is. */
 uint64_t tree_lock_fence(struct tree *tree, uint64_t ino);
 

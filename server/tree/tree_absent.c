@@ -35,7 +35,7 @@ struct absent {
 };
 
 /* State of one scan that loads names into the filter. */
-struct lesson {
+struct filling {
     struct absent *absent;
     uint64_t known;
     size_t count;
@@ -84,23 +84,23 @@ static void filter_add(struct absent *absent, uint64_t hash)
 static bool learn_name(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                        size_t value_len)
 {
-    struct lesson *lesson = arg;
+    struct filling *filling = arg;
 
     (void)key_len;
     (void)value;
     (void)value_len;
-    filter_add(lesson->absent, hash_of(key));
-    lesson->known = get_be64(key + 9);
-    return ++lesson->count < LEARNED_ONCE;
+    filter_add(filling->absent, hash_of(key));
+    filling->known = get_be64(key + 9);
+    return ++filling->count < LEARNED_ONCE;
 }
 
 static void learn(struct tree *tree, struct absent_dir *dir)
 {
     struct row_key from = key_of_children(dir->ino, dir->known);
-    struct lesson lesson = {.absent = tree->absent};
+    struct filling filling = {.absent = tree->absent};
 
-    row_scan(tree, &from, 9, learn_name, &lesson);
-    dir->known = lesson.count < LEARNED_ONCE ? UINT64_MAX : lesson.known;
+    row_scan(tree, &from, 9, learn_name, &filling);
+    dir->known = filling.count < LEARNED_ONCE ? UINT64_MAX : filling.known;
 }
 
 /* Clears the full filter, and pauses loading long enough for a refill to pay off. */
@@ -146,7 +146,7 @@ void absent_missed(struct tree *tree, const struct row_key *key)
     }
 }
 
-void absent_no_more(struct tree *tree, const struct row_key *key)
+void absent_note_created(struct tree *tree, const struct row_key *key)
 {
     uint64_t ino = get_be64(key->bytes + 1);
 

@@ -90,7 +90,7 @@ enum err access_check_removal(struct tree *tree, const struct node_attr *parent,
 }
 
 /* Search permission on this directory and all above. */
-static enum err check_way_to(struct tree *tree, uint64_t dir, const struct tree_identity *who)
+static enum err check_ancestors(struct tree *tree, uint64_t dir, const struct tree_identity *who)
 {
     struct node *node = &tree->walker;
     enum err err = ERR_OK;
@@ -107,7 +107,7 @@ static enum err check_way_to(struct tree *tree, uint64_t dir, const struct tree_
     return err;
 }
 
-enum err access_check_way(struct tree *tree, uint64_t ino, const struct tree_identity *who)
+enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tree_identity *who)
 {
     uint64_t parent = ROOT_INO;
     size_t count = 0;
@@ -119,13 +119,13 @@ enum err access_check_way(struct tree *tree, uint64_t ino, const struct tree_ide
     if (!node_parent(tree, ino, &parent)) {
         return ERR_STALE;
     }
-    err = check_way_to(tree, parent, who);
+    err = check_ancestors(tree, parent, who);
     if (err != ERR_OK) {
         CHECK(node_load(tree, ino, &tree->walker));
         count = link_names(tree, &tree->walker);
     }
     for (size_t i = 1; i < count && err != ERR_OK; i++) {
-        err = check_way_to(tree, link_name_at(tree, i)->parent, who);
+        err = check_ancestors(tree, link_name_at(tree, i)->parent, who);
     }
     return err;
 }

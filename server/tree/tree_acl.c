@@ -117,7 +117,7 @@ static bool is_guarded(const struct tree *tree, const struct node_attr *attr,
 }
 
 /* True if only the node's ACL restricts ZooKeeper clients. */
-static bool is_judged_by_acl(const struct node_attr *attr)
+static bool is_governed_by_acl(const struct node_attr *attr)
 {
     return attr->has_acl && !attr->mode_binds_too;
 }
@@ -132,7 +132,7 @@ bool tree_guard_grants(const struct tree *tree, const struct tree_guard *guard,
     if (attr->has_acl && !tree_acl_grants(guard->acl, guard->acl_len, who, perms)) {
         return false;
     }
-    return is_judged_by_acl(attr) || !is_guarded(tree, attr, who) ||
+    return is_governed_by_acl(attr) || !is_guarded(tree, attr, who) ||
            (perms_of_node(tree, attr) & perms) != 0 || is_super(who);
 }
 
@@ -142,8 +142,9 @@ bool tree_guard_opens(const struct tree *tree, const struct tree_guard *guard,
     if (!is_guarded(tree, guard->attr, who)) {
         return true;
     }
-    return is_judged_by_acl(guard->attr) ? tree_acl_grants(guard->acl, guard->acl_len, who, ACL_ALL)
-                                         : lets_others_enter(guard->attr) || is_super(who);
+    return is_governed_by_acl(guard->attr)
+               ? tree_acl_grants(guard->acl, guard->acl_len, who, ACL_ALL)
+               : lets_others_enter(guard->attr) || is_super(who);
 }
 
 /* Loads the node's ACL, which is valid until the next one is loaded. */
@@ -160,7 +161,7 @@ static struct tree_guard load(struct tree *tree, const struct node_attr *attr)
     return guard;
 }
 
-static enum err judged(struct tree *tree, const struct node_attr *attr, bool is_granted_all)
+static enum err check_granted(struct tree *tree, const struct node_attr *attr, bool is_granted_all)
 {
     if (is_granted_all) {
         return ERR_OK;
@@ -175,7 +176,7 @@ enum err tree_acl_check(struct tree *tree, const struct node_attr *attr,
 {
     struct tree_guard guard = load(tree, attr);
 
-    return judged(tree, attr, tree_guard_grants(tree, &guard, who, perms));
+    return check_granted(tree, attr, tree_guard_grants(tree, &guard, who, perms));
 }
 
 enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
@@ -187,16 +188,16 @@ enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
         return ERR_OK;
     }
     guard = load(tree, attr);
-    return judged(tree, attr, tree_guard_opens(tree, &guard, who));
+    return check_granted(tree, attr, tree_guard_opens(tree, &guard, who));
 }
 
 enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
                            const struct node_attr *node, const struct tree_identity *who)
 {
-    bool is_ours = parent->ino == ROOT_INO && !is_judged_by_acl(parent) && node->native &&
+    bool is_ours = parent->ino == ROOT_INO && !is_governed_by_acl(parent) && node->native &&
                    is_guarded(tree, parent, who) && !is_super(who);
 
-    return judged(tree, parent, !is_ours || (perms_of_mode(parent) & ACL_DELETE) != 0);
+    return check_granted(tree, parent, !is_ours || (perms_of_mode(parent) & ACL_DELETE) != 0);
 }
 
 bool tree_refused_by_mode(const struct tree *tree, uint64_t *out_ino)

@@ -8,7 +8,7 @@
  *      the window.
  *   2. An in-order session has one slot and never resends an answer: its replica has sent the result of the first
  *      entry, or has lost the connection. The slot only suppresses duplicates and refuses commands that come too early.
- *   3. A kept answer records the action, not the state of the node. Attributes, and whether a lock request still waits,
+ *   3. A saved answer records the action, not the state of the node. Attributes, and whether a lock request still waits,
  *      are read again.
  */
 #include <string.h>
@@ -66,7 +66,7 @@ static uint8_t lock_space_from_flags(uint8_t flags)
 }
 
 /* Decodes the results of a transaction's parts, from offset ANSWER_PARTS on. */
-static void decode_parts(struct tree *tree, const struct buffer *row, struct kept_answer *out)
+static void decode_parts(struct tree *tree, const struct buffer *row, struct saved_answer *out)
 {
     size_t bytes = row->len - ANSWER_PARTS;
 
@@ -88,7 +88,7 @@ static void decode_parts(struct tree *tree, const struct buffer *row, struct kep
 }
 
 /* Decodes the answer in a slot. False: the slot is empty. */
-static bool decode(struct tree *tree, const struct row_key *key, struct kept_answer *out)
+static bool decode(struct tree *tree, const struct row_key *key, struct saved_answer *out)
 {
     const uint8_t *row = NULL;
 
@@ -98,7 +98,7 @@ static bool decode(struct tree *tree, const struct row_key *key, struct kept_ans
     row = tree->value.data;
     CHECK_OP(tree->value.len, >=, ANSWER_PARTS);
     CHECK_OP(row[ANSWER_VERSION_OF_FORMAT], ==, ANSWER_FORMAT);
-    *out = (struct kept_answer){
+    *out = (struct saved_answer){
         .sequence = get_be64(row + ANSWER_SEQUENCE),
         .err = (enum err)get_be16(row + ANSWER_ERR),
         .zxid = get_be64(row + ANSWER_ZXID),
@@ -112,7 +112,7 @@ static bool decode(struct tree *tree, const struct row_key *key, struct kept_ans
 }
 
 enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence,
-                          struct kept_answer *out, bool *out_found)
+                          struct saved_answer *out, bool *out_found)
 {
     struct row_key key = key_of_answer(session, sequence);
 
@@ -131,7 +131,7 @@ enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence
 }
 
 enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t sequence,
-                                   struct kept_answer *out, bool *out_found)
+                                   struct saved_answer *out, bool *out_found)
 {
     struct row_key key = key_of_answer(session, SLOT_IN_ORDER);
     uint64_t newest = 0;
@@ -160,10 +160,10 @@ static uint8_t flags_of(bool has_node, bool created)
     return (uint8_t)((has_node ? FLAG_HAS_NODE : 0) | (created ? FLAG_CREATED : 0));
 }
 
-void tree_answer_keep(struct tree *tree, uint64_t session, const struct kept_answer *kept)
+void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_answer *saved)
 {
-    struct row_key key = key_of_answer(session, kept->in_order ? SLOT_IN_ORDER : kept->sequence);
-    size_t part_count = kept->in_order ? 0 : kept->part_count;
+    struct row_key key = key_of_answer(session, saved->in_order ? SLOT_IN_ORDER : saved->sequence);
+    size_t part_count = saved->in_order ? 0 : saved->part_count;
     size_t len = ANSWER_PARTS + part_count * PART_BYTES;
     uint8_t *row = NULL;
 
@@ -171,14 +171,14 @@ void tree_answer_keep(struct tree *tree, uint64_t session, const struct kept_ans
     row = buffer_reserve(&tree->value, len);
     CHECK(row != NULL);
     row[ANSWER_VERSION_OF_FORMAT] = ANSWER_FORMAT;
-    row[ANSWER_FLAGS] = flags_of(kept->has_node, kept->created) | lock_flags[kept->lock_space];
-    row[ANSWER_FLAGS] |= kept->removed ? FLAG_REMOVED : 0;
-    put_be16(row + ANSWER_ERR, (uint16_t)kept->err);
-    put_be64(row + ANSWER_SEQUENCE, kept->sequence);
-    put_be64(row + ANSWER_ZXID, kept->zxid);
-    put_be64(row + ANSWER_INO, kept->ino);
+    row[ANSWER_FLAGS] = flags_of(saved->has_node, saved->created) | lock_flags[saved->lock_space];
+    row[ANSWER_FLAGS] |= saved->removed ? FLAG_REMOVED : 0;
+    put_be16(row + ANSWER_ERR, (uint16_t)saved->err);
+    put_be64(row + ANSWER_SEQUENCE, saved->sequence);
+    put_be64(row + ANSWER_ZXID, saved->zxid);
+    put_be64(row + ANSWER_INO, saved->ino);
     for (size_t i = 0; i < part_count; i++) {
-        const struct tree_part *part = &kept->parts[i];
+        const struct tree_part *part = &saved->parts[i];
         uint8_t *at = row + ANSWER_PARTS + i * PART_BYTES;
         at[PART_FLAGS] = flags_of(part->has_attr, part->created);
         put_be16(at + PART_ERR, (uint16_t)part->err);
@@ -216,42 +216,42 @@ static bool load_now(struct tree *tree, uint64_t ino, uint64_t zxid, struct node
 }
 
 /* Fills in the results of the parts, with the current attributes of their nodes. */
-static void fill_in_parts(struct apply *apply, const struct kept_answer *kept)
+static void fill_in_parts(struct apply *apply, const struct saved_answer *saved)
 {
     struct place *at = &apply->tree->at;
 
-    for (size_t i = 0; i < kept->part_count; i++) {
-        struct tree_part *part = &kept->parts[i];
-        part->has_attr = part->has_attr && load_now(apply->tree, part->ino, kept->zxid, at->node);
+    for (size_t i = 0; i < saved->part_count; i++) {
+        struct tree_part *part = &saved->parts[i];
+        part->has_attr = part->has_attr && load_now(apply->tree, part->ino, saved->zxid, at->node);
         if (part->has_attr) {
             part->attr = at->node->attr;
         }
         if (part->has_attr && part->created &&
-            link_load_made(apply->tree, part->ino, kept->zxid, at->node)) {
+            link_load_made(apply->tree, part->ino, saved->zxid, at->node)) {
             part->name = tree_event_name(apply->tree, at->node->name);
         }
     }
-    apply->out->part_count = kept->part_count;
-    apply->out->parts = kept->parts;
+    apply->out->part_count = saved->part_count;
+    apply->out->parts = saved->parts;
 }
 
 /* Fills in the result of a replayed command or a cancel, with the current state of its node. */
-static void fill_in(struct apply *apply, const struct kept_answer *kept)
+static void fill_in(struct apply *apply, const struct saved_answer *saved)
 {
     struct tree_result *out = apply->out;
     struct place *at = &apply->tree->at;
 
-    out->err = kept->err;
-    out->zxid = kept->zxid;
-    out->ino = kept->ino;
-    out->removed = kept->removed;
-    if (kept->lock_space != 0) {
-        out->queued =
-            tree_lock_waits(apply->tree, kept->ino, (enum lock_space)kept->lock_space, kept->zxid);
+    out->err = saved->err;
+    out->zxid = saved->zxid;
+    out->ino = saved->ino;
+    out->removed = saved->removed;
+    if (saved->lock_space != 0) {
+        out->queued = tree_lock_waits(apply->tree, saved->ino, (enum lock_space)saved->lock_space,
+                                      saved->zxid);
     }
     place_init(at);
-    fill_in_parts(apply, kept);
-    if (!kept->has_node || !load_now(apply->tree, kept->ino, kept->zxid, at->node)) {
+    fill_in_parts(apply, saved);
+    if (!saved->has_node || !load_now(apply->tree, saved->ino, saved->zxid, at->node)) {
         return;
     }
     at->has_node = true;
@@ -262,15 +262,15 @@ static void fill_in(struct apply *apply, const struct kept_answer *kept)
         out->has_parent_attr = true;
         out->parent_attr = at->parent->attr;
     }
-    if (kept->created && link_load_made(apply->tree, kept->ino, kept->zxid, at->node)) {
+    if (saved->created && link_load_made(apply->tree, saved->ino, saved->zxid, at->node)) {
         out->name = tree_event_name(apply->tree, at->node->name);
     }
 }
 
-void tree_answer_replay(struct apply *apply, const struct kept_answer *kept)
+void tree_answer_replay(struct apply *apply, const struct saved_answer *saved)
 {
     apply->out->replayed = true;
-    fill_in(apply, kept);
+    fill_in(apply, saved);
 }
 
 /* True if removing the name that the entry `zxid` created would destroy the work of others. */
@@ -283,18 +283,18 @@ static bool is_in_use(const struct tree *tree, const struct node_attr *attr, uin
 }
 
 /* Undoes a create or a link, if its name still exists and is not in use. */
-static bool undo_create(struct apply *apply, const struct kept_answer *kept)
+static bool undo_create(struct apply *apply, const struct saved_answer *saved)
 {
     struct place *at = &apply->tree->at;
 
     place_init(at);
-    if (kept->err != ERR_OK || !kept->created ||
-        !link_load_made(apply->tree, kept->ino, kept->zxid, at->node) ||
-        !tree_reach_has(apply->tree, apply->who.key, at->node->attr.parent)) {
+    if (saved->err != ERR_OK || !saved->created ||
+        !link_load_made(apply->tree, saved->ino, saved->zxid, at->node) ||
+        !tree_scope_has(apply->tree, apply->who.key, at->node->attr.parent)) {
         return false;
     }
     at->has_node = true;
-    if (is_in_use(apply->tree, &at->node->attr, kept->zxid)) {
+    if (is_in_use(apply->tree, &at->node->attr, saved->zxid)) {
         return false;
     }
     place_load_parent(apply->tree, at);
@@ -302,34 +302,35 @@ static bool undo_create(struct apply *apply, const struct kept_answer *kept)
     return true;
 }
 
-static bool undo(struct apply *apply, const struct kept_answer *kept)
+static bool undo(struct apply *apply, const struct saved_answer *saved)
 {
-    if (kept->lock_space != 0 && apply->tree->feature_level >= FEATURE_ZOOKEEPER) {
-        return tree_lock_undo(apply, kept->ino, (enum lock_space)kept->lock_space, kept->zxid);
+    if (saved->lock_space != 0 && apply->tree->feature_level >= FEATURE_ZOOKEEPER) {
+        return tree_lock_undo(apply, saved->ino, (enum lock_space)saved->lock_space, saved->zxid);
     }
-    return undo_create(apply, kept);
+    return undo_create(apply, saved);
 }
 
 enum err tree_answer_cancel(struct apply *apply, const void *message)
 {
     const Wire__CancelOp *op = message;
-    struct kept_answer kept;
+    struct saved_answer saved;
     bool found = false;
     enum err err = ERR_OK;
 
     if (op->sequence == 0 || op->sequence >= apply->out->sequence) {
         return ERR_INVALID;
     }
-    err = tree_answer_find(apply->tree, apply->session, op->sequence, &kept, &found);
+    err = tree_answer_find(apply->tree, apply->session, op->sequence, &saved, &found);
     if (err != ERR_OK) {
         return err;
     }
-    if (found && !undo(apply, &kept)) {
-        fill_in(apply, &kept);
-        return kept.err;
+    if (found && !undo(apply, &saved)) {
+        fill_in(apply, &saved);
+        return saved.err;
     }
     /* If the canceled command arrives later, it finds this answer. */
-    kept = (struct kept_answer){.sequence = op->sequence, .err = ERR_CANCELED, .zxid = apply->zxid};
-    tree_answer_keep(apply->tree, apply->session, &kept);
+    saved =
+        (struct saved_answer){.sequence = op->sequence, .err = ERR_CANCELED, .zxid = apply->zxid};
+    tree_answer_save(apply->tree, apply->session, &saved);
     return ERR_CANCELED;
 }

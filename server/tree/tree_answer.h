@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Kept answers: the stored results of a session's commands, which make retries harmless. Private to server/tree.
+ * Saved answers: the stored results of a session's commands, which make retries harmless. Private to server/tree.
  */
 #ifndef QUORUMFS_TREE_ANSWER_H
 #define QUORUMFS_TREE_ANSWER_H
 
 #include "server/tree/tree_internal.h"
 
-struct kept_answer {
+struct saved_answer {
     uint64_t sequence;
     enum err err;
     uint64_t zxid;
@@ -21,18 +21,18 @@ struct kept_answer {
     struct tree_part *parts; /* when found: err, ino and created of each; from tree_parts_reserve */
 };
 
-/* Looks up a kept answer and sets *out_found. ERR_ANSWER_LOST: the slot holds a newer answer. */
+/* Looks up a saved answer and sets *out_found. ERR_ANSWER_LOST: the slot holds a newer answer. */
 enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence,
-                          struct kept_answer *out, bool *out_found);
+                          struct saved_answer *out, bool *out_found);
 /* Like tree_answer_find, for an in-order session. Also ERR_OUT_OF_ORDER: an earlier command has not been applied
  * yet. */
 enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t sequence,
-                                   struct kept_answer *out, bool *out_found);
+                                   struct saved_answer *out, bool *out_found);
 /* Restarts the sequence numbers of an in-order session. */
 void tree_answer_restart(struct tree *tree, uint64_t session);
-void tree_answer_keep(struct tree *tree, uint64_t session, const struct kept_answer *kept);
+void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_answer *saved);
 void tree_answers_drop(struct tree *tree, uint64_t session);
-/* Fills in the result from a kept answer, with the node's current attributes. */
-void tree_answer_replay(struct apply *apply, const struct kept_answer *kept);
+/* Fills in the result from a saved answer, with the node's current attributes. */
+void tree_answer_replay(struct apply *apply, const struct saved_answer *saved);
 
 #endif

@@ -20,8 +20,8 @@
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_patch.h"
 
-/* Checks the session and looks up the kept answer. ERR_SESSION_EXPIRED, ERR_SESSION_MOVED, ERR_ANSWER_LOST. */
-static enum err admit(struct tree *tree, const Wire__Command *command, struct kept_answer *kept,
+/* Checks the session and looks up the saved answer. ERR_SESSION_EXPIRED, ERR_SESSION_MOVED, ERR_ANSWER_LOST. */
+static enum err admit(struct tree *tree, const Wire__Command *command, struct saved_answer *saved,
                       bool *out_found)
 {
     struct tree_session session;
@@ -35,12 +35,12 @@ static enum err admit(struct tree *tree, const Wire__Command *command, struct ke
     if (command->sequence < command->answered_below) {
         return ERR_ANSWER_LOST; /* the client has acknowledged the answer */
     }
-    kept->in_order = session.in_order;
+    saved->in_order = session.in_order;
     if (session.in_order) {
-        return tree_answer_find_in_order(tree, command->session, command->sequence, kept,
+        return tree_answer_find_in_order(tree, command->session, command->sequence, saved,
                                          out_found);
     }
-    return tree_answer_find(tree, command->session, command->sequence, kept, out_found);
+    return tree_answer_find(tree, command->session, command->sequence, saved, out_found);
 }
 
 bool tree_waits(const struct tree *tree)
@@ -53,26 +53,26 @@ bool tree_waits(const struct tree *tree)
 static enum err apply_once(struct apply *apply, const Wire__Command *command, enum err decoded)
 {
     struct tree_result *out = apply->out;
-    struct kept_answer kept = {.in_order = false};
+    struct saved_answer saved = {.in_order = false};
     bool found = false;
-    enum err err = admit(apply->tree, command, &kept, &found);
+    enum err err = admit(apply->tree, command, &saved, &found);
 
     if (err != ERR_OK) {
         return err;
     }
     if (found) {
-        tree_answer_replay(apply, &kept);
-        return kept.err;
+        tree_answer_replay(apply, &saved);
+        return saved.err;
     }
     out->err = decoded == ERR_OK ? operation_do(apply, message_of_op(command->op)) : decoded;
     if (tree_waits(apply->tree)) {
         return ERR_OK;
     }
-    /* Below that level, kept answers have fewer fields. */
+    /* Below that level, saved answers have fewer fields. */
     bool all = apply->tree->feature_level >= FEATURE_ZOOKEEPER;
-    kept = (struct kept_answer){
+    saved = (struct saved_answer){
         .sequence = command->sequence,
-        .in_order = kept.in_order,
+        .in_order = saved.in_order,
         .err = out->err,
         .zxid = out->zxid,
         .ino = out->ino,
@@ -83,7 +83,7 @@ static enum err apply_once(struct apply *apply, const Wire__Command *command, en
         .part_count = out->part_count,
         .parts = apply->tree->parts,
     };
-    tree_answer_keep(apply->tree, command->session, &kept);
+    tree_answer_save(apply->tree, command->session, &saved);
     return out->err;
 }
 
@@ -146,7 +146,7 @@ static void forget_last_entry(struct tree *tree)
     tree_event_clear(tree);
     buffer_clear(&tree->grants);
     buffer_clear(&tree->gone_acls);
-    tree->over = (struct tree_over){0};
+    tree->over = (struct tree_quota_excess){0};
     tree->is_refused_by_mode = false;
 }
 
@@ -167,7 +167,7 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     if (!tree_waits(tree)) {
         forget_last_entry(tree);
     }
-    reach_forget(tree);
+    scope_forget(tree);
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
     tree->term = entry->term;
@@ -180,7 +180,7 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     if (entry->command) {
         apply_command(tree, entry, out);
     }
-    reach_forget(tree);
+    scope_forget(tree);
     if (tree_waits(tree)) {
         tree->index = before.index;
         tree->term = before.term;

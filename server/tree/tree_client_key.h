@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The keys that identify clients on other hosts, and the scope ("reach") of each key. Include it through tree.h.
+ * The keys that identify clients on other hosts, and the scope of each key. Include it through tree.h.
  *
  * A key is not a node of the tree. It may be bound to a directory; then it cannot read, change or lock anything outside
  * that directory, by any name. The path is resolved on every use, so the key applies to the directory that has the path
@@ -43,17 +43,17 @@ void tree_client_keys(struct tree *tree, uint64_t after,
 /* Checks that the key may read the node at this address; key 0 (none) always may. ERR_KEY_REMOVED; ERR_ACCESS: the path
  * is outside the key's directory; ERR_STALE: the ino is outside it or does not exist. The error does not reveal whether
  * an outside node exists. */
-enum err tree_reach_check(struct tree *tree, uint64_t key, const struct tree_address *at);
-/* Like tree_reach_check, for all address fields of a message. */
-enum err tree_reach_check_all(struct tree *tree, uint64_t key, const ProtobufCMessage *message);
+enum err tree_scope_check(struct tree *tree, uint64_t key, const struct tree_address *at);
+/* Like tree_scope_check, for all address fields of a message. */
+enum err tree_scope_check_all(struct tree *tree, uint64_t key, const ProtobufCMessage *message);
 /* True if the key may read the node `ino`. */
-bool tree_reach_has(struct tree *tree, uint64_t key, uint64_t ino);
+bool tree_scope_has(struct tree *tree, uint64_t key, uint64_t ino);
 /* True if `ino` is the directory that the key is bound to, whose ancestors the key must not see. */
-bool tree_reach_is_top(struct tree *tree, uint64_t key, uint64_t ino);
+bool tree_scope_is_top(struct tree *tree, uint64_t key, uint64_t ino);
 
 /* Limits the path of a change to the key's scope. A path at or below the key's directory stays as it is. The path of an
  * ancestor becomes the directory's path, which is valid until the next entry or the next call with another key. Returns
  * false if the change does not concern the key. */
-bool tree_reach_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_t *len);
+bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_t *len);
 
 #endif

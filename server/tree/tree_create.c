@@ -11,7 +11,7 @@
 #include "common/check.h"
 #include "common/path.h"
 #include "common/version.h"
-#include "server/tree/tree_heir.h"
+#include "server/tree/tree_inherit.h"
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_patch.h"
 #include "server/tree/tree_posix_acl.h"
@@ -88,7 +88,7 @@ static enum err check_staging(const struct apply *apply, const Wire__CreateOp *o
         return ERR_PERM;
     }
     return apply->who.key != 0
-               ? reach_check_operation(apply->tree, apply->who.key, MANAGES, &op->base)
+               ? scope_check_operation(apply->tree, apply->who.key, MANAGES, &op->base)
                : ERR_OK;
 }
 
@@ -202,7 +202,7 @@ static void insert(struct apply *apply, const struct node_attr *dir, struct node
     } else if (!op->staging) {
         xattr_inherit_acl(tree, dir, op->umasked, &node->attr);
     }
-    heir_come(apply, &node->attr, dir->ino, node->name);
+    inherit_at_name(apply, &node->attr, dir->ino, node->name);
     node_store(tree, node);
     node_store_path(tree, node);
     ephemeral_added(tree, &node->attr);
@@ -331,7 +331,7 @@ enum err tree_create(struct apply *apply, const void *message)
     const Wire__WriteOp *write = first_write(op, &plain);
     struct sources sources;
     struct lengths lengths;
-    enum err err = file_judge_first(apply, write, &sources, &lengths);
+    enum err err = file_check_first(apply, write, &sources, &lengths);
     const struct stage stage = sources.stage;
     int64_t bytes = err == ERR_OK ? (int64_t)lengths.bytes : 0;
 

@@ -72,39 +72,39 @@ void tree_dir_drop(struct apply *apply, struct node *node, struct node *parent)
 }
 
 /* A name to remove together with its ancestor. */
-struct doomed {
+struct to_remove {
     uint64_t ino;
     uint64_t parent;
     bool has_children;
 };
 
-static void add_doomed(struct buffer *list, const struct doomed *doomed)
+static void add_to_remove(struct buffer *list, const struct to_remove *to_remove)
 {
-    CHECK(buffer_append(list, doomed, sizeof(*doomed)) == ERR_OK);
+    CHECK(buffer_append(list, to_remove, sizeof(*to_remove)) == ERR_OK);
 }
 
 static bool gather_child(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                          size_t value_len)
 {
-    struct doomed doomed = {.parent = get_be64(key + 1)};
+    struct to_remove to_remove = {.parent = get_be64(key + 1)};
     struct node_attr attr;
     struct link_row link;
 
     CHECK_OP(key_len, >, 17);
     if (link_row_decode(value, value_len, &link)) {
-        doomed.ino = link.ino;
+        to_remove.ino = link.ino;
     } else {
-        node_attr_decode(value, value_len, doomed.parent, &attr);
-        doomed.ino = attr.ino;
-        doomed.has_children = attr.children != 0;
+        node_attr_decode(value, value_len, to_remove.parent, &attr);
+        to_remove.ino = attr.ino;
+        to_remove.has_children = attr.children != 0;
     }
-    add_doomed(arg, &doomed);
+    add_to_remove(arg, &to_remove);
     return true;
 }
 
-static struct doomed doomed_at(const struct buffer *list, size_t i)
+static struct to_remove to_remove_at(const struct buffer *list, size_t i)
 {
-    return ((const struct doomed *)(const void *)list->data)[i];
+    return ((const struct to_remove *)(const void *)list->data)[i];
 }
 
 static void drop_at(struct apply *apply, struct place *at)
@@ -130,18 +130,19 @@ void tree_dir_drop_all(struct apply *apply, uint64_t ino)
      * nodes: the end of a session removes thousands of them, and the scans would dominate. */
     names = at->node->attr.links;
     buffer_clear(list);
-    add_doomed(list, &(struct doomed){.ino = ino, .has_children = at->node->attr.children != 0});
+    add_to_remove(list,
+                  &(struct to_remove){.ino = ino, .has_children = at->node->attr.children != 0});
     for (size_t i = 0; i < count; i++) {
-        struct row_key key = key_of_children(doomed_at(list, i).ino, 0);
-        if (doomed_at(list, i).has_children) {
+        struct row_key key = key_of_children(to_remove_at(list, i).ino, 0);
+        if (to_remove_at(list, i).has_children) {
             row_scan(tree, &key, 9, gather_child, list);
-            count = list->len / sizeof(struct doomed);
+            count = list->len / sizeof(struct to_remove);
         }
     }
     for (size_t i = count - 1; i > 0; i--) {
         place_init(at);
         at->has_node =
-            link_load_in(tree, doomed_at(list, i).ino, doomed_at(list, i).parent, at->node);
+            link_load_in(tree, to_remove_at(list, i).ino, to_remove_at(list, i).parent, at->node);
         drop_at(apply, at);
     }
     for (; names > 0; names--) {

@@ -75,7 +75,7 @@ enum err ephemeral_check_room(struct tree *tree, uint64_t session)
 
 /* ---- creating, removing and moving nodes ---- */
 
-static uint64_t keeper_of(const struct node_attr *attr)
+static uint64_t owning_session(const struct node_attr *attr)
 {
     return attr->owner != 0 ? attr->owner : attr->within;
 }
@@ -88,7 +88,7 @@ void ephemeral_added(struct tree *tree, const struct node_attr *attr)
         row_put(tree, &key, "", 0);
         tree->owned_count += is_counted(tree) ? 1 : 0;
     }
-    count_one_more(tree, keeper_of(attr));
+    count_one_more(tree, owning_session(attr));
 }
 
 void ephemeral_removed(struct tree *tree, const struct node_attr *attr)
@@ -99,17 +99,17 @@ void ephemeral_removed(struct tree *tree, const struct node_attr *attr)
         CHECK(!is_counted(tree) || tree->owned_count > 0);
         tree->owned_count -= is_counted(tree) ? 1 : 0;
     }
-    count_one_less(tree, keeper_of(attr));
+    count_one_less(tree, owning_session(attr));
 }
 
 void ephemeral_name_added(struct tree *tree, const struct node_attr *attr)
 {
-    count_one_more(tree, keeper_of(attr));
+    count_one_more(tree, owning_session(attr));
 }
 
 void ephemeral_name_removed(struct tree *tree, const struct node_attr *attr)
 {
-    count_one_less(tree, keeper_of(attr));
+    count_one_less(tree, owning_session(attr));
 }
 
 /* True if a node created in `dir` would have the same lifetime as `node`. */
@@ -120,7 +120,7 @@ static bool has_lifetime_of(const struct tree *tree, const struct node_attr *dir
     bool is_owned = node->owner != 0;
 
     if (session != 0 || node->within != 0) {
-        return session == keeper_of(node);
+        return session == owning_session(node);
     }
     return dir->lifetime == (is_owned ? node->lifetime : LIFE_PERSISTENT);
 }
@@ -128,11 +128,12 @@ static bool has_lifetime_of(const struct tree *tree, const struct node_attr *dir
 enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to)
 {
-    uint64_t keeper = keeper_of(node);
+    uint64_t removal_hook = owning_session(node);
     struct tree_session found;
     /* No links to a ZooKeeper client's ephemerals: its end removes a fixed number of nodes per entry, ignoring
      * links. */
-    bool is_in_order = keeper != 0 && tree_session_get(tree, keeper, &found) && found.in_order;
+    bool is_in_order =
+        removal_hook != 0 && tree_session_get(tree, removal_hook, &found) && found.in_order;
 
     if (ephemeral_session(tree, to) != 0 && to->owner != 0 && to->kind != NODE_DIR) {
         return ERR_EPHEMERAL_CHILDREN;
@@ -140,7 +141,7 @@ enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
     if (is_in_order || node->container || node->ttl_ms != 0 || !has_lifetime_of(tree, to, node)) {
         return ERR_CROSS_EPHEMERAL;
     }
-    return ephemeral_check_room(tree, keeper);
+    return ephemeral_check_room(tree, removal_hook);
 }
 
 enum err ephemeral_check_move(struct tree *tree, const struct node_attr *node,

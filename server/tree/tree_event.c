@@ -31,12 +31,12 @@ void tree_event_reserve(struct tree *tree, size_t count)
 
 void tree_event_clear(struct tree *tree)
 {
-    if (tree->told_start == NULL) {
-        obstack_init(&tree->told);
+    if (tree->result_names_start == NULL) {
+        obstack_init(&tree->result_names);
     } else {
-        obstack_free(&tree->told, tree->told_start);
+        obstack_free(&tree->result_names, tree->result_names_start);
     }
-    tree->told_start = obstack_alloc(&tree->told, 0);
+    tree->result_names_start = obstack_alloc(&tree->result_names, 0);
     tree->change_count = 0;
     /* Only the end of a large session needs more. */
     if (tree->change_capacity > CHANGES_KEPT) {
@@ -48,15 +48,15 @@ void tree_event_clear(struct tree *tree)
 
 void tree_event_done(struct tree *tree)
 {
-    if (tree->told_start != NULL) {
-        obstack_free(&tree->told, NULL);
+    if (tree->result_names_start != NULL) {
+        obstack_free(&tree->result_names, NULL);
     }
     free(tree->changes);
 }
 
 struct node_name tree_event_name(struct tree *tree, struct node_name name)
 {
-    uint8_t *bytes = obstack_alloc(&tree->told, (int)name.len);
+    uint8_t *bytes = obstack_alloc(&tree->result_names, (int)name.len);
 
     if (name.len != 0) {
         memcpy(bytes, name.bytes, name.len);

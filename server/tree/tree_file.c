@@ -48,7 +48,7 @@ static enum err measure(const Wire__WriteOp *op, const struct sources *sources, 
     return ERR_OK;
 }
 
-enum err file_judge_first(struct apply *apply, const Wire__WriteOp *op, struct sources *out_sources,
+enum err file_check_first(struct apply *apply, const Wire__WriteOp *op, struct sources *out_sources,
                           struct lengths *out_lengths)
 {
     enum err err = stage_find(apply, op->stage, op->stage_parts, &out_sources->stage);

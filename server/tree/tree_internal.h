@@ -16,7 +16,7 @@
 #include "server/tree/tree_link.h"
 #include "server/tree/tree_node.h"
 #include "server/tree/tree_place.h"
-#include "server/tree/tree_reach.h"
+#include "server/tree/tree_scope.h"
 #include "server/tree/tree_stage.h"
 #include "server/tree/tree_zk_quota.h"
 
@@ -41,8 +41,8 @@ struct ending_place {
 
 struct tree {
     struct kv kv;
-    struct absent *absent;     /* owned */
-    struct tree_keeper keeper; /* all NULL: there is none */
+    struct absent *absent;                 /* owned */
+    struct tree_removal_hook removal_hook; /* all NULL: there is none */
     uint64_t index;
     uint64_t term;
     int64_t time_ns;
@@ -57,12 +57,12 @@ struct tree {
     uint64_t ending_session;          /* any session that is ending; 0: none */
     struct ending_place ending_place;
     uint32_t feature_level;
-    bool has_left;               /* there may be 'B' rows */
+    bool has_vacated;            /* there may be 'B' rows */
     uint64_t quotas[QUOTAS_MAX]; /* the inos with a 'Q' row, ascending */
     size_t quota_count;
     struct tree_zk_quota zk_quota;
-    struct tree_over over;        /* of this entry */
-    struct lock_front locks_held; /* for the most recently scanned sets */
+    struct tree_quota_excess over; /* of this entry */
+    struct lock_front locks_held;  /* for the most recently scanned sets */
     struct lock_front locks_waiting;
     struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* of the row 'M' 'z', ascending */
     size_t zxid_base_count;
@@ -85,16 +85,16 @@ struct tree {
     struct buffer charges;    /* of ZooKeeper's quotas by one change (tree_zk_quota.c) */
     struct place at;
     struct place to; /* of a rename */
-    struct way way;
-    struct reach reach;
+    struct path_cache path_cache;
+    struct key_scope scope;
     struct node walker;
     struct tree_change *changes;
     size_t change_count;
     size_t change_capacity;
-    struct obstack told;     /* names in the results of this entry, */
-    void *told_start;        /* start of those names; NULL before the first entry */
-    struct buffer grants;    /* struct tree_grant each, of this entry */
-    struct tree_part *parts; /* of the newest transaction */
+    struct obstack result_names; /* names in the results of this entry, */
+    void *result_names_start;    /* start of those names; NULL before the first entry */
+    struct buffer grants;        /* struct tree_grant each, of this entry */
+    struct tree_part *parts;     /* of the newest transaction */
     size_t part_capacity;
     struct omap *draft;   /* rows of the transaction that is being applied, or NULL */
     uint64_t draft_bytes; /* of its long rows */
@@ -140,7 +140,7 @@ enum err access_check_removal(struct tree *tree, const struct node_attr *parent,
                               const struct node_attr *node, const struct tree_identity *who);
 /* Checks search permission on all ancestors of `ino`, as a path lookup would. For a hard-linked file, one accessible
  * name is enough. */
-enum err access_check_way(struct tree *tree, uint64_t ino, const struct tree_identity *who);
+enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tree_identity *who);
 
 /* ---- tree_absent.c ---- */
 
@@ -151,7 +151,7 @@ bool absent_is(struct tree *tree, const struct row_key *key);
 /* Records that the store was asked for this child and did not have it. */
 void absent_missed(struct tree *tree, const struct row_key *key);
 /* Records that the row of this child is being written. */
-void absent_no_more(struct tree *tree, const struct row_key *key);
+void absent_note_created(struct tree *tree, const struct row_key *key);
 
 /* ---- tree_acl.c ---- */
 

@@ -126,14 +126,14 @@ struct row_key key_of_quota(uint64_t ino)
     return key_of_number('Q', ino);
 }
 
-struct row_key key_of_left(uint64_t ino)
+struct row_key key_of_vacated(uint64_t ino)
 {
     return key_of_number('B', ino);
 }
 
-struct row_key key_of_left_name(uint64_t parent, struct node_name name)
+struct row_key key_of_vacated_name(uint64_t parent, struct node_name name)
 {
-    struct row_key key = key_of_left(parent);
+    struct row_key key = key_of_vacated(parent);
 
     key.name = name;
     return key;

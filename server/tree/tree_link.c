@@ -360,7 +360,8 @@ static enum err check(struct apply *apply, const struct place *from, const struc
 static void become_file(struct tree *tree, struct node_attr *attr)
 {
     if (attr->kind == NODE_PLAIN) {
-        way_forget(tree); /* The cached path may end here, and removing a file does not clear it. */
+        path_cache_clear(
+            tree); /* The cached path may end here, and removing a file does not clear it. */
         attr->kind = NODE_FILE;
         attr->face = FACE_BY_CONTENT;
         attr->lifetime = attr->owner != 0 ? attr->lifetime : LIFE_PERSISTENT;

@@ -57,7 +57,7 @@ void lock_list_read(struct tree *tree, struct lock_set set, enum lock_state stat
 struct search {
     const struct tree_lock *wanted;
     bool is_flock;
-    uint64_t bearable; /* number of conflicts still tolerated (free slots) */
+    uint64_t tolerated; /* number of conflicts still tolerated (free slots) */
     struct tree_lock found;
     bool is_found;
 };
@@ -66,13 +66,13 @@ static bool look(void *arg, const struct tree_lock *lock)
 {
     struct search *search = arg;
 
-    if (lock_is_in_the_way(lock, search->wanted)) {
-        if (search->bearable == 0) {
+    if (lock_conflicts(lock, search->wanted)) {
+        if (search->tolerated == 0) {
             search->found = *lock;
             search->is_found = true;
             return false;
         }
-        search->bearable--;
+        search->tolerated--;
     }
     /* If one flock is shared, all are, so a reader can stop here. */
     return !search->is_flock || lock->type == LOCK_WRITE || search->wanted->type == LOCK_WRITE;
@@ -98,10 +98,10 @@ static bool lock_holds_any(struct tree *tree, struct lock_set set, const struct 
 static bool search_holders(struct tree *tree, struct lock_set set, struct search *search)
 {
     search->is_flock = set.space == LOCK_FLOCK;
-    search->bearable = set.space == LOCK_SLOTS ? search->wanted->end - 1 : 0;
+    search->tolerated = set.space == LOCK_SLOTS ? search->wanted->end - 1 : 0;
     lock_each(tree, set, LOCK_HELD, look, search);
     search->is_flock = false;
-    search->bearable = 0;
+    search->tolerated = 0;
     return search->is_found;
 }
 
@@ -489,7 +489,7 @@ static bool look_for_session(void *arg, const struct tree_lock *lock)
     return !party->is_found;
 }
 
-bool tree_lock_is_party(struct tree *tree, uint64_t ino, uint64_t session)
+bool tree_lock_involves(struct tree *tree, uint64_t ino, uint64_t session)
 {
     struct party party = {.session = session};
 

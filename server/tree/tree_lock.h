@@ -18,7 +18,7 @@ static inline bool lock_overlaps(const struct tree_lock *a, const struct tree_lo
     return a->start <= b->end && b->start <= a->end;
 }
 
-static inline bool lock_is_in_the_way(const struct tree_lock *lock, const struct tree_lock *wanted)
+static inline bool lock_conflicts(const struct tree_lock *lock, const struct tree_lock *wanted)
 {
     return (lock->type == LOCK_WRITE || wanted->type == LOCK_WRITE) &&
            !lock_is_same_owner(lock, wanted) && lock_overlaps(lock, wanted);

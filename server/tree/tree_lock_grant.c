@@ -162,8 +162,8 @@ static bool look_at_own(void *arg, const struct tree_lock *held)
 
 /* True if this grant may unblock an earlier request. That is either the owner's own, since a holder skips the queue, or
  * a reader's, since the grant downgrades a write lock. */
-static bool opens_way(struct tree *tree, struct lock_set set, const struct tree_lock *wanted,
-                      const struct owner *owner)
+static bool unblocks_others(struct tree *tree, struct lock_set set, const struct tree_lock *wanted,
+                            const struct owner *owner)
 {
     struct own own = {.wanted = wanted};
 
@@ -228,7 +228,7 @@ static bool grant_of_list(struct apply *apply, struct lock_set set, const struct
             owner->is_blocked = true;
             continue;
         }
-        is_again = opens_way(apply->tree, set, wanted, owner);
+        is_again = unblocks_others(apply->tree, set, wanted, owner);
         give(apply, set, *wanted, owner->holds);
         lock_spans_add(&held, i);
         note_held(owner, wanted);

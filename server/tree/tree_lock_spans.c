@@ -141,7 +141,7 @@ bool lock_spans_find(const struct lock_spans *spans, const struct tree_lock *wan
             if (place->start > wanted->end) {
                 return false; /* all later locks start after the range too */
             }
-            if (lock_is_in_the_way(lock_list_at(spans->list, place->i), wanted)) {
+            if (lock_conflicts(lock_list_at(spans->list, place->i), wanted)) {
                 *out = place->i;
                 return true;
             }

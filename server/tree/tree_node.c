@@ -19,7 +19,7 @@
 #include <string.h>
 
 #include "common/check.h"
-#include "server/tree/tree_heir.h"
+#include "server/tree/tree_inherit.h"
 #include "server/tree/tree_internal.h"
 
 #define ROW_FORMAT        1u
@@ -486,7 +486,7 @@ void node_unlink(struct tree *tree, const struct node *node)
 
     CHECK(node->attr.ino != ROOT_INO);
     if (node_may_have_children(&node->attr)) {
-        way_forget(tree);
+        path_cache_clear(tree);
     }
     row_remove(tree, &key);
     if (node_is_linked(&node->attr)) {
@@ -506,7 +506,7 @@ void node_remove(struct tree *tree, const struct node *node)
     ephemeral_removed(tree, &node->attr);
     reapable_removed(tree, &node->attr);
     quota_remove(tree, node->attr.ino);
-    heir_forget(tree, &node->attr);
+    inherit_forget_vacated(tree, &node->attr);
     quota_charge(tree, node->attr.parent, -1, -(int64_t)node->attr.data_bytes);
     if (node->attr.has_xattrs) {
         key = key_of_xattrs(node->attr.ino);

@@ -22,7 +22,7 @@
  *                                          be64(its birthday, see tree_reap.c)
  *     'S' be64(session)                    a session
  *     'O' nonce                            be64(session) that was opened with the nonce
- *     'W' be64(session) be16(slot)         a kept answer
+ *     'W' be64(session) be16(slot)         a saved answer
  *     'T' be64(session)                    be64: total size of the session's stages
  *     'T' be64(session) be64(stage)        summary of a staged write
  *     'T' be64(session) be64(stage) be32(part)
@@ -33,7 +33,7 @@
  *     'Q' be64(ino)                        quota of a directory
  *     'U', 'V'                             keys of clients (tree_client_key.c)
  *     'B' be64(ino)                        be64(directory) name: the name that an application's node vacated
- *     'B' be64(directory) name             be64(ino) be64(time): the reverse mapping (tree_heir.c)
+ *     'B' be64(directory) name             be64(ino) be64(time): the reverse mapping (tree_inherit.c)
  *     'Z' be64(ino)                        be64(data length) of a removed node whose 'D' rows are still
  *                                          kept (tree_removed.c); not part of the replicated state
  *     'M' 's', 'M' 'm'                     state of the tree, newest members entry
@@ -93,8 +93,8 @@ struct row_key key_of_ephemeral(uint64_t session, uint64_t ino);
 struct row_key key_of_ephemerals(uint64_t session);
 struct row_key key_of_reapable(uint64_t ino);
 struct row_key key_of_quota(uint64_t ino);
-struct row_key key_of_left(uint64_t ino);
-struct row_key key_of_left_name(uint64_t parent, struct node_name name);
+struct row_key key_of_vacated(uint64_t ino);
+struct row_key key_of_vacated_name(uint64_t parent, struct node_name name);
 struct row_key key_of_session(uint64_t session);
 struct row_key key_of_nonce(const uint8_t *nonce);
 struct row_key key_of_answer(uint64_t session, uint64_t sequence);
@@ -123,8 +123,8 @@ void zxid_bases_load(struct tree *tree);
 /* ---- tree_row.c: the kv, with the digest ---- */
 
 bool row_get(struct tree *tree, const struct row_key *key, struct buffer *out);
-bool row_is_near(struct tree *tree, const struct row_key *key);
-bool row_scan_is_near(struct tree *tree, const struct row_key *from, size_t prefix_len);
+bool row_is_cached(struct tree *tree, const struct row_key *key);
+bool row_scan_is_cached(struct tree *tree, const struct row_key *from, size_t prefix_len);
 void row_put(struct tree *tree, const struct row_key *key, const void *value, size_t len);
 void row_remove(struct tree *tree, const struct row_key *key);
 /* Like row_put and row_remove, for rows local to this replica: they do not affect the digest. */
@@ -202,7 +202,7 @@ void data_remove(struct tree *tree, const struct node *node);
 
 /* ---- tree_removed.c ---- */
 
-/* Offers a removed node to the keeper. Returns true if its data rows must stay for readers. */
+/* Offers a removed node to the removal hook. Returns true if its data rows must stay for readers. */
 bool removed_keep(struct tree *tree, const struct node *node);
 /* Drops the data of removed nodes that an earlier run left behind. */
 void removed_drop_all(struct tree *tree);

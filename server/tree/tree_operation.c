@@ -92,31 +92,31 @@ static const struct operation operations[] = {
      rename_is_valid, tree_rename, rename_grows, rename_name},
     {"link", &wire__link_op__descriptor, FEATURE_LINKS, IN_SESSION, CHANGES_BELOW, link_is_valid,
      tree_link, always, link_new_name},
-    {"session_open", &wire__session_open_op__descriptor, FEATURE_BASE, NO_SESSION, REACHES_NOTHING,
-     session_open_is_valid, tree_session_open, never, no_name},
+    {"session_open", &wire__session_open_op__descriptor, FEATURE_BASE, NO_SESSION,
+     ADDRESSES_NOTHING, session_open_is_valid, tree_session_open, never, no_name},
     {"session_attach", &wire__session_attach_op__descriptor, FEATURE_BASE, NO_SESSION,
-     REACHES_NOTHING, session_attach_is_valid, tree_session_attach, never, no_name},
+     ADDRESSES_NOTHING, session_attach_is_valid, tree_session_attach, never, no_name},
     {"session_close", &wire__session_close_op__descriptor, FEATURE_BASE, NO_SESSION,
-     REACHES_NOTHING, always, tree_session_close, never, no_name},
-    {"cancel", &wire__cancel_op__descriptor, FEATURE_BASE, IN_SESSION, REACHES_NOTHING, always,
+     ADDRESSES_NOTHING, always, tree_session_close, never, no_name},
+    {"cancel", &wire__cancel_op__descriptor, FEATURE_BASE, IN_SESSION, ADDRESSES_NOTHING, always,
      tree_answer_cancel, never, no_name},
     {"feature_level", &wire__feature_level_op__descriptor, FEATURE_BASE, NO_SESSION,
-     REACHES_NOTHING, level_is_valid, tree_level_raise, never, no_name},
+     ADDRESSES_NOTHING, level_is_valid, tree_level_raise, never, no_name},
     {"stage", &wire__stage_op__descriptor, FEATURE_FILES, IN_SESSION, CHANGES, stage_is_valid,
      tree_stage, stage_grows, no_name},
     {"xattr", &wire__xattr_op__descriptor, FEATURE_FILES, IN_SESSION, CHANGES, xattr_is_valid,
      tree_xattr_set, xattr_grows, no_name},
-    {"multi", &wire__multi_op__descriptor, FEATURE_FILES, IN_SESSION, REACHES_NOTHING,
+    {"multi", &wire__multi_op__descriptor, FEATURE_FILES, IN_SESSION, ADDRESSES_NOTHING,
      multi_is_valid, tree_multi, never, no_name},
     {"check", &wire__check_op__descriptor, FEATURE_FILES, IN_SESSION, READS, condition_is_valid,
      tree_multi_check, never, no_name},
     {"lock", &wire__lock_op__descriptor, FEATURE_FILES, IN_SESSION, LOCKS, lock_is_valid, tree_lock,
      never, no_name},
-    {"reap", &wire__reap_op__descriptor, FEATURE_ZOOKEEPER, NO_SESSION, REACHES_NOTHING,
+    {"reap", &wire__reap_op__descriptor, FEATURE_ZOOKEEPER, NO_SESSION, ADDRESSES_NOTHING,
      reap_is_valid, tree_reap, never, no_name},
     {"quota", &wire__quota_op__descriptor, FEATURE_ZOOKEEPER, IN_SESSION, CHANGES_BELOW,
      quota_is_valid, tree_quota_set, never, no_name},
-    {"refused", &wire__refused_op__descriptor, FEATURE_ZOOKEEPER, IN_SESSION, REACHES_NOTHING,
+    {"refused", &wire__refused_op__descriptor, FEATURE_ZOOKEEPER, IN_SESSION, ADDRESSES_NOTHING,
      always, refuse, never, no_name},
     {"zxid", &wire__zxid_op__descriptor, FEATURE_ZOOKEEPER, IN_SESSION, MANAGES, zxid_is_valid,
      tree_zxid_raise, never, no_name},
@@ -124,7 +124,7 @@ static const struct operation operations[] = {
      tree_stamp, never, no_name},
     {"key", &wire__key_op__descriptor, FEATURE_KEYS, IN_SESSION, MANAGES, key_is_valid,
      tree_key_change, always, no_name},
-    {"config", &wire__config_op__descriptor, FEATURE_ZOOKEEPER, NO_SESSION, REACHES_NOTHING,
+    {"config", &wire__config_op__descriptor, FEATURE_ZOOKEEPER, NO_SESSION, ADDRESSES_NOTHING,
      config_is_valid, tree_config_set, never, no_name},
 };
 
@@ -157,7 +157,7 @@ enum err operation_do(struct apply *apply, const ProtobufCMessage *message)
 {
     const struct operation *row = operation_row(message);
     enum err err = apply->who.key != 0
-                       ? reach_check_operation(apply->tree, apply->who.key, row->reach, message)
+                       ? scope_check_operation(apply->tree, apply->who.key, row->scope, message)
                        : ERR_OK;
 
     return err == ERR_OK ? row->apply(apply, message) : err;

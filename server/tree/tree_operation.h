@@ -24,9 +24,9 @@ enum operation_session {
     NO_SESSION, /* none of these: sent by the leader, or manages a session */
 };
 
-/* How an operation uses the nodes that it addresses. The client's key must allow that use (tree_reach.c). */
-enum operation_reach {
-    REACHES_NOTHING, /* addresses no node, or its parts are checked one by one */
+/* How an operation uses the nodes that it addresses. The client's key must allow that use (tree_scope.c). */
+enum operation_scope {
+    ADDRESSES_NOTHING, /* addresses no node, or its parts are checked one by one */
     READS,
     LOCKS,
     CHANGES,
@@ -39,7 +39,7 @@ struct operation {
     const ProtobufCMessageDescriptor *message;
     uint32_t level; /* feature level that introduced it; for later fields see tree_level.c */
     enum operation_session session;
-    enum operation_reach reach;
+    enum operation_scope scope;
     operation_check *is_valid; /* all checks that do not need the tree */
     operation_apply *apply;
     operation_check *grows;                                /* true if it uses more space */
@@ -115,13 +115,13 @@ operation_apply tree_session_attach;
 operation_apply tree_session_close;
 operation_apply tree_answer_cancel;
 
-/* ---- tree_client_key.c, tree_reach.c ---- */
+/* ---- tree_client_key.c, tree_scope.c ---- */
 
 operation_check key_is_valid;
 operation_apply tree_key_change;
 /* Checks that the key allows this use of the nodes that `message` addresses. ERR_KEY_REMOVED, ERR_KEY_READ_ONLY,
  * ERR_NOT_ADMIN, ERR_ACCESS, ERR_STALE. */
-enum err reach_check_operation(struct tree *tree, uint64_t key, enum operation_reach what,
+enum err scope_check_operation(struct tree *tree, uint64_t key, enum operation_scope what,
                                const ProtobufCMessage *message);
 
 /* ---- tree_zxid.c, tree_config.c, tree_level.c ---- */

@@ -110,8 +110,8 @@ static bool go_on(struct tree *tree, const Wire__WriteOp *op, const struct sourc
     bool is_done = false;
 
     if (patch->parts_known < stage->part_count) {
-        patch->parts_known = stage_learn(tree, stage, patch->parts, patch->parts_known,
-                                         lengths->append_at, TURN_PART_BYTES);
+        patch->parts_known = stage_scan(tree, stage, patch->parts, patch->parts_known,
+                                        lengths->append_at, TURN_PART_BYTES);
         return false;
     }
     tree->digest = patch->digest;
@@ -131,7 +131,7 @@ static void do_at_once(struct tree *tree, struct node *node, const Wire__WriteOp
     struct data_patch data;
 
     CHECK(parts != NULL);
-    (void)stage_learn(tree, stage, parts, /* known */ 0, lengths->append_at, SIZE_MAX);
+    (void)stage_scan(tree, stage, parts, /* known */ 0, lengths->append_at, SIZE_MAX);
     data_patch_begin(&data, tree, node, lengths->kept, lengths->bytes);
     CHECK(write_windows(&data, parts, op, sources, lengths, SIZE_MAX));
     free(parts);

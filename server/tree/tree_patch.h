@@ -27,7 +27,7 @@ struct sources {
 bool patch_do(struct tree *tree, struct node *node, const Wire__WriteOp *op,
               const struct sources *sources, const struct lengths *lengths);
 /* Finds the stage and lengths of a new file's initial content. ERR_STAGE_LOST, ERR_FILE_TOO_BIG. In tree_file.c. */
-enum err file_judge_first(struct apply *apply, const Wire__WriteOp *op, struct sources *out_sources,
+enum err file_check_first(struct apply *apply, const Wire__WriteOp *op, struct sources *out_sources,
                           struct lengths *out_lengths);
 
 /* True while a write of several turns is in progress. */

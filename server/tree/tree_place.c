@@ -84,19 +84,19 @@ enum err place_step(struct tree *tree, const struct tree_identity *who, struct p
 
 /* ---- by path ---- */
 
-void way_forget(struct tree *tree)
+void path_cache_clear(struct tree *tree)
 {
-    buffer_clear(&tree->way.path);
+    buffer_clear(&tree->path_cache.path);
 }
 
 /* Loads the starting directory: the cached one if the path leads through it, else the root. Only trusted callers use
  * the cache, because it skips permission checks. Returns the number of path bytes consumed. */
-static size_t begin_way(struct tree *tree, const struct tree_address *at,
-                        const struct tree_identity *who, struct place *place)
+static size_t start_from_cache(struct tree *tree, const struct tree_address *at,
+                               const struct tree_identity *who, struct place *place)
 {
-    const struct way *way = &tree->way;
-    const uint8_t *path = way->path.data;
-    size_t len = way->path.len;
+    const struct path_cache *path_cache = &tree->path_cache;
+    const uint8_t *path = path_cache->path.data;
+    size_t len = path_cache->path.len;
 
     if (len == 0 || !who->trusted || at->path_len <= len || at->path[len] != '/' ||
         memcmp(at->path, path, len) != 0) {
@@ -105,24 +105,24 @@ static size_t begin_way(struct tree *tree, const struct tree_address *at,
     }
     const uint8_t *name = (const uint8_t *)memrchr(path, '/', len) + 1;
     place->has_node =
-        node_load_child(tree, way->parent, name, (size_t)(path + len - name), place->node);
+        node_load_child(tree, path_cache->parent, name, (size_t)(path + len - name), place->node);
     CHECK(place->has_node);
-    place->moved = way->moved;
+    place->moved = path_cache->moved;
     return len;
 }
 
 /* Caches the directory of the last name. Its path is the first `len` bytes, and `moved` is its value as in struct
  * place. */
-static void keep_way(struct tree *tree, const struct tree_address *at, size_t len, uint64_t moved,
-                     const struct place *place)
+static void cache_path(struct tree *tree, const struct tree_address *at, size_t len, uint64_t moved,
+                       const struct place *place)
 {
-    struct way *way = &tree->way;
+    struct path_cache *path_cache = &tree->path_cache;
 
-    way_forget(tree);
+    path_cache_clear(tree);
     if (place->has_parent && place->parent->attr.ino != ROOT_INO && !place->is_short) {
-        CHECK(buffer_append(&way->path, at->path, len) == ERR_OK);
-        way->parent = place->parent->attr.parent;
-        way->moved = moved;
+        CHECK(buffer_append(&path_cache->path, at->path, len) == ERR_OK);
+        path_cache->parent = place->parent->attr.parent;
+        path_cache->moved = moved;
     }
 }
 
@@ -138,7 +138,7 @@ static enum err resolve_path(struct tree *tree, const struct tree_address *at,
     if (err != ERR_OK) {
         return err;
     }
-    size_t passed = begin_way(tree, at, who, place);
+    size_t passed = start_from_cache(tree, at, who, place);
     size_t offset = passed;
     while (path_next(path, at->path_len, &offset, &name, &name_len)) {
         if (!place->has_node) {
@@ -154,7 +154,7 @@ static enum err resolve_path(struct tree *tree, const struct tree_address *at,
     }
     size_t dir_len = name != NULL ? (size_t)(name - path) - 1 : 0;
     if (who->trusted && dir_len > passed) {
-        keep_way(tree, at, dir_len, moved, place);
+        cache_path(tree, at, dir_len, moved, place);
     }
     return ERR_OK;
 }
@@ -174,7 +174,7 @@ static enum err resolve_ino(struct tree *tree, const struct tree_address *at,
         return ERR_STALE;
     }
     place->has_node = true;
-    err = access_check_way(tree, at->ino, who);
+    err = access_check_ancestors(tree, at->ino, who);
     if (err != ERR_OK) {
         return err;
     }

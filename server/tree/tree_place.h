@@ -25,14 +25,14 @@ struct place {
 };
 
 /* Caches the directory of the last resolved path: the next path often leads there too, or just below. */
-struct way {
+struct path_cache {
     struct buffer path; /* empty: nothing is known */
     uint64_t parent;    /* ino of its parent */
     uint64_t moved;     /* as in struct place */
 };
 
 /* Invalidates that cache, because a node's path may have changed or vanished. */
-void way_forget(struct tree *tree);
+void path_cache_clear(struct tree *tree);
 
 void place_init(struct place *place);
 void place_done(struct place *place);

@@ -21,7 +21,7 @@
 #define NS_PER_MS 1000000
 /* The age is logged at least this often while a node depends on it. A restart of all replicas loses the unlogged
  * time. */
-#define AGE_TOLD_MS 600000u
+#define AGE_RECORD_MS 600000u
 
 static bool is_reapable(const struct node_attr *attr)
 {
@@ -89,11 +89,11 @@ void reapable_lives(struct tree *tree, const struct node_attr *attr)
 enum due {
     DUE_NOT,
     DUE_BIRTHDAY, /* needs a birthday */
-    DUE_GOES,
+    DUE_REMOVE,
 };
 
 /* `now`: the age in ms from FEATURE_GUARDS on, else the date in ns. */
-static enum due judge(struct tree *tree, const struct node_attr *attr, int64_t now)
+static enum due due_of(struct tree *tree, const struct node_attr *attr, int64_t now)
 {
     uint64_t birthday_ms = 0;
 
@@ -101,18 +101,18 @@ static enum due judge(struct tree *tree, const struct node_attr *attr, int64_t n
         return DUE_NOT;
     }
     if (attr->container) {
-        return attr->children == 0 && attr->creates != 0 ? DUE_GOES : DUE_NOT;
+        return attr->children == 0 && attr->creates != 0 ? DUE_REMOVE : DUE_NOT;
     }
     if (tree->feature_level < FEATURE_GUARDS) {
         /* TTL_MS_MAX is far below 2^63 ns; mtime may be anything, so nothing is added to it. */
         return attr->children == 0 && now - (int64_t)attr->ttl_ms * NS_PER_MS > attr->mtime_ns
-                   ? DUE_GOES
+                   ? DUE_REMOVE
                    : DUE_NOT;
     }
     if (!get_age(tree, key_of_reapable(attr->ino), &birthday_ms)) {
         return DUE_BIRTHDAY;
     }
-    return attr->children == 0 && (uint64_t)now > birthday_ms + attr->ttl_ms ? DUE_GOES : DUE_NOT;
+    return attr->children == 0 && (uint64_t)now > birthday_ms + attr->ttl_ms ? DUE_REMOVE : DUE_NOT;
 }
 
 bool reap_is_valid(const void *message)
@@ -141,12 +141,12 @@ enum err tree_reap(struct apply *apply, const void *message)
         place_init(at);
         at->has_node = node_load(tree, op->inos[i], at->node);
         if (at->has_node) {
-            due = judge(tree, &at->node->attr,
-                        tree->feature_level >= FEATURE_GUARDS ? (int64_t)age_ms : apply->now_ns);
+            due = due_of(tree, &at->node->attr,
+                         tree->feature_level >= FEATURE_GUARDS ? (int64_t)age_ms : apply->now_ns);
         }
         if (due == DUE_BIRTHDAY) {
             put_age(tree, key_of_reapable(op->inos[i]), age_ms);
-        } else if (due == DUE_GOES) {
+        } else if (due == DUE_REMOVE) {
             place_load_parent(tree, at);
             tree_dir_drop(apply, at->node, at->parent);
         }
@@ -179,7 +179,7 @@ uint64_t tree_due(struct tree *tree, uint64_t after, size_t count_max, int64_t n
     struct row_key key = key_of_reapable(after + 1);
     struct look look = {.inos = &tree->list, .count_max = count_max};
     bool is_age_due =
-        tree->feature_level >= FEATURE_GUARDS && (uint64_t)now > tree_age_ms(tree) + AGE_TOLD_MS;
+        tree->feature_level >= FEATURE_GUARDS && (uint64_t)now > tree_age_ms(tree) + AGE_RECORD_MS;
     uint64_t last = 0;
 
     buffer_clear(look.inos);
@@ -187,7 +187,7 @@ uint64_t tree_due(struct tree *tree, uint64_t after, size_t count_max, int64_t n
     for (size_t i = 0; i < look.inos->len; i += 8) {
         last = get_be64(look.inos->data + i);
         CHECK(node_load(tree, last, &tree->walker));
-        if (judge(tree, &tree->walker.attr, now) != DUE_NOT ||
+        if (due_of(tree, &tree->walker.attr, now) != DUE_NOT ||
             (is_age_due && tree->walker.attr.ttl_ms != 0)) {
             each(arg, last);
             is_age_due = false;

@@ -1,28 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Keeps the data of removed nodes that are still being read. Copying large data at removal would take far more than a
- * turn, so its rows stay in place until the keeper drops them.
+ * turn, so its rows stay in place until the removal hook drops them.
  *
- * These rows are not part of the replicated state: each replica has its own keeper. The digest treats them as removed
+ * These rows are not part of the replicated state: each replica has its own removal hook. The digest treats them as removed
  * with their node. No entry reads them, because inos are never reused.
  *
  * Invariants:
  *   1. A removed node whose rows are kept has a 'Z' row, and only such rows are ever dropped. A node that a rollback
  *      restored has no 'Z' row.
- *   2. A new tree drops all kept rows, because its keeper knows of none.
+ *   2. A new tree drops all kept rows, because its removal hook knows of none.
  */
 #include "common/check.h"
 #include "server/tree/tree_internal.h"
 
 bool removed_keep(struct tree *tree, const struct node *node)
 {
-    const struct tree_keeper *keeper = &tree->keeper;
+    const struct tree_removal_hook *removal_hook = &tree->removal_hook;
     struct row_key key = key_of_removed(node->attr.ino);
     bool is_small = node_data_is_inline(node->attr.data_bytes);
     uint8_t bytes[8];
 
-    if (keeper->take == NULL ||
-        !keeper->take(keeper->context, &node->attr, is_small ? node_inline_data(node) : NULL) ||
+    if (removal_hook->take == NULL ||
+        !removal_hook->take(removal_hook->context, &node->attr,
+                            is_small ? node_inline_data(node) : NULL) ||
         is_small) {
         return false;
     }

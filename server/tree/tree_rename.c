@@ -9,7 +9,7 @@
 
 #include "common/check.h"
 #include "common/version.h"
-#include "server/tree/tree_heir.h"
+#include "server/tree/tree_inherit.h"
 #include "server/tree/tree_operation.h"
 
 /* True if `node` is `below` or one of its ancestors. */
@@ -208,13 +208,13 @@ static void move(struct apply *apply, struct place *from, struct place *to,
     bool is_dir = from->node->attr.kind == NODE_DIR;
     bool replaced_dir = to->has_node && to->node->attr.kind == NODE_DIR;
 
-    heir_leave(apply, &from->node->attr, from->node->name);
+    inherit_note_vacated(apply, &from->node->attr, from->node->name);
     if (to->has_node) {
-        heir_take(apply, &from->node->attr, &to->node->attr, tree->gone_acls.data + change->acl_at,
-                  change->acl_len);
+        inherit_from(apply, &from->node->attr, &to->node->attr,
+                     tree->gone_acls.data + change->acl_at, change->acl_len);
         link_drop(apply, to->node);
     } else {
-        heir_come(apply, &from->node->attr, to->parent->attr.ino, to->name);
+        inherit_at_name(apply, &from->node->attr, to->parent->attr.ino, to->name);
     }
     node_unlink(tree, from->node);
     put_at(apply, from->node, &to->parent->attr, to->name);

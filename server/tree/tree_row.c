@@ -54,16 +54,16 @@ bool row_get(struct tree *tree, const struct row_key *key, struct buffer *out)
     return !entry->deleted;
 }
 
-bool row_is_near(struct tree *tree, const struct row_key *key)
+bool row_is_cached(struct tree *tree, const struct row_key *key)
 {
     const struct node_name row = whole(tree, key);
 
-    return tree->kv.is_near(tree->kv.context, row.bytes, row.len, /* prefix_len */ 0);
+    return tree->kv.is_cached(tree->kv.context, row.bytes, row.len, /* prefix_len */ 0);
 }
 
-bool row_scan_is_near(struct tree *tree, const struct row_key *from, size_t prefix_len)
+bool row_scan_is_cached(struct tree *tree, const struct row_key *from, size_t prefix_len)
 {
-    return tree->kv.is_near(tree->kv.context, from->bytes, from->len, prefix_len);
+    return tree->kv.is_cached(tree->kv.context, from->bytes, from->len, prefix_len);
 }
 
 static void put(struct tree *tree, const struct node_name *row, const void *value, size_t len)
@@ -86,7 +86,7 @@ static void remove_row(struct tree *tree, const struct node_name *row)
 }
 
 /* Counts a long row in draft_bytes, replacing its old value. Removals subtract nothing: the count must be equal on all
- * replicas, and the rows that the keeper retains are not. */
+ * replicas, and the rows that the removal hook retains are not. */
 static void count_draft(struct tree *tree, const struct node_name *row, size_t len)
 {
     const struct omap_entry *old = omap_get(tree->draft, row->bytes, row->len);
@@ -108,7 +108,7 @@ void row_put(struct tree *tree, const struct row_key *key, const void *value, si
         count_draft(tree, &row, len);
     }
     if (key->bytes[0] == 'N') {
-        absent_no_more(tree, key);
+        absent_note_created(tree, key);
     }
     put(tree, &row, value, len);
 }
@@ -243,7 +243,7 @@ struct omap *draft_suspend(struct tree *tree)
     struct omap *draft = tree->draft;
 
     tree->draft = NULL;
-    way_forget(tree);
+    path_cache_clear(tree);
     return draft;
 }
 
@@ -251,7 +251,7 @@ void draft_resume(struct tree *tree, struct omap *draft)
 {
     CHECK(tree->draft == NULL);
     tree->draft = draft;
-    way_forget(tree);
+    path_cache_clear(tree);
 }
 
 void draft_end(struct tree *tree, bool is_kept)
@@ -259,7 +259,7 @@ void draft_end(struct tree *tree, bool is_kept)
     if (is_kept) {
         tree->kv.take(tree->kv.context, tree->draft);
     } else {
-        way_forget(tree);
+        path_cache_clear(tree);
     }
     omap_free(tree->draft);
     tree->draft = NULL;

@@ -235,8 +235,8 @@ static void part_patch(const struct tree *tree, struct data_patch *patch, uint64
     data_patch_write(patch, append_at, row + at, tree->part.len - at);
 }
 
-uint32_t stage_learn(struct tree *tree, const struct stage *stage, struct stage_part *parts,
-                     uint32_t known, uint64_t append_at, size_t bytes)
+uint32_t stage_scan(struct tree *tree, const struct stage *stage, struct stage_part *parts,
+                    uint32_t known, uint64_t append_at, size_t bytes)
 {
     size_t loaded = 0;
 

@@ -33,8 +33,8 @@ struct stage_part {
 };
 /* Fills in `parts` from index `known` on, until about `bytes` bytes were read. The appended bytes of the first part go
  * to append_at. Returns the number of parts known now. */
-uint32_t stage_learn(struct tree *tree, const struct stage *stage, struct stage_part *parts,
-                     uint32_t known, uint64_t append_at, size_t bytes);
+uint32_t stage_scan(struct tree *tree, const struct stage *stage, struct stage_part *parts,
+                    uint32_t known, uint64_t append_at, size_t bytes);
 /* Writes the staged bytes that fall into the patch's window. `parts` must be complete. */
 void stage_patch(const struct stage *stage, struct data_patch *patch,
                  const struct stage_part *parts);

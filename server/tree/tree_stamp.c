@@ -46,7 +46,7 @@ enum err tree_stamp(struct apply *apply, const void *message)
     enum err err = apply->who.trusted ? ERR_OK : ERR_PERM;
 
     if (err == ERR_OK && op->whole && apply->who.key != 0) {
-        err = reach_check_operation(apply->tree, apply->who.key, MANAGES, &op->base);
+        err = scope_check_operation(apply->tree, apply->who.key, MANAGES, &op->base);
     }
     err = err == ERR_OK ? place_find(apply->tree, &address, &apply->who, at) : err;
 

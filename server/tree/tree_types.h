@@ -163,7 +163,7 @@ struct tree_grant {
 };
 
 /* A limit of one of ZooKeeper's quotas is exceeded, or would have been. */
-struct tree_over {
+struct tree_quota_excess {
     uint64_t limits; /* ino of the zookeeper_limits; 0: no limit exceeded */
     bool is_hard;    /* the command was refused */
     bool is_bytes;   /* else nodes */
@@ -177,7 +177,7 @@ struct tree_result {
     uint64_t session; /* of the command; open and attach: the session */
     uint64_t epoch;
     uint64_t sequence;
-    bool replayed; /* the command had been applied before: this is its kept answer */
+    bool replayed; /* the command had been applied before: this is its saved answer */
     uint64_t zxid; /* of the entry that did it (replayed: of the first one) */
     bool has_attr;
     uint64_t ino;          /* node made, changed, removed */
@@ -207,7 +207,7 @@ struct tree_result {
     size_t change_count;
     const struct tree_change *changes; /* in order; valid until the next tree_apply */
     const uint8_t *acls;               /* of nodes that are gone; valid until the next tree_apply */
-    struct tree_over over;             /* the last limit that this entry exceeded */
+    struct tree_quota_excess over;     /* the last limit that this entry exceeded */
     bool queued; /* lock: waiting (replayed: still waiting); zxid is its ticket */
     size_t grant_count;
     const struct tree_grant *grants; /* valid until the next tree_apply */

@@ -97,7 +97,7 @@ static bool pop(struct tree *tree, const uint8_t **out, size_t *out_len)
 }
 
 /* Pushes the names from the node `ino` up to, but excluding, `top`. False: the node is not below `top`. */
-static bool push_way(struct tree *tree, uint64_t ino, uint64_t top)
+static bool push_path(struct tree *tree, uint64_t ino, uint64_t top)
 {
     for (uint64_t steps = 0; ino != top; steps++) {
         struct row_key key = key_of_path(ino);
@@ -137,7 +137,7 @@ static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, boo
     }
     buffer_clear(&tree->names);
     push(tree, name.bytes, name.len);
-    CHECK(push_way(tree, dir, ROOT_INO));
+    CHECK(push_path(tree, dir, ROOT_INO));
     while (pop(tree, &next, &len)) {
         if (!node_load_child(tree, at, next, len, node)) {
             return found;
@@ -264,7 +264,7 @@ enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name na
 
     buffer_clear(&tree->names);
     *out_is = root != 0 && dir != root && name.len == stats_name.len &&
-              memcmp(name.bytes, stats_name.bytes, name.len) == 0 && push_way(tree, dir, root);
+              memcmp(name.bytes, stats_name.bytes, name.len) == 0 && push_path(tree, dir, root);
     if (!*out_is) {
         return ERR_OK;
     }
@@ -385,19 +385,19 @@ void zk_quota_charge_data(struct apply *apply, const struct node *node, int64_t 
 /* ---- limits ---- */
 
 /* Checks one count against its limits. As in ZooKeeper, the soft limit applies only if there is no hard one. */
-static enum err judge(struct tree *tree, uint64_t limits_ino, bool is_bytes, int64_t soft,
-                      int64_t hard, int64_t wanted)
+static enum err check_limit(struct tree *tree, uint64_t limits_ino, bool is_bytes, int64_t soft,
+                            int64_t hard, int64_t wanted)
 {
     int64_t max = hard > -1 ? hard : soft;
 
     if (max <= -1 || wanted <= max) {
         return ERR_OK;
     }
-    tree->over = (struct tree_over){.limits = limits_ino,
-                                    .is_hard = hard > -1,
-                                    .is_bytes = is_bytes,
-                                    .max = max,
-                                    .wanted = wanted};
+    tree->over = (struct tree_quota_excess){.limits = limits_ino,
+                                            .is_hard = hard > -1,
+                                            .is_bytes = is_bytes,
+                                            .max = max,
+                                            .wanted = wanted};
     return hard > -1 ? ERR_QUOTA : ERR_OK;
 }
 
@@ -416,12 +416,12 @@ static enum err check_one(struct tree *tree, const struct charge *charge)
         return ERR_OK;
     }
     if (charge->nodes != 0) {
-        err = judge(tree, ino, /* bytes */ false, limits.count, limits.count_hard,
-                    sum(stats.count, charge->nodes));
+        err = check_limit(tree, ino, /* bytes */ false, limits.count, limits.count_hard,
+                          sum(stats.count, charge->nodes));
     }
     if (err == ERR_OK && charge->bytes != 0) {
-        err = judge(tree, ino, /* bytes */ true, limits.bytes, limits.bytes_hard,
-                    sum(stats.bytes, charge->bytes));
+        err = check_limit(tree, ino, /* bytes */ true, limits.bytes, limits.bytes_hard,
+                          sum(stats.bytes, charge->bytes));
     }
     return err;
 }

@@ -37,7 +37,7 @@
 #include "common/limits.h"
 
 struct client;
-struct history_record;
+struct change_record;
 struct replica;
 struct tree_change;
 struct tree_result;
@@ -49,9 +49,9 @@ struct zk *zk_new(const struct zk_options *options);
 void zk_free(struct zk *zk); /* accepts NULL; all clients must be closed */
 
 /* Handles one packet of a client, without its length prefix. On an error the caller closes the connection, as ZooKeeper
- * does. A SetWatches may be split into several packets (server/net/set_watches.h): all but the last have ZK_GOES_ON
+ * does. A SetWatches may be split into several packets (server/net/set_watches.h): all but the last have ZK_CONTINUES
  * added to their type and get no answer. */
-#define ZK_GOES_ON 0x40000000
+#define ZK_CONTINUES 0x40000000
 enum err zk_packet(struct replica *replica, struct client *client, const uint8_t *packet,
                    size_t len);
 /* True if the feature level allows a transaction to be split too. Each packet then holds whole parts. */
@@ -87,10 +87,10 @@ void zk_too_large(struct replica *replica);
 /* Call after an entry is applied, before its changes are reported. */
 void zk_events_begin(struct replica *replica, const struct tree_result *result);
 /* Updates the cached directory names. Call for each change, in order, before any client is notified of it. */
-void zk_names_told(struct replica *replica, const struct tree_change *change);
+void zk_names_apply_change(struct replica *replica, const struct tree_change *change);
 /* Notifies the clients that watch the change in `record`. `record` is NULL if there was no memory for it. */
 void zk_event(struct replica *replica, const struct tree_result *result,
-              const struct history_record *record);
+              const struct change_record *record);
 
 /* Records the size of a command that this replica has applied as leader. */
 void zk_proposed(struct zk *zk, size_t bytes);

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "common/check.h"
-#include "server/tree/tree_near.h"
+#include "server/tree/tree_cached.h"
 #include "server/zk/zk_internal.h"
 
 #define KEEP_BYTES (64u * KIB) /* buffer capacity kept for the next answer */
@@ -24,7 +24,7 @@
 #define QUICK_BYTES_MAX (SEND_QUEUE_BYTES_MAX / 2)
 
 /* Approximate size of the held writes that are proposed in one turn: about 10 ms of work. */
-#define HELD_BYTES_TURN (256u * KIB)
+#define DEFERRED_BYTES_TURN (256u * KIB)
 
 /* True if no later command may be proposed while `call` is pending. */
 static bool is_barrier(const struct zk_call *call)
@@ -36,7 +36,7 @@ static bool is_barrier(const struct zk_call *call)
         return call->type == ZK_CLOSE_SESSION;
     case CALL_SYNCED:
         return false;
-    case CALL_HELD:
+    case CALL_DEFERRED:
     case CALL_SYNCING:
     case CALL_LISTING:
     case CALL_RECONFIG:
@@ -58,8 +58,8 @@ static struct zk_call *call_add(struct replica *replica, struct client *client,
             memcpy(call->body, body, len);
         }
         replica->clients->kept_bytes += sizeof *call + len;
-        call->held_bytes += len;
-        client_hold(client, call->held_bytes);
+        call->pending_bytes += len;
+        client_add_pending(client, call->pending_bytes);
         zk->quick_bytes += call->quick_bytes;
         zk->names_bytes += call->names_bytes;
         TAILQ_INSERT_TAIL(&zk->calls, call, link);
@@ -85,7 +85,7 @@ static void call_free(struct replica *replica, struct zk_client *zk, struct zk_c
 static void call_answered(struct replica *replica, struct client *client, struct zk_call *call)
 {
     zk_count_answer(replica, client, call->xid, call->type, call->came_ms);
-    client_release(replica, client, call->held_bytes);
+    client_remove_pending(replica, client, call->pending_bytes);
     call_free(replica, zk_of(client), call);
 }
 
@@ -120,41 +120,42 @@ static bool read_now(struct replica *replica, struct client *client, const struc
 }
 
 /* True if the requested node can be read without waiting for the disk, which would block all clients. */
-static bool is_near(struct replica *replica, int32_t type, const uint8_t *body, size_t len)
+static bool is_cached(struct replica *replica, int32_t type, const uint8_t *body, size_t len)
 {
-    const struct tree_rest rest = {.bytes = type == ZK_GET_DATA ? DATA_CHUNK_BYTES : 0,
-                                   .has_more = type == ZK_GET_ACL,
-                                   .has_page = type == ZK_GET_CHILDREN || type == ZK_GET_CHILDREN2};
+    const struct tree_extra_rows rest = {.bytes = type == ZK_GET_DATA ? DATA_CHUNK_BYTES : 0,
+                                         .has_more = type == ZK_GET_ACL,
+                                         .has_page =
+                                             type == ZK_GET_CHILDREN || type == ZK_GET_CHILDREN2};
     struct jute_in in = jute_in(body, len);
     struct buffer memory = {0};
     struct jute_bytes path;
     struct tree_address at = {0};
-    bool is_near = true;
+    bool is_cached = true;
 
     if (type == ZK_GET_DATA || type == ZK_EXISTS || type == ZK_GET_ACL || type == ZK_GET_CHILDREN ||
         type == ZK_GET_CHILDREN2) {
-        path = zk_path_meant(jute_bytes(&in), &memory);
+        path = zk_path_unescaped(jute_bytes(&in), &memory);
         at.path = path.data;
         at.path_len = path.len;
-        is_near = in.bad || tree_is_near(replica->tree, &at, &rest);
+        is_cached = in.bad || tree_is_cached(replica->tree, &at, &rest);
         buffer_done(&memory);
     }
-    return is_near;
+    return is_cached;
 }
 
-/* Like is_near, but checks only the first stalled clients: the store fetches at most ROWS_FETCHED_MAX rows at a
+/* Like is_cached, but checks only the first stalled clients: the store fetches at most ROWS_FETCHED_MAX rows at a
  * time. */
-static bool is_near_now(struct replica *replica, int32_t type, const uint8_t *body, size_t len)
+static bool is_cached_now(struct replica *replica, int32_t type, const uint8_t *body, size_t len)
 {
     struct zk *zk = replica->zk;
 
-    if (zk->is_looking_again && zk->far_count >= ROWS_FETCHED_MAX) {
+    if (zk->is_looking_again && zk->cold_count >= ROWS_FETCHED_MAX) {
         return false;
     }
-    if (is_near(replica, type, body, len)) {
+    if (is_cached(replica, type, body, len)) {
         return true;
     }
-    zk->far_count++;
+    zk->cold_count++;
     return false;
 }
 
@@ -166,7 +167,7 @@ static bool has_room(struct replica *replica, struct client *client, int32_t typ
     const struct replica_env *env = &replica->env;
 
     return env->client_has_room(env->context, client->conn, /* for_large */ false) &&
-           is_near_now(replica, type, body, len) &&
+           is_cached_now(replica, type, body, len) &&
            (env->client_has_room(env->context, client->conn, /* for_large */ true) ||
             !zk_is_large_read(replica, type, body, len));
 }
@@ -188,10 +189,10 @@ static void unstall(struct zk *all, struct zk_client *zk)
 }
 
 /* Decides whether a queued read is quick, that is, whether later commands may be proposed before it runs. */
-static void judge_read(struct replica *replica, struct client *client, struct zk_call *header,
+static void check_read(struct replica *replica, struct client *client, struct zk_call *header,
                        const uint8_t *body, size_t len)
 {
-    size_t bytes = is_near(replica, header->type, body, len)
+    size_t bytes = is_cached(replica, header->type, body, len)
                        ? zk_answer_bytes(replica, client, header->type, body, len)
                        : SIZE_MAX;
 
@@ -341,7 +342,7 @@ static bool is_barrier_still(struct replica *replica, struct client *client, str
         call != TAILQ_FIRST(&zk->calls) &&
         env->client_has_room(env->context, client->conn, /* for_large */ false)) {
         CHECK_OP(call->quick_bytes, ==, 0u);
-        judge_read(replica, client, call, call->body, call->len);
+        check_read(replica, client, call, call->body, call->len);
         zk->quick_bytes += call->quick_bytes;
     }
     return is_barrier(call);
@@ -352,13 +353,13 @@ static enum err propose_parts(struct replica *replica, struct client *client, st
 {
     enum err err = zk_write_part(replica, client, call->body, call->len);
 
-    client_release(replica, client, call->held_bytes);
+    client_remove_pending(replica, client, call->pending_bytes);
     call_free(replica, zk_of(client), call);
     return err;
 }
 
 /* Proposes held writes up to the next barrier, or as many as fit into one turn. */
-static void propose_held(struct replica *replica, struct client *client)
+static void propose_deferred(struct replica *replica, struct client *client)
 {
     struct zk_client *zk = zk_of(client);
     struct zk_call *call = zk->barrier;
@@ -366,11 +367,11 @@ static void propose_held(struct replica *replica, struct client *client)
     size_t bytes = 0;
     enum err err = ERR_OK;
 
-    for (; call != NULL && bytes < HELD_BYTES_TURN && err == ERR_OK &&
-           (call->state == CALL_HELD || !is_barrier_still(replica, client, call));
+    for (; call != NULL && bytes < DEFERRED_BYTES_TURN && err == ERR_OK &&
+           (call->state == CALL_DEFERRED || !is_barrier_still(replica, client, call));
          call = next) {
         next = TAILQ_NEXT(call, link);
-        if (call->state == CALL_HELD) {
+        if (call->state == CALL_DEFERRED) {
             bytes += call->len;
             err = call->goes_on ? propose_parts(replica, client, call)
                                 : propose(replica, client, call, call->body, call->len);
@@ -379,9 +380,9 @@ static void propose_held(struct replica *replica, struct client *client)
     zk->barrier = call;
     if (err != ERR_OK) {
         zk_client_end(replica, client, "no memory");
-    } else if (call != NULL && bytes >= HELD_BYTES_TURN) {
+    } else if (call != NULL && bytes >= DEFERRED_BYTES_TURN) {
         stall(replica->zk, zk);
-        replica->zk->has_held = true;
+        replica->zk->has_deferred = true;
     }
 }
 
@@ -399,7 +400,7 @@ static void run_calls(struct replica *replica, struct client *client)
         call = TAILQ_FIRST(&zk->calls);
     }
     if (!zk->is_leaving && client->session != 0) {
-        propose_held(replica, client);
+        propose_deferred(replica, client);
     }
 }
 
@@ -457,7 +458,7 @@ static enum err take_parts(struct replica *replica, struct client *client, struc
     if (zk->barrier == NULL) {
         return zk_write_part(replica, client, body, len);
     }
-    header->state = CALL_HELD;
+    header->state = CALL_DEFERRED;
     return call_add(replica, client, header, body, len) != NULL ? ERR_OK : ERR_MEMORY;
 }
 
@@ -474,9 +475,9 @@ static enum err take_write(struct replica *replica, struct client *client, struc
         TAILQ_EMPTY(&zk->calls) || bytes > zk->written_bytes ? bytes : zk->written_bytes;
     /* Count the long data of a held write to throttle the client: the tree can stage little more than one request of
      * that size (STAGED_BYTES_MAX). */
-    header->held_bytes = is_held ? zk->pieces.bytes : 0;
+    header->pending_bytes = is_held ? zk->pieces.bytes : 0;
     zk_pieces_name(zk, header);
-    header->state = is_held ? CALL_HELD : CALL_PROPOSED;
+    header->state = is_held ? CALL_DEFERRED : CALL_PROPOSED;
     header->names_bytes = zk_write_names_bytes(header->type, body, len) + zk->pieces.names_bytes;
     zk->pieces.names_bytes = 0;
     call = call_add(replica, client, header, body,
@@ -518,7 +519,7 @@ enum err zk_take_ordered(struct replica *replica, struct client *client, struct 
     }
     header->state = may_change && header->type == ZK_SYNC ? CALL_SYNCING : CALL_WAITS;
     if (is_read) {
-        judge_read(replica, client, header, body, len);
+        check_read(replica, client, header, body, len);
     }
     call = call_add(replica, client, header, body, len);
     if (call == NULL) {
@@ -549,8 +550,8 @@ void zk_stalled_turn(struct replica *replica)
     struct zk_client *zk = TAILQ_FIRST(&all->stalled);
     const struct zk_client *last = TAILQ_LAST(&all->stalled, zk_stalled);
 
-    all->has_held = false;
-    all->far_count = 0;
+    all->has_deferred = false;
+    all->cold_count = 0;
     all->is_looking_again = true;
     while (zk != NULL) { /* Clients that stall again are queued after `last`. */
         struct zk_client *next = zk != last ? TAILQ_NEXT(zk, in_stalled) : NULL;

@@ -42,7 +42,7 @@ struct zk *zk_new(const struct zk_options *options)
     TAILQ_INIT(&zk->stalled);
     LIST_INIT(&zk->reconfigs);
     TAILQ_INIT(&zk->listings);
-    zk_rolls_init(&zk->rolls);
+    zk_dir_cache_init(&zk->dir_cache);
     TAILQ_INIT(&zk->reports);
     if (zk->options.packet_bytes_max == 0) {
         zk->options.packet_bytes_max = ZK_PACKET_BYTES_MAX;
@@ -73,7 +73,7 @@ void zk_free(struct zk *zk)
             forget_gone(zk, SIZE_MAX);
         }
         zk_watches_free(zk->watches);
-        zk_rolls_done(&zk->rolls);
+        zk_dir_cache_done(&zk->dir_cache);
         buffer_done(&zk->out);
         buffer_done(&zk->answer);
         free(zk);
@@ -356,7 +356,7 @@ static enum err take_connect(struct replica *replica, struct client *client, con
         return ERR_OK;
     }
     return session_begin(replica, client,
-                         &(struct session_wish){
+                         &(struct session_request){
                              .session = session,
                              .password = wire_bytes(password.data, password.len),
                              .timeout_ms = zk_of(client)->timeout_ms,
@@ -412,10 +412,10 @@ static enum err take_request(struct replica *replica, struct client *client, con
 
     header.xid = jute_int(&in);
     header.type = jute_int(&in);
-    header.goes_on = header.type == (ZK_SET_WATCHES | ZK_GOES_ON) ||
-                     header.type == (ZK_SET_WATCHES2 | ZK_GOES_ON) ||
-                     header.type == (ZK_MULTI | ZK_GOES_ON);
-    header.type &= header.goes_on ? ~ZK_GOES_ON : -1;
+    header.goes_on = header.type == (ZK_SET_WATCHES | ZK_CONTINUES) ||
+                     header.type == (ZK_SET_WATCHES2 | ZK_CONTINUES) ||
+                     header.type == (ZK_MULTI | ZK_CONTINUES);
+    header.type &= header.goes_on ? ~ZK_CONTINUES : -1;
     if (in.bad) {
         return ERR_MALFORMED;
     }
@@ -520,7 +520,7 @@ const struct client_protocol zk_protocol = {
     .needs_session = true, /* all packets after the first belong to the session */
     .opened = opened,
     .applied = zk_applied_call,
-    .members_told = zk_reconfig_told,
+    .members_told = zk_reconfig_answered,
     .closed = closed,
 };
 
@@ -583,6 +583,6 @@ bool zk_turn(struct replica *replica)
     zk_reconfigs_turn(replica);
     forget_gone(replica->zk, WATCHES_PAGE);
     is_reporting = zk_reports_turn(replica);
-    return zk_listings_turn(replica) || is_reporting || replica->zk->has_held ||
+    return zk_listings_turn(replica) || is_reporting || replica->zk->has_deferred ||
            !LIST_EMPTY(&replica->zk->gone);
 }

@@ -16,22 +16,22 @@
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/command.h"
-#include "server/clients/history.h"
-#include "server/clients/member_asks.h"
+#include "server/clients/member_requests.h"
+#include "server/clients/recent_changes.h"
 #include "server/clients/session.h"
 #include "server/clients/session_open.h"
 #include "server/clients/wait.h"
 #include "server/ensemble/members.h"
 #include "server/zk/zk.h"
-#include "server/zk/zk_below.h"
 #include "server/zk/zk_count.h"
+#include "server/zk/zk_descendants.h"
+#include "server/zk/zk_dir_cache.h"
 #include "server/zk/zk_name.h"
 #include "server/zk/zk_names.h"
 #include "server/zk/zk_numbers.h"
 #include "server/zk/zk_owned.h"
 #include "server/zk/zk_pieces.h"
 #include "server/zk/zk_report.h"
-#include "server/zk/zk_roll.h"
 #include "server/zk/zk_watch.h"
 #include "server/zk/zk_write.h"
 
@@ -43,7 +43,7 @@
 
 enum zk_call_state {
     CALL_WAITS,    /* waits for earlier calls */
-    CALL_HELD,     /* a write, delayed so that earlier calls do not see it */
+    CALL_DEFERRED, /* a write, delayed so that earlier calls do not see it */
     CALL_PROPOSED, /* its command is proposed */
     CALL_SYNCING,  /* waits for a read barrier */
     CALL_SYNCED,   /* has passed the barrier; waits for earlier calls */
@@ -58,13 +58,13 @@ struct zk_call {
     int32_t xid;
     int32_t type;
     enum zk_call_state state;
-    bool goes_on;  /* continues in the next call, which answers both (ZK_GOES_ON) */
+    bool goes_on;  /* continues in the next call, which answers both (ZK_CONTINUES) */
     bool is_quick; /* a read that runs as soon as it is first, even if the send queue is full */
-    size_t quick_bytes; /* estimated answer size; 0 unless is_quick */
-    size_t names_bytes; /* size in a listing of the names that it creates */
-    uint32_t data_from; /* its long data has the numbers above this */
-    uint32_t data_to;   /* and up to this */
-    size_t held_bytes;  /* for client_hold: the body and long data that waits with it */
+    size_t quick_bytes;   /* estimated answer size; 0 unless is_quick */
+    size_t names_bytes;   /* size in a listing of the names that it creates */
+    uint32_t data_from;   /* its long data has the numbers above this */
+    uint32_t data_to;     /* and up to this */
+    size_t pending_bytes; /* for client_add_pending: the body and long data that waits with it */
     uint64_t came_ms;
     uint64_t begin_us;   /* for a read: from replica_read_begins */
     uint64_t number;     /* sequence number of the command in the epoch */
@@ -128,14 +128,14 @@ struct zk {
     size_t client_count;
     LIST_HEAD(, zk_client) gone;               /* closed clients that still have watches */
     TAILQ_HEAD(zk_stalled, zk_client) stalled; /* longest waiting first */
-    size_t far_count;                  /* stalled clients found waiting for the disk in this turn */
+    size_t cold_count;                 /* stalled clients found waiting for the disk in this turn */
     bool is_looking_again;             /* zk_stalled_turn is running */
-    bool has_held;                     /* a stalled client has writes ready to propose */
+    bool has_deferred;                 /* a stalled client has writes ready to propose */
     TAILQ_HEAD(, zk_report) reports;   /* least recently served first */
     TAILQ_HEAD(, zk_listing) listings; /* least recently served first */
     struct zk_listing *gathered;       /* the listing whose answer is being built, or NULL */
     size_t leaving_bytes;              /* size of the built answers that are being sent */
-    struct zk_rolls rolls;
+    struct zk_dir_cache dir_cache;
     LIST_HEAD(, zk_reconfig) reconfigs;
     struct buffer answer;    /* answer to the current read */
     uint64_t leaderless_ms;  /* start of the wait for a leader; 0: there is one */
@@ -176,8 +176,8 @@ uint64_t zk_applied(const struct replica *replica);
 int32_t zk_code_of(enum err err);
 void zk_put_stat(const struct tree *tree, struct jute_out *out, const struct node_attr *attr);
 struct tree_identity zk_identity(const struct zk_client *zk);
-/* Logs on the leader that an entry exceeded a quota, at most once a second (zk_over.c). */
-void zk_log_over(struct replica *replica, const struct tree_result *result);
+/* Logs on the leader that an entry exceeded a quota, at most once a second (zk_quota_log.c). */
+void zk_log_quota_excess(struct replica *replica, const struct tree_result *result);
 /* Logs the refusal of the current request if a file mode caused it (zk_refused.c). */
 void zk_log_refusal(struct replica *replica, const struct client *client);
 
@@ -265,7 +265,8 @@ enum err zk_reconfig_check(struct replica *replica);
 enum err zk_reconfig_begin(struct replica *replica, struct client *client, struct zk_call *call);
 void zk_reconfig_drop(struct zk_client *client);
 /* Callback of client_protocol: the leader has started or refused the change. */
-void zk_reconfig_told(struct replica *replica, struct client *client, uint64_t call, enum err err);
+void zk_reconfig_answered(struct replica *replica, struct client *client, uint64_t call,
+                          enum err err);
 /* Call once a turn. */
 void zk_reconfigs_turn(struct replica *replica);
 

@@ -8,7 +8,7 @@
  * length, so the names are counted first. The answer shows the state at the end of the count. At that moment the header
  * is sent and the watch is set. The names of that state follow in pages, as fast as the client reads them (zk_names.c).
  *
- * Usually the names of such a directory are cached, or are loaded now (zk_roll.c), and need no count. The answer then
+ * Usually the names of such a directory are cached, or are loaded now (zk_dir_cache.c), and need no count. The answer then
  * shows the state when the header is sent, regardless of later changes.
  *
  * A multiRead answer is "gathered" (built whole in memory), because its length is not known earlier. Each part shows
@@ -46,19 +46,19 @@ struct zk_listing {
     struct zk_names names;        /* names read from the tree */
     struct zk_packed_view packed; /* names from the cache, if is_packed */
     bool is_packed;
-    uint64_t awaited;     /* directory whose names are being cached; 0: none */
-    bool counts;          /* the names cannot be cached and are counted */
-    bool is_leaving;      /* sending the answer has begun */
-    size_t unsent;        /* bytes left up to the end of the names */
-    size_t leaving_bytes; /* size of a gathered answer that is being sent */
-    struct buffer held;   /* sent after the names: the Stat and held packets */
+    uint64_t awaited;      /* directory whose names are being cached; 0: none */
+    bool counts;           /* the names cannot be cached and are counted */
+    bool is_leaving;       /* sending the answer has begun */
+    size_t unsent;         /* bytes left up to the end of the names */
+    size_t leaving_bytes;  /* size of a gathered answer that is being sent */
+    struct buffer trailer; /* sent after the names: the Stat and held packets */
 
-    size_t part_at;        /* multiRead: offset in `body` of the current or next part */
-    size_t data_part_at;   /* multiRead: offset in `packet` of a part with long data */
-    struct zk_below below; /* of a getAllChildrenNumber */
-    struct zk_owned owned; /* of a getEphemerals */
-    struct node_attr node; /* the node being read, as it was when the read began */
-    unsigned begun;        /* attempts to read its data; 0: no data is being read */
+    size_t part_at;              /* multiRead: offset in `body` of the current or next part */
+    size_t data_part_at;         /* multiRead: offset in `packet` of a part with long data */
+    struct zk_descendants below; /* of a getAllChildrenNumber */
+    struct zk_owned owned;       /* of a getEphemerals */
+    struct node_attr node;       /* the node being read, as it was when the read began */
+    unsigned begun;              /* attempts to read its data; 0: no data is being read */
 };
 
 /* True if the whole answer is built in memory before it is sent. */
@@ -108,7 +108,7 @@ static enum err begin_answer(struct replica *replica, struct zk_listing *listing
 {
     struct jute_out out =
         zk_header_begin(&listing->packet, listing->call->xid, zk_applied(replica), ZK_OK);
-    struct jute_out behind = {.buffer = &listing->held};
+    struct jute_out behind = {.buffer = &listing->trailer};
 
     jute_put_int(&out, (int32_t)dir->children);
     if (stat_bytes(listing) != 0) {
@@ -117,7 +117,7 @@ static enum err begin_answer(struct replica *replica, struct zk_listing *listing
     if (out.err != ERR_OK || behind.err != ERR_OK) {
         return ERR_MEMORY;
     }
-    listing->held.max = SEND_QUEUE_BYTES_MAX;
+    listing->trailer.max = SEND_QUEUE_BYTES_MAX;
     return watched == NULL ? ERR_OK
                            : zk_watch_add(replica->zk->watches, &zk_of(listing->client)->watcher,
                                           watched->data, watched->len, WATCH_CHILD);
@@ -155,21 +155,21 @@ static enum err count_names(struct replica *replica, struct zk_listing *listing,
 static enum err find_names(struct replica *replica, struct zk_listing *listing,
                            const struct node_attr *dir, size_t *out_bytes, bool *out_is_now)
 {
-    const struct zk_roll *roll = NULL;
+    const struct zk_cached_dir *cached = NULL;
     enum err err = ERR_OK;
 
     if (!listing->counts) {
-        /* Do not load twice: an awaited roll that has vanished was too large or ran out of memory. */
-        roll = zk_roll_find(replica, dir, /* may_begin */ listing->awaited != dir->ino);
-        listing->counts = roll == NULL;
+        /* Do not load twice: an awaited list that has vanished was too large or ran out of memory. */
+        cached = zk_dir_cache_find(replica, dir, /* may_begin */ listing->awaited != dir->ino);
+        listing->counts = cached == NULL;
         listing->awaited = dir->ino;
     }
     if (listing->counts) {
         err = count_names(replica, listing, dir, out_is_now);
         *out_bytes = listing->names.bytes;
-    } else if (zk_roll_is_whole(roll)) {
-        err = zk_packed_look(&roll->packed, &listing->packed);
-        *out_bytes = roll->packed.bytes;
+    } else if (zk_cached_dir_is_complete(cached)) {
+        err = zk_packed_view_open(&cached->packed, &listing->packed);
+        *out_bytes = cached->packed.bytes;
         listing->is_packed = true;
         *out_is_now = true;
     }
@@ -180,7 +180,7 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
 static enum err find_moment(struct replica *replica, struct zk_listing *listing)
 {
     struct jute_in in = jute_in(listing->body, listing->len);
-    struct jute_bytes path = zk_path_meant(jute_bytes(&in), &listing->path);
+    struct jute_bytes path = zk_path_unescaped(jute_bytes(&in), &listing->path);
     bool watches = jute_bool(&in);
     struct node_attr dir;
     size_t names_bytes = 0;
@@ -234,7 +234,7 @@ bool zk_list_hold(struct zk_client *client, const struct buffer *packet)
         return false;
     }
     if (listing->err == ERR_OK) {
-        listing->err = buffer_append(&listing->held, packet->data, packet->len);
+        listing->err = buffer_append(&listing->trailer, packet->data, packet->len);
     }
     return true;
 }
@@ -251,7 +251,7 @@ static void begin_leaving(struct replica *replica, struct zk_listing *listing)
     put_be32(packet->data, (uint32_t)(packet->len - 4));
     put_be64(packet->data + ZK_HEADER_ZXID_AT, zk_applied(replica));
     zk_count_sent(replica, listing->client, packet->len);
-    listing->held.max = SEND_QUEUE_BYTES_MAX;
+    listing->trailer.max = SEND_QUEUE_BYTES_MAX;
     listing->unsent = packet->len;
     listing->is_leaving = true;
     listing->leaving_bytes = packet->len;
@@ -482,7 +482,7 @@ static enum err read_parts(struct replica *replica, struct zk_listing *listing, 
             *out_end = true;
             return out.err;
         }
-        path = zk_path_meant(path, &listing->path);
+        path = zk_path_unescaped(path, &listing->path);
         err = type == ZK_GET_DATA ? put_data_part(replica, listing, &path, &is_whole)
                                   : put_names_part(replica, listing, &path, &is_whole);
         listing->part_at = is_whole ? listing->len - in.left : listing->part_at;
@@ -528,10 +528,10 @@ static enum err count_below(struct replica *replica, struct zk_listing *listing,
     enum err err = ERR_OK;
 
     if (!listing->has_begun) {
-        err =
-            zk_below_begin(replica, listing->client, listing->body, listing->len, &listing->below);
+        err = zk_descendants_begin(replica, listing->client, listing->body, listing->len,
+                                   &listing->below);
     }
-    err = err == ERR_OK ? zk_below_go_on(replica->tree, &listing->below, out_end) : err;
+    err = err == ERR_OK ? zk_descendants_go_on(replica->tree, &listing->below, out_end) : err;
     if (err == ERR_OK && *out_end) {
         jute_put_int(&out, (int32_t)listing->below.total);
         err = out.err;
@@ -546,7 +546,7 @@ static enum err count_below(struct replica *replica, struct zk_listing *listing,
 static enum err list_data(struct replica *replica, struct zk_listing *listing)
 {
     struct jute_in in = jute_in(listing->body, listing->len);
-    struct jute_bytes path = zk_path_meant(jute_bytes(&in), &listing->path);
+    struct jute_bytes path = zk_path_unescaped(jute_bytes(&in), &listing->path);
     bool watches = jute_bool(&in);
     bool is_end = false;
     enum err err = ERR_OK;
@@ -593,27 +593,27 @@ static void free_listing(struct zk *zk, struct zk_listing *listing)
     zk->gathered = zk->gathered == listing ? NULL : zk->gathered;
     zk->leaving_bytes -= listing->leaving_bytes;
     zk_packed_view_done(&listing->packed);
-    zk_below_done(&listing->below);
+    zk_descendants_done(&listing->below);
     buffer_done(&listing->path);
     buffer_done(&listing->packet);
-    buffer_done(&listing->held);
+    buffer_done(&listing->trailer);
     free(listing);
 }
 
 /* After the names, sends the end of the answer and then each held packet separately. ZooKeeper's C client overlooks a
  * second packet in the same TLS record (net/stream_write.c). */
-static void send_held(struct replica *replica, struct zk_listing *listing)
+static void send_trailer(struct replica *replica, struct zk_listing *listing)
 {
-    const struct buffer *held = &listing->held;
+    const struct buffer *trailer = &listing->trailer;
     size_t len = stat_bytes(listing);
 
     CHECK_OP(listing->unsent, ==, 0u);
-    for (size_t at = 0; at < held->len; at += len) {
+    for (size_t at = 0; at < trailer->len; at += len) {
         if (at > 0 || len == 0) {
-            len = 4 + get_be32(held->data + at);
+            len = 4 + get_be32(trailer->data + at);
         }
-        replica->env.client_send_bytes(replica->env.context, listing->client->conn, held->data + at,
-                                       len);
+        replica->env.client_send_bytes(replica->env.context, listing->client->conn,
+                                       trailer->data + at, len);
     }
 }
 
@@ -638,7 +638,7 @@ static void end(struct replica *replica, struct zk_listing *listing, enum err er
     struct client *client = listing->client;
 
     if (err == ERR_OK && listing->is_leaving) {
-        send_held(replica, listing);
+        send_trailer(replica, listing);
     } else {
         answer(replica, listing, err);
     }
@@ -693,7 +693,7 @@ static bool may_go_on(struct replica *replica, const struct zk_listing *listing)
         return true;
     }
     if (listing->awaited != 0 && !listing->is_leaving && !listing->counts &&
-        zk_roll_is_awaited(&zk->rolls, listing->awaited)) {
+        zk_dir_cache_is_loading(&zk->dir_cache, listing->awaited)) {
         return false;
     }
     return !(is_to_gather(listing) && is_full) &&
@@ -744,7 +744,7 @@ static enum err go_on(struct replica *replica, struct zk_listing *listing, bool 
 
 bool zk_listings_turn(struct replica *replica)
 {
-    bool is_reading = zk_rolls_turn(replica);
+    bool is_reading = zk_dir_cache_turn(replica);
     struct zk_listing *listing = pick(replica);
     bool is_end = false;
     enum err err = ERR_OK;

@@ -194,7 +194,7 @@ uint64_t zk_name_cookie(const uint8_t *name, size_t len)
                            : (struct node_name){.len = len, .bytes = name});
 }
 
-struct jute_bytes zk_path_meant(struct jute_bytes path, struct buffer *memory)
+struct jute_bytes zk_path_unescaped(struct jute_bytes path, struct buffer *memory)
 {
     enum err err = ERR_OK;
 

@@ -30,6 +30,6 @@ uint64_t zk_name_cookie(const uint8_t *name, size_t len);
 
 /* Unescapes a client's path. Returns `path` itself or bytes in `memory`, whose content it replaces. If memory runs out
  * it returns `path`, which names no node. */
-struct jute_bytes zk_path_meant(struct jute_bytes path, struct buffer *memory);
+struct jute_bytes zk_path_unescaped(struct jute_bytes path, struct buffer *memory);
 
 #endif

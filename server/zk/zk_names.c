@@ -88,7 +88,7 @@ enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, 
 
 /* ---- concurrent changes ---- */
 
-static void name_came(struct zk_names *names, struct node_name name)
+static void name_added(struct zk_names *names, struct node_name name)
 {
     if (!names->is_taking && tree_cookie(name) <= names->cookie) {
         names->count++;
@@ -96,7 +96,8 @@ static void name_came(struct zk_names *names, struct node_name name)
     }
 }
 
-static void name_went(struct zk_names *names, struct node_name name, uint64_t ino, uint64_t moved)
+static void name_removed(struct zk_names *names, struct node_name name, uint64_t ino,
+                         uint64_t moved)
 {
     bool is_behind = tree_cookie(name) <= names->cookie;
 
@@ -149,9 +150,9 @@ void zk_names_changed(struct zk_names *names, const struct tree_change *change)
 
     for (size_t i = 0; i < count; i++) {
         if (steps[i].dir == names->ino && steps[i].came) {
-            name_came(names, steps[i].name);
+            name_added(names, steps[i].name);
         } else if (steps[i].dir == names->ino) {
-            name_went(names, steps[i].name, steps[i].ino, steps[i].moved);
+            name_removed(names, steps[i].name, steps[i].ino, steps[i].moved);
         }
     }
 }

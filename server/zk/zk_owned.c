@@ -55,7 +55,7 @@ enum err zk_owned_read(struct replica *replica, const struct client *client, con
     struct page page = {.tree = replica->tree,
                         .owned = owned,
                         .out = out,
-                        .prefix = zk_path_meant(jute_bytes(&in), &memory),
+                        .prefix = zk_path_unescaped(jute_bytes(&in), &memory),
                         .left = ZK_OWNED_PAGE};
 
     if (in.bad) {

@@ -321,7 +321,7 @@ static struct part *seen_at(const struct zk_packed_view *view, size_t at)
     return ((struct part **)(void *)view->parts.data)[at];
 }
 
-enum err zk_packed_look(const struct zk_packed *packed, struct zk_packed_view *out)
+enum err zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_view *out)
 {
     *out = (struct zk_packed_view){.memory = packed->memory};
     for (size_t i = 0; i < count_of(packed); i++) {

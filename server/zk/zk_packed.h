@@ -36,7 +36,7 @@ enum err zk_packed_remove(struct zk_packed *packed, uint64_t cookie, const uint8
                           size_t len);
 
 /* Takes a snapshot, which later changes do not affect. ERR_MEMORY. */
-enum err zk_packed_look(const struct zk_packed *packed, struct zk_packed_view *out);
+enum err zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_view *out);
 /* Returns the next chunk of names, valid until the next call; NULL at the end. */
 const struct buffer *zk_packed_next(struct zk_packed_view *view);
 /* Accepts a zeroed struct. */

@@ -20,14 +20,14 @@
 #define PARTS_STAGE ((uint64_t)1 << 32) /* plus the sequence number of a command */
 
 static enum err propose_stage(struct replica *replica, struct client *client, Wire__StageOp *stage,
-                              bool is_judged)
+                              bool is_checked)
 {
     Wire__Op op = WIRE__OP__INIT;
 
     op.body_case = WIRE__OP__BODY_STAGE;
     op.stage = stage;
     client->sequence++;
-    return zk_propose(replica, client, &op, is_judged);
+    return zk_propose(replica, client, &op, is_checked);
 }
 
 enum err zk_piece(struct replica *replica, struct client *client, const struct zk_piece *piece)
@@ -49,7 +49,7 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
     stage.stage = piece->data;
     stage.part = piece->number;
     stage.append = wire_bytes(piece->bytes, piece->len);
-    return propose_stage(replica, client, &stage, /* is_judged */ false);
+    return propose_stage(replica, client, &stage, /* is_checked */ false);
 }
 
 void zk_pieces_name(struct zk_client *zk, struct zk_call *call)
@@ -67,7 +67,7 @@ void zk_pieces_drop(struct replica *replica, struct client *client, const struct
         Wire__StageOp stage = WIRE__STAGE_OP__INIT;
         stage.stage = data;
         stage.drop = true;
-        if (propose_stage(replica, client, &stage, /* is_judged */ false) != ERR_OK) {
+        if (propose_stage(replica, client, &stage, /* is_checked */ false) != ERR_OK) {
             zk_client_end(replica, client, "no memory");
             return;
         }
@@ -136,7 +136,7 @@ enum err zk_parts_take(struct replica *replica, struct client *client, const Wir
     err = wire_pack(&op->multi->base, &packed);
     if (err == ERR_OK) {
         stage.append = wire_bytes(packed.data, packed.len);
-        err = propose_stage(replica, client, &stage, /* is_judged */ true);
+        err = propose_stage(replica, client, &stage, /* is_checked */ true);
     } else if (err == ERR_TOO_BIG) {
         parts->err = ERR_FILE_TOO_BIG;
         err = ERR_OK;
@@ -171,5 +171,5 @@ enum err zk_parts_done(struct replica *replica, struct client *client, bool is_r
     drop.stage = parts->stage;
     drop.drop = true;
     *parts = (struct zk_parts){.packets = 0};
-    return is_left ? propose_stage(replica, client, &drop, /* is_judged */ true) : ERR_OK;
+    return is_left ? propose_stage(replica, client, &drop, /* is_checked */ true) : ERR_OK;
 }

@@ -59,7 +59,7 @@ struct tree_address zk_address_of(const struct jute_bytes *path)
 /* Reads and unescapes the next path. The result is valid until the next call. */
 static struct jute_bytes take_path(struct reading *reading)
 {
-    return zk_path_meant(jute_bytes(&reading->in), &reading->path);
+    return zk_path_unescaped(jute_bytes(&reading->in), &reading->path);
 }
 
 static enum err check_path(const struct jute_bytes *path)
@@ -169,7 +169,7 @@ static void put_packed(struct jute_out *out, const struct zk_packed *packed)
     struct zk_packed_view view;
     const struct buffer *names = NULL;
 
-    zk_note(&out->err, zk_packed_look(packed, &view));
+    zk_note(&out->err, zk_packed_view_open(packed, &view));
     while (out->err == ERR_OK && (names = zk_packed_next(&view)) != NULL) {
         out->err = buffer_append(out->buffer, names->data, names->len);
     }
@@ -181,7 +181,7 @@ static enum err put_children(struct reading *reading, const struct jute_bytes *p
 {
     struct tree *tree = reading->replica->tree;
     struct tree_address at = zk_address_of(path);
-    const struct zk_roll *roll = NULL;
+    const struct zk_cached_dir *cached = NULL;
     bool is_end = false;
     enum err err = check_path(path);
 
@@ -195,9 +195,9 @@ static enum err put_children(struct reading *reading, const struct jute_bytes *p
         return err;
     }
     jute_put_int(&reading->out, (int32_t)out_attr->children);
-    roll = zk_roll_find(reading->replica, out_attr, /* may_begin */ true);
-    if (roll != NULL && zk_roll_is_whole(roll)) {
-        put_packed(&reading->out, &roll->packed);
+    cached = zk_dir_cache_find(reading->replica, out_attr, /* may_begin */ true);
+    if (cached != NULL && zk_cached_dir_is_complete(cached)) {
+        put_packed(&reading->out, &cached->packed);
     } else if (out_attr->children != 0) {
         (void)tree_child_names(tree, out_attr->ino, 0, put_child, &reading->out);
     }
@@ -327,17 +327,17 @@ static enum err read_ephemerals(struct reading *reading)
 
 static enum err read_all_children_number(struct reading *reading)
 {
-    struct zk_below below;
+    struct zk_descendants below;
     bool is_end = false;
-    enum err err =
-        zk_below_begin(reading->replica, reading->client, reading->in.at, reading->in.left, &below);
+    enum err err = zk_descendants_begin(reading->replica, reading->client, reading->in.at,
+                                        reading->in.left, &below);
 
-    err = err == ERR_OK ? zk_below_go_on(reading->replica->tree, &below, &is_end) : err;
+    err = err == ERR_OK ? zk_descendants_go_on(reading->replica->tree, &below, &is_end) : err;
     if (err == ERR_OK) {
         jute_put_int(&reading->out, (int32_t)below.total);
         reading->is_long = !is_end;
     }
-    zk_below_done(&below);
+    zk_descendants_done(&below);
     return err;
 }
 
@@ -544,7 +544,7 @@ static struct node_attr node_of(const struct replica *replica, const uint8_t *bo
     static const struct tree_identity trusted = {.trusted = true};
     struct jute_in in = jute_in(body, len);
     struct buffer memory = {0};
-    struct jute_bytes path = zk_path_meant(jute_bytes(&in), &memory);
+    struct jute_bytes path = zk_path_unescaped(jute_bytes(&in), &memory);
     struct tree_address at = zk_address_of(&path);
     struct node_attr attr;
     enum err err = tree_lookup(replica->tree, &at, &trusted, &attr, /* parent */ NULL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Handles reconfig, by which a ZooKeeper client changes the membership. The request starts when all earlier ones are
- * answered. It sends the changes to the leader (member_asks.c) and answers with the resulting /zookeeper/config, called
+ * answered. It sends the changes to the leader (member_requests.c) and answers with the resulting /zookeeper/config, called
  * "the text" here.
  *
  *     WAITS --(asked)--> ASKED --(begun)--> BEGUN --(the text shows it, or timeout)--> answered
@@ -88,7 +88,7 @@ static enum err check_joining(const struct wish *wish, struct buffer *error)
 }
 
 /* Parses a request. ERR_MALFORMED; ERR_INVALID with a message in `error`; ERR_MEMORY. */
-static enum err read_wish(const struct zk_call *call, struct wish *out, struct buffer *error)
+static enum err read_request(const struct zk_call *call, struct wish *out, struct buffer *error)
 {
     struct jute_in in = jute_in(call->body, call->len);
     struct jute_bytes joining = jute_bytes(&in);
@@ -273,8 +273,8 @@ static void ask(struct replica *replica, struct zk_reconfig *reconfig)
         message.changes = plan.pointers;
         message.n_changes = plan.count;
         reconfig->state = RECONFIG_ASKED; /* Set first: the callback may run within the call. */
-        err =
-            member_asks_begin(replica, reconfig->client, /* call */ 0, /* change */ NULL, &message);
+        err = member_requests_begin(replica, reconfig->client, /* call */ 0, /* change */ NULL,
+                                    &message);
     }
     if (err != ERR_OK) {
         reconfig->state = RECONFIG_WAITS;
@@ -282,7 +282,8 @@ static void ask(struct replica *replica, struct zk_reconfig *reconfig)
     }
 }
 
-void zk_reconfig_told(struct replica *replica, struct client *client, uint64_t call, enum err err)
+void zk_reconfig_answered(struct replica *replica, struct client *client, uint64_t call,
+                          enum err err)
 {
     struct zk_reconfig *reconfig = zk_of(client)->reconfig;
 
@@ -371,7 +372,7 @@ enum err zk_reconfig_begin(struct replica *replica, struct client *client, struc
     reconfig->client = client;
     reconfig->call = call;
     reconfig->until_ms = replica->now_ms + WAIT_MS;
-    reconfig->err = read_wish(call, &reconfig->wish, &error);
+    reconfig->err = read_request(call, &reconfig->wish, &error);
     if (reconfig->err == ERR_INVALID) {
         log_refused(reconfig, (const char *)error.data);
     }
@@ -422,7 +423,7 @@ static void go_on(struct replica *replica, struct zk_reconfig *reconfig)
             ask(replica, reconfig);
         }
         break;
-    case RECONFIG_ASKED: /* member_asks.c guarantees a callback. */
+    case RECONFIG_ASKED: /* member_requests.c guarantees a callback. */
         break;
     case RECONFIG_BEGUN:
         look_for_end(replica, reconfig, is_late);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Watches of ZooKeeper clients, by path, and their events. Events are generated as each entry is applied, from the
- * paths in the history records.
+ * paths in the change records.
  *
  * These clients see a rename in a mount as the deletion of the old subtree and the creation of the new one. A change of
  * mode, owner or kind causes no event.
@@ -18,8 +18,8 @@
 #include "common/check.h"
 #include "common/logging.h"
 #include "common/table.h"
+#include "server/zk/zk_event_access.h"
 #include "server/zk/zk_internal.h"
-#include "server/zk/zk_told.h"
 
 #define CONNECTED 3 /* KeeperState.SyncConnected */
 
@@ -59,7 +59,7 @@ struct zk_watches {
     struct zk_watch_sums sums;
     uint64_t stamp; /* of the newest event */
     size_t bytes;   /* the sum of all watches_bytes */
-    size_t gone_at; /* for the current entry; see struct zk_told */
+    size_t gone_at; /* for the current entry; see struct zk_event_node */
     LIST_HEAD(, zk_watch_place) places;
 };
 
@@ -376,39 +376,39 @@ void zk_event_send(struct replica *replica, struct client *client, enum zk_event
 }
 
 /* An event at a path. */
-struct happening {
+struct watch_event {
     struct replica *replica;
     enum zk_event event;
     const uint8_t *path;
     size_t len;
-    struct zk_told told;
+    struct zk_event_node subject;
 };
 
 /* Sets the node of the event and its directory `dir`. */
-static void set_node(struct happening *what, const struct node_attr *attr, uint64_t dir)
+static void set_node(struct watch_event *what, const struct node_attr *attr, uint64_t dir)
 {
-    what->told.attr = attr;
-    what->told.top = attr->ino;
-    what->told.dir = dir;
-    what->told.who = TOLD_UNKNOWN;
+    what->subject.attr = attr;
+    what->subject.top = attr->ino;
+    what->subject.dir = dir;
+    what->subject.who = VISIBILITY_UNKNOWN;
 }
 
-static void tell(struct happening *what, struct zk_watcher *watcher)
+static void notify_watcher(struct watch_event *what, struct zk_watcher *watcher)
 {
     uint64_t stamp = what->replica->zk->watches->stamp;
 
     if (watcher->client != NULL && watcher->stamp != stamp) {
         watcher->stamp = stamp;
-        if (zk_may_be_told(&what->told, zk_of(watcher->client))) {
+        if (zk_may_see_event(&what->subject, zk_of(watcher->client))) {
             zk_event_send(what->replica, watcher->client, what->event,
-                          tree_zookeeper_zxid(what->replica->tree, what->told.result->zxid),
+                          tree_zookeeper_zxid(what->replica->tree, what->subject.result->zxid),
                           what->path, what->len);
         }
     }
 }
 
 /* Notifies the clients that watch the path `bytes` with any of `bits`, and clears their one-shot bits. */
-static void tell_watchers(struct happening *what, const uint8_t *bytes, size_t len, unsigned bits)
+static void tell_watchers(struct watch_event *what, const uint8_t *bytes, size_t len, unsigned bits)
 {
     struct zk_watches *watches = what->replica->zk->watches;
     struct watched_path *path = path_find(watches, bytes, len);
@@ -417,7 +417,7 @@ static void tell_watchers(struct happening *what, const uint8_t *bytes, size_t l
     while (watch != NULL) {
         struct zk_watch *next = LIST_NEXT(watch, in_path);
         if ((watch->bits & bits) != 0) {
-            tell(what, watch->watcher);
+            notify_watcher(what, watch->watcher);
             set_bits(watches, watch, watch->bits & ~(bits & BITS_ONCE));
         }
         watch = next;
@@ -438,7 +438,7 @@ static size_t parent_len(const uint8_t *path, size_t len)
 }
 
 /* Reports that the node was created or removed, or that its data changed. */
-static void node_event(struct happening *what)
+static void node_event(struct watch_event *what)
 {
     struct zk_watches *watches = what->replica->zk->watches;
     bool is_gone = what->event == ZK_NODE_DELETED;
@@ -453,9 +453,9 @@ static void node_event(struct happening *what)
 }
 
 /* Reports that the parent of what->path, whose attributes are `dir`, has different children. */
-static void children_event(const struct happening *what, const struct node_attr *dir)
+static void children_event(const struct watch_event *what, const struct node_attr *dir)
 {
-    struct happening changed = *what;
+    struct watch_event changed = *what;
 
     changed.event = ZK_NODE_CHILDREN_CHANGED;
     changed.len = parent_len(what->path, what->len);
@@ -484,7 +484,7 @@ static bool look_up(struct replica *replica, const uint8_t *path, size_t len, st
 
 /* One side of a rename, and the watched paths below it. */
 struct side {
-    const struct happening *top;
+    const struct watch_event *top;
     struct buffer paths; /* each as be16 length and bytes */
 };
 
@@ -508,23 +508,23 @@ static enum err gather_below(const struct zk_watches *watches, struct side sides
 /* Reports that a subtree was deleted or created (`event`); `attr` describes its top. Only watched paths below the top
  * get their own event. `now` is the current location of the subtree. */
 static enum err subtree_event(const struct side *side, enum zk_event event,
-                              const struct node_attr *attr, const struct happening *now)
+                              const struct node_attr *attr, const struct watch_event *now)
 {
     const struct buffer *paths = &side->paths;
-    struct happening top = *side->top;
+    struct watch_event top = *side->top;
     struct buffer path = {0};
     enum err err = ERR_OK;
 
     top.event = event;
-    set_node(&top, attr, top.told.dir);
+    set_node(&top, attr, top.subject.dir);
     node_event(&top);
     for (size_t at = 0; err == ERR_OK && at < paths->len; at += 2u + get_be16(paths->data + at)) {
-        struct happening below = top;
+        struct watch_event below = top;
         struct node_attr below_attr;
         below.len = get_be16(paths->data + at);
         below.path = paths->data + at + 2;
-        below.told.attr = &below_attr;
-        below.told.who = TOLD_UNKNOWN;
+        below.subject.attr = &below_attr;
+        below.subject.who = VISIBILITY_UNKNOWN;
         buffer_clear(&path);
         err = buffer_append(&path, now->path, now->len);
         err = err == ERR_OK ? buffer_append(&path, below.path + top.len, below.len - top.len) : err;
@@ -537,13 +537,13 @@ static enum err subtree_event(const struct side *side, enum zk_event event,
 }
 
 /* Reports a rename. A replaced node needs only one event, because it cannot have children. */
-static enum err renamed_event(const struct happening *from, const struct happening *to,
+static enum err renamed_event(const struct watch_event *from, const struct watch_event *to,
                               const struct tree_change *change)
 {
     const struct node_attr *attr = &change->attr;
     const struct node_attr *other = change->exchanged ? &change->replaced_attr : NULL;
     struct side sides[2] = {{.top = from}, {.top = to}};
-    struct happening replaced = *to;
+    struct watch_event replaced = *to;
     enum err err = ERR_OK;
 
     if (attr->children != 0 || (other != NULL && other->children != 0)) {
@@ -571,16 +571,16 @@ static enum err renamed_event(const struct happening *from, const struct happeni
 /* ---- an entry ---- */
 
 static enum err record_event(struct replica *replica, const struct tree_result *result,
-                             const struct history_record *record)
+                             const struct change_record *record)
 {
     const struct tree_change *change = &result->changes[record->number - 1];
-    struct happening what = {.replica = replica,
-                             .path = record->bytes,
-                             .len = record->path_len,
-                             .told = {.tree = replica->tree,
-                                      .result = result,
-                                      .gone_at = &replica->zk->watches->gone_at}};
-    struct happening to = what;
+    struct watch_event what = {.replica = replica,
+                               .path = record->bytes,
+                               .len = record->path_len,
+                               .subject = {.tree = replica->tree,
+                                           .result = result,
+                                           .gone_at = &replica->zk->watches->gone_at}};
+    struct watch_event to = what;
 
     set_node(&what, &change->attr, change->parent);
     switch (record->kind) {
@@ -603,7 +603,7 @@ static enum err record_event(struct replica *replica, const struct tree_result *
     case CHANGE_RENAMED:
         to.path = record->bytes + record->path_len;
         to.len = record->to_path_len;
-        to.told.dir = change->to_parent;
+        to.subject.dir = change->to_parent;
         return renamed_event(&what, &to, change);
     case CHANGE_ATTR:
         break;
@@ -627,13 +627,13 @@ static void lose_watchers(struct replica *replica)
 
 void zk_events_begin(struct replica *replica, const struct tree_result *result)
 {
-    zk_log_over(replica, result);
+    zk_log_quota_excess(replica, result);
     zk_listings_changed(replica, result);
     replica->zk->watches->gone_at = 0;
 }
 
 void zk_event(struct replica *replica, const struct tree_result *result,
-              const struct history_record *record)
+              const struct change_record *record)
 {
     if (replica->zk->watches->paths != NULL &&
         (record == NULL || record_event(replica, result, record) != ERR_OK)) {

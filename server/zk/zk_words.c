@@ -233,10 +233,9 @@ static enum err put_followers(const struct replica *replica, struct buffer *out)
 
 static enum err put_sizes(struct buffer *out, const struct zk_sizes *sizes, const char *what)
 {
-    static const char *const none = "zk_last_%s\t-1\nzk_max_%s\t-1\nzk_min_%s\t-1\n";
-
     if (!sizes->any) {
-        return buffer_printf(out, none, what, what, what);
+        return buffer_printf(out, "zk_last_%s\t-1\nzk_max_%s\t-1\nzk_min_%s\t-1\n", what, what,
+                             what);
     }
     return buffer_printf(
         out, "zk_last_%s\t%" PRIu64 "\nzk_max_%s\t%" PRIu64 "\nzk_min_%s\t%" PRIu64 "\n", what,

@@ -142,7 +142,7 @@ static void refuse(struct part *part, enum err err)
 /* Returns false, and turns the part into a refusal, if the path is too long for this tree. */
 static bool set_address(struct part *part, const struct jute_bytes *path, enum err too_long)
 {
-    struct jute_bytes meant = zk_path_meant(*path, &part->path);
+    struct jute_bytes meant = zk_path_unescaped(*path, &part->path);
 
     wire__address__init(&part->at);
     if (meant.len > PATH_BYTES_MAX) {
@@ -390,7 +390,7 @@ static void op_of_part(const struct part *part, Wire__MultiOp *multi, Wire__Op *
     }
 }
 
-enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_judged)
+enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_checked)
 {
     const struct zk_client *zk = zk_of(client);
     Wire__RefusedOp refused = WIRE__REFUSED_OP__INIT;
@@ -400,7 +400,7 @@ enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op
                             .identity = &identity,
                             .sequence = client->sequence,
                             .call = client->sequence,
-                            .is_judged = is_judged};
+                            .is_checked = is_checked};
     enum err err = ERR_OK;
 
     identity.zookeeper = wire_bytes(zk->ids.data, zk->ids.len);
@@ -439,7 +439,7 @@ static enum err write_one(struct replica *replica, struct client *client, int32_
         refuse(&part, ERR_MALFORMED);
     }
     op_of_part(&part, &multi, &op);
-    err = zk_propose(replica, client, &op, /* is_judged */ false);
+    err = zk_propose(replica, client, &op, /* is_checked */ false);
     buffer_done(&part.acl);
     buffer_done(&part.path);
     return err;
@@ -499,7 +499,7 @@ static enum err end_multi(struct replica *replica, struct client *client, Wire__
         refusal.body_case = WIRE__OP__BODY_REFUSED;
         refusal.refused = &whole.refused;
     }
-    err = zk_propose(replica, client, is_refused ? &refusal : op, /* is_judged */ false);
+    err = zk_propose(replica, client, is_refused ? &refusal : op, /* is_checked */ false);
     done = zk_parts_done(replica, client, is_refused);
     return err == ERR_OK ? done : err;
 }

@@ -17,8 +17,8 @@ struct replica;
 struct tree_result;
 struct zk_call;
 
-/* Proposes the next command of the client, or a refusal in its place; `is_judged` as in struct change. ERR_MEMORY. */
-enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_judged);
+/* Proposes the next command of the client, or a refusal in its place; `is_checked` as in struct change. ERR_MEMORY. */
+enum err zk_propose(struct replica *replica, struct client *client, Wire__Op *op, bool is_checked);
 bool zk_is_write(int32_t type);
 /* Makes a command of a request and proposes it. ERR_MEMORY. */
 enum err zk_write(struct replica *replica, struct client *client, int32_t type, const uint8_t *body,

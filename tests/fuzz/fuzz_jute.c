@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any bytes from a ZooKeeper client, to a conductor that leads an ensemble of one and serves: what is
+ * Any bytes from a ZooKeeper client, to a replica that leads an ensemble of one and serves: what is
  * sent back is whole packets, and nothing else happens. The first byte says how the connection
  * begins:
  *
@@ -8,7 +8,7 @@
  *     bit 1  with a four-letter word
  *     bit 2  the client reads slowly: answers wait for room now and then
  *
- * The rest is cut into packets as the rim does. The corpus has one packet of each type.
+ * The rest is cut into packets as the environment does. The corpus has one packet of each type.
  */
 #include <string.h>
 
@@ -42,17 +42,17 @@ static void check_packets(const struct buffer *bytes)
     }
 }
 
-static enum err take(struct conductor_fixture *fixture, struct client_conn *conn,
+static enum err take(struct replica_fixture *fixture, struct client_conn *conn,
                      const uint8_t *packet, size_t len)
 {
     enum err err = zk_packet(fixture->replica, conn->client, packet, len);
 
     CHECK(err == ERR_OK || err == ERR_MALFORMED || err == ERR_NOT_READY || err == ERR_TOO_BIG);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     return err;
 }
 
-static void take_packets(struct conductor_fixture *fixture, struct client_conn *conn,
+static void take_packets(struct replica_fixture *fixture, struct client_conn *conn,
                          const uint8_t *data, size_t size, bool is_slow)
 {
     enum err err = ERR_OK;
@@ -68,27 +68,27 @@ static void take_packets(struct conductor_fixture *fixture, struct client_conn *
         size -= 4 + len;
     }
     conn->is_slow = false;
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const struct conductor_settings settings = {
+    static const struct replica_settings settings = {
         .feature_level = FEATURE_LEVEL_MAX,
         .zookeeper = {.connections_max = 1, .words = "*"},
     };
     static const struct client_origin origin = {.uid = 65534, .address = "127.0.0.1:1"};
-    struct conductor_fixture *fixture = NULL;
+    struct replica_fixture *fixture = NULL;
     struct client_conn *conn = NULL;
     void *state = NULL;
 
     if (size == 0) {
         return 0;
     }
-    CHECK(conductor_begin(&state, settings) == 0);
+    CHECK(replica_fixture_begin(&state, settings) == 0);
     fixture = state;
     conn = &fixture->conn[0];
-    conductor_pass_time(fixture, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(fixture, 1500); /* The level is looked at once a second. */
     conn->client = client_opened(fixture->replica, conn, &origin);
     CHECK(conn->client != NULL);
     if ((data[0] & BEGIN_WORD) != 0 && size >= 5) {
@@ -101,7 +101,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_packets(&conn->bytes);
     }
     client_closed(fixture->replica, conn->client);
-    conductor_turn(fixture);
-    CHECK(conductor_teardown(&state) == 0);
+    replica_fixture_turn(fixture);
+    CHECK(replica_fixture_teardown(&state) == 0);
     return 0;
 }

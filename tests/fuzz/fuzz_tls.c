@@ -45,13 +45,13 @@ static void take_alone(struct tls *tls, const uint8_t *data, size_t size)
 }
 
 /* Each change is three bytes: how many bytes further on, and with what. */
-struct changes {
+struct member_changes {
     const uint8_t *data;
     size_t size;
     size_t at; /* in all bytes that were carried */
 };
 
-static void change(struct changes *changes, struct buffer *bytes)
+static void change(struct member_changes *changes, struct buffer *bytes)
 {
     size_t place = 0;
 
@@ -68,7 +68,7 @@ static void change(struct changes *changes, struct buffer *bytes)
 }
 
 static enum tls_state carry(struct tls *to, struct buffer *bytes, struct buffer *plain,
-                            struct buffer *out, struct changes *changes)
+                            struct buffer *out, struct member_changes *changes)
 {
     enum tls_state state = TLS_HANDSHAKE;
 
@@ -82,7 +82,7 @@ static void take_between(const uint8_t *data, size_t size)
 {
     struct tls *client = tls_new_client(&key);
     struct tls *server = tls_new_server(&keys);
-    struct changes changes = {.data = data, .size = size};
+    struct member_changes changes = {.data = data, .size = size};
     struct buffer to_client = {0};
     struct buffer to_server = {0};
     struct buffer at_client = {0};

@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-struct client_conn *asker_come(struct conductor_fixture *fixture, size_t at)
+struct client_conn *asker_come(struct replica_fixture *fixture, size_t at)
 {
     static const struct client_origin origin = {.uid = 65534, .address = "127.0.0.1:1"};
     struct client_conn *conn = &fixture->conn[at];
@@ -23,21 +23,21 @@ struct client_conn *asker_come(struct conductor_fixture *fixture, size_t at)
     return conn;
 }
 
-void asker_leave(struct conductor_fixture *fixture, struct client_conn *conn)
+void asker_leave(struct replica_fixture *fixture, struct client_conn *conn)
 {
     client_closed(fixture->replica, conn->client);
     buffer_clear(&conn->bytes);
     conn->closed = false;
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
 }
 
-enum err asker_hand_in(struct conductor_fixture *fixture, struct client_conn *conn,
+enum err asker_hand_in(struct replica_fixture *fixture, struct client_conn *conn,
                        const struct buffer *packet)
 {
     return zk_packet(fixture->replica, conn->client, packet->data, packet->len);
 }
 
-void asker_send(struct conductor_fixture *fixture, struct client_conn *conn, struct buffer *packet)
+void asker_send(struct replica_fixture *fixture, struct client_conn *conn, struct buffer *packet)
 {
     assert_int_equal(asker_hand_in(fixture, conn, packet), ERR_OK);
     buffer_done(packet);
@@ -53,7 +53,7 @@ void asker_put_connect(struct jute_out *out)
     jute_put_bool(out, false);
 }
 
-struct client_conn *asker_attached_at(struct conductor_fixture *fixture, size_t at)
+struct client_conn *asker_attached_at(struct replica_fixture *fixture, size_t at)
 {
     struct client_conn *conn = asker_come(fixture, at);
     struct buffer packet = {0};
@@ -61,14 +61,14 @@ struct client_conn *asker_attached_at(struct conductor_fixture *fixture, size_t 
 
     asker_put_connect(&out);
     assert_int_equal(asker_hand_in(fixture, conn, &packet), ERR_OK);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_true(conn->bytes.len > 8);
     buffer_clear(&conn->bytes);
     buffer_done(&packet);
     return conn;
 }
 
-struct client_conn *asker_attached(struct conductor_fixture *fixture)
+struct client_conn *asker_attached(struct replica_fixture *fixture)
 {
     return asker_attached_at(fixture, 0);
 }
@@ -84,7 +84,7 @@ void asker_put_create(struct jute_out *out, const char *path, const char *data)
     jute_put_int(out, 0);
 }
 
-void asker_ask(struct conductor_fixture *fixture, struct client_conn *conn, int32_t type,
+void asker_ask(struct replica_fixture *fixture, struct client_conn *conn, int32_t type,
                const char *path)
 {
     struct buffer packet = {0};
@@ -105,12 +105,12 @@ void asker_ask(struct conductor_fixture *fixture, struct client_conn *conn, int3
     asker_send(fixture, conn, &packet);
 }
 
-void asker_make_many(struct conductor_fixture *fixture, struct client_conn *conn, const char *dir)
+void asker_make_many(struct replica_fixture *fixture, struct client_conn *conn, const char *dir)
 {
     asker_make_many_from(fixture, conn, dir, 0);
 }
 
-void asker_make_many_from(struct conductor_fixture *fixture, struct client_conn *conn,
+void asker_make_many_from(struct replica_fixture *fixture, struct client_conn *conn,
                           const char *dir, size_t first)
 {
     struct buffer packet = {0};
@@ -131,14 +131,14 @@ void asker_make_many_from(struct conductor_fixture *fixture, struct client_conn 
     jute_put_bool(&out, true);
     jute_put_int(&out, -1);
     asker_send(fixture, conn, &packet);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     while (!fixture->holding && replica_applied(fixture->replica, &term) < fixture->last) {
-        conductor_turn(fixture); /* so large a transaction takes several */
+        replica_fixture_turn(fixture); /* so large a transaction takes several */
     }
     buffer_clear(&conn->bytes);
 }
 
-void asker_turn_once(struct conductor_fixture *fixture)
+void asker_turn_once(struct replica_fixture *fixture)
 {
     (void)replica_turn(fixture->replica, fixture->now_ms, (int64_t)fixture->now_ms * 1000000);
 }

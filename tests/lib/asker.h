@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper clients of the conductor of a test, packet by packet. Failures are those of cmocka.
+ * ZooKeeper clients of the replica of a test, packet by packet. Failures are those of cmocka.
  */
 #ifndef QUORUMFS_TESTS_ASKER_H
 #define QUORUMFS_TESTS_ASKER_H
@@ -13,34 +13,34 @@
 #define ASKER_MANY         4090 /* names of asker_make_many: three pages */
 
 /* fixture->conn[at] comes, and goes. */
-struct client_conn *asker_come(struct conductor_fixture *fixture, size_t at);
-void asker_leave(struct conductor_fixture *fixture, struct client_conn *conn);
+struct client_conn *asker_come(struct replica_fixture *fixture, size_t at);
+void asker_leave(struct replica_fixture *fixture, struct client_conn *conn);
 
-/* Hands in a packet, without its length; the conductor does not turn. */
-enum err asker_hand_in(struct conductor_fixture *fixture, struct client_conn *conn,
+/* Hands in a packet, without its length; the replica does not turn. */
+enum err asker_hand_in(struct replica_fixture *fixture, struct client_conn *conn,
                        const struct buffer *packet);
 
 /* The same, and it must be taken; frees it. */
-void asker_send(struct conductor_fixture *fixture, struct client_conn *conn, struct buffer *packet);
+void asker_send(struct replica_fixture *fixture, struct client_conn *conn, struct buffer *packet);
 
 void asker_put_connect(struct jute_out *out);
 /* fixture->conn[at] with a session. */
-struct client_conn *asker_attached_at(struct conductor_fixture *fixture, size_t at);
-struct client_conn *asker_attached(struct conductor_fixture *fixture);
+struct client_conn *asker_attached_at(struct replica_fixture *fixture, size_t at);
+struct client_conn *asker_attached(struct replica_fixture *fixture);
 
 /* A CreateRequest, open to everybody. */
 void asker_put_create(struct jute_out *out, const char *path, const char *data);
 /* Hands in a request on one path, which must be taken. */
-void asker_ask(struct conductor_fixture *fixture, struct client_conn *conn, int32_t type,
+void asker_ask(struct replica_fixture *fixture, struct client_conn *conn, int32_t type,
                const char *path);
 /* Makes ASKER_MANY nodes in a directory that is there ("": the root), in one command. */
-void asker_make_many(struct conductor_fixture *fixture, struct client_conn *conn, const char *dir);
+void asker_make_many(struct replica_fixture *fixture, struct client_conn *conn, const char *dir);
 /* The same with names from this number on. */
-void asker_make_many_from(struct conductor_fixture *fixture, struct client_conn *conn,
+void asker_make_many_from(struct replica_fixture *fixture, struct client_conn *conn,
                           const char *dir, size_t first);
 
 /* One turn, without any time. */
-void asker_turn_once(struct conductor_fixture *fixture);
+void asker_turn_once(struct replica_fixture *fixture);
 /* The code of the first answer that came. */
 int32_t asker_code(const struct client_conn *conn);
 

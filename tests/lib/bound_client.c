@@ -42,7 +42,7 @@ static enum err ask(struct client_conn *conn, uint64_t *sequence, Wire__Request 
         *sequence -= request->sequence != 0;
         return err;
     }
-    conductor_turn(bound.fixture);
+    replica_fixture_turn(bound.fixture);
     assert_int_equal(conn->answer_count, answers + 1);
     return err_from_number(conn->answer_err);
 }
@@ -135,7 +135,7 @@ static void check_all(const ProtobufCMessage *message)
     }
 }
 
-static void told(struct conductor_fixture *fixture, const struct client_conn *conn,
+static void told(struct replica_fixture *fixture, const struct client_conn *conn,
                  const Wire__ToClient *message)
 {
     (void)fixture;
@@ -171,17 +171,18 @@ struct client_conn *bound_connect(void)
 
     assert_true(client_origin_of_key(bound.fixture->replica, "web", &origin));
     bound.key = origin.key;
-    conductor_connect_as(bound.fixture, conn, &origin);
+    replica_fixture_connect_as(bound.fixture, conn, &origin);
     return conn;
 }
 
 void bound_open(struct client_conn *conn, const char nonce[static 16])
 {
-    conductor_hand_in(bound.fixture, conn,
-                      WIRE(ToReplica, to_replica, .body_case = WIRE__TO_REPLICA__BODY_OPEN,
-                           .open = WIRE(OpenSession, open_session, .nonce = wire_bytes(nonce, 16),
-                                        .timeout_ms = TIMEOUT_MS, .promises = true)));
-    conductor_turn(bound.fixture);
+    replica_fixture_hand_in(
+        bound.fixture, conn,
+        WIRE(ToReplica, to_replica, .body_case = WIRE__TO_REPLICA__BODY_OPEN,
+             .open = WIRE(OpenSession, open_session, .nonce = wire_bytes(nonce, 16),
+                          .timeout_ms = TIMEOUT_MS, .promises = true)));
+    replica_fixture_turn(bound.fixture);
     assert_int_equal(conn->opened_err, ERR_OK);
 }
 
@@ -197,10 +198,11 @@ enum err bound_add_key(const char *name, const char *path, bool read_only)
 static int begin(void **state, bool read_only)
 {
     bound = (struct bound){.is_read_only = read_only};
-    (void)conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_LEVEL_MAX,
-                                                             .file_bytes_max = FILE_BYTES_LIMIT});
+    (void)replica_fixture_begin(state,
+                                (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX,
+                                                          .file_bytes_max = FILE_BYTES_LIMIT});
     bound.fixture = *state;
-    bound.root = conductor_attached(bound.fixture);
+    bound.root = replica_fixture_attached(bound.fixture);
     for (enum bound_node node = IN_DIR; node < NODES; node++) {
         bound_make(node);
     }
@@ -224,5 +226,5 @@ int bound_setup_read_only(void **state)
 int bound_teardown(void **state)
 {
     buffer_done(&bound.changes);
-    return conductor_teardown(state);
+    return replica_fixture_teardown(state);
 }

@@ -35,7 +35,7 @@ struct bound_event {
 };
 
 extern struct bound {
-    struct conductor_fixture *fixture;
+    struct replica_fixture *fixture;
     struct client_conn *root;
     struct client_conn *conn; /* the bound one */
     uint64_t root_sequence;

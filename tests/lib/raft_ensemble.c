@@ -684,15 +684,15 @@ uint64_t ensemble_snapshot_wanted(const struct ensemble *e, uint64_t id)
 void ensemble_snapshot(struct ensemble *e, uint64_t id, uint64_t to, bool taken)
 {
     struct ensemble_node *node = node_of(e, id);
-    struct ensemble_node *taker = node_of(e, to);
+    struct ensemble_node *receiver = node_of(e, to);
     uint64_t end = node->applied_index;
 
     node->snapshots &= ~(UINT64_C(1) << to);
-    taken = taken && taker->raft != NULL && taker->applied_index < end;
+    taken = taken && receiver->raft != NULL && receiver->applied_index < end;
     if (taken) {
-        ensemble_crash(e, taker->id, SIZE_MAX);
-        disk_copy(node, taker);
-        ensemble_start(e, taker->id, end);
+        ensemble_crash(e, receiver->id, SIZE_MAX);
+        disk_copy(node, receiver);
+        ensemble_start(e, receiver->id, end);
     }
     CHECK(ensemble_step(e, id,
                         (struct raft_event){.type = RAFT_EV_SNAPSHOT_ENDED,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The fixture of the tests of the conductor.
+ * The fixture of the tests of the replica.
  */
 #include "tests/lib/replica_fixture.h"
 
@@ -16,13 +16,13 @@
 #include "server/clients/client.h"
 #include "server/native/native.h"
 
-static struct conductor_fixture *the_fixture; /* struct kv has a context of its own */
+static struct replica_fixture *the_fixture; /* struct kv has a context of its own */
 
 /* ---- the environment ---- */
 
 static void send_raft(void *context, const struct raft_message *message)
 {
-    struct conductor_fixture *fixture = context;
+    struct replica_fixture *fixture = context;
     if (!fixture->has_other) {
         fail_msg("a message to nobody");
     }
@@ -31,7 +31,7 @@ static void send_raft(void *context, const struct raft_message *message)
 
 static void send_peer(void *context, uint64_t replica, const Wire__PeerMessage *message)
 {
-    struct conductor_fixture *fixture = context;
+    struct replica_fixture *fixture = context;
     (void)replica;
     if (message->body_case == WIRE__PEER_MESSAGE__BODY_REPORT) {
         return;
@@ -87,7 +87,7 @@ static void note_answer(struct client_conn *conn, const Wire__Answer *answer)
 
 static void send_client(void *context, struct client_conn *conn, const Wire__ToClient *message)
 {
-    struct conductor_fixture *fixture = context;
+    struct replica_fixture *fixture = context;
     if (fixture->told != NULL) {
         fixture->told(fixture, conn, message);
     }
@@ -105,8 +105,8 @@ static void send_client(void *context, struct client_conn *conn, const Wire__ToC
 
 static bool has_room(void *context, struct client_conn *conn, bool for_large)
 {
-    ((struct conductor_fixture *)context)->room_looks++;
-    return !conn->is_slow && !(for_large && conn->is_crowded);
+    ((struct replica_fixture *)context)->room_looks++;
+    return !conn->is_slow && !(for_large && conn->is_overloaded);
 }
 
 static void send_bytes(void *context, struct client_conn *conn, const void *bytes, size_t len)
@@ -130,7 +130,7 @@ static void resume_client(void *context, struct client_conn *conn)
 
 static enum err submit(void *context, const struct log_save *save)
 {
-    struct conductor_fixture *fixture = context;
+    struct replica_fixture *fixture = context;
     assert_false(save->truncate);
     if (save->save_term) {
         fixture->saved.term_saved = true;
@@ -153,7 +153,7 @@ static enum err submit(void *context, const struct log_save *save)
 static enum err read_log(void *context, uint64_t index, size_t bytes_max, size_t count_max,
                          struct raft_entry **out, size_t *out_count)
 {
-    struct conductor_fixture *fixture = context;
+    struct replica_fixture *fixture = context;
     (void)bytes_max;
     *out_count = 0;
     for (; index <= fixture->last && *out_count < count_max; index++) {
@@ -164,7 +164,7 @@ static enum err read_log(void *context, uint64_t index, size_t bytes_max, size_t
 
 static enum err read_term(void *context, uint64_t index, uint64_t *out_term)
 {
-    struct conductor_fixture *fixture = context;
+    struct replica_fixture *fixture = context;
     if (index == 0 || index > fixture->last) {
         return ERR_NO_NODE;
     }
@@ -172,7 +172,7 @@ static enum err read_term(void *context, uint64_t index, uint64_t *out_term)
     return ERR_OK;
 }
 
-static bool is_near(void *context, const void *key, size_t key_len, size_t prefix_len)
+static bool is_cached(void *context, const void *key, size_t key_len, size_t prefix_len)
 {
     (void)context;
     (void)key;
@@ -217,7 +217,7 @@ static void describe_host(void *context, struct replica_host *out)
 
 static void random_bytes(void *context, void *to, size_t count)
 {
-    struct conductor_fixture *fixture = context;
+    struct replica_fixture *fixture = context;
 
     memset(to, ++fixture->random, count); /* No two sessions have the same nonce. */
 }
@@ -231,7 +231,7 @@ static void failed(void *context, enum err err, const char *what)
 /* ---- the fixture ---- */
 
 /* Turns until nothing more becomes durable. */
-void conductor_turn(struct conductor_fixture *fixture)
+void replica_fixture_turn(struct replica_fixture *fixture)
 {
     bool again = true;
     while (again) {
@@ -247,30 +247,30 @@ void conductor_turn(struct conductor_fixture *fixture)
     }
 }
 
-void conductor_pass_time(struct conductor_fixture *fixture, uint64_t ms)
+void replica_fixture_pass_time(struct replica_fixture *fixture, uint64_t ms)
 {
     for (uint64_t until_ms = fixture->now_ms + ms; fixture->now_ms < until_ms;) {
         fixture->now_ms += 10;
-        conductor_turn(fixture);
+        replica_fixture_turn(fixture);
     }
 }
 
-void conductor_hand_in(struct conductor_fixture *fixture, struct client_conn *conn,
-                       const Wire__ToReplica *message)
+void replica_fixture_hand_in(struct replica_fixture *fixture, struct client_conn *conn,
+                             const Wire__ToReplica *message)
 {
     replica_time(fixture->replica, fixture->now_ms);
     assert_int_equal(native_message(fixture->replica, conn->client, message), ERR_OK);
 }
 
-void conductor_connect(struct conductor_fixture *fixture, struct client_conn *conn)
+void replica_fixture_connect(struct replica_fixture *fixture, struct client_conn *conn)
 {
     bool trusted = conn != &fixture->conn[2];
     const struct client_origin origin = {.trusted = trusted, .admin = trusted, .address = "test"};
-    conductor_connect_as(fixture, conn, &origin);
+    replica_fixture_connect_as(fixture, conn, &origin);
 }
 
-void conductor_connect_as(struct conductor_fixture *fixture, struct client_conn *conn,
-                          const struct client_origin *origin)
+void replica_fixture_connect_as(struct replica_fixture *fixture, struct client_conn *conn,
+                                const struct client_origin *origin)
 {
     Wire__ClientHello hello = WIRE__CLIENT_HELLO__INIT;
     Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
@@ -281,13 +281,13 @@ void conductor_connect_as(struct conductor_fixture *fixture, struct client_conn 
     hello.program = wire_bytes("test", 4);
     message.body_case = WIRE__TO_REPLICA__BODY_HELLO;
     message.hello = &hello;
-    conductor_hand_in(fixture, conn, &message);
+    replica_fixture_hand_in(fixture, conn, &message);
     assert_true(conn->welcomed);
 }
 
 /* Opens a session, or attaches to that of `owner`. */
-void conductor_ask_session(struct conductor_fixture *fixture, struct client_conn *conn,
-                           const struct client_conn *owner, const char nonce[static 16])
+void replica_fixture_ask_session(struct replica_fixture *fixture, struct client_conn *conn,
+                                 const struct client_conn *owner, const char nonce[static 16])
 {
     Wire__OpenSession open = WIRE__OPEN_SESSION__INIT;
     Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
@@ -299,20 +299,20 @@ void conductor_ask_session(struct conductor_fixture *fixture, struct client_conn
     }
     message.body_case = WIRE__TO_REPLICA__BODY_OPEN;
     message.open = &open;
-    conductor_hand_in(fixture, conn, &message);
+    replica_fixture_hand_in(fixture, conn, &message);
 }
 
-void conductor_send(struct conductor_fixture *fixture, struct client_conn *conn,
-                    Wire__Request *request)
+void replica_fixture_send(struct replica_fixture *fixture, struct client_conn *conn,
+                          Wire__Request *request)
 {
     Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
     message.body_case = WIRE__TO_REPLICA__BODY_REQUEST;
     message.request = request;
-    conductor_hand_in(fixture, conn, &message);
+    replica_fixture_hand_in(fixture, conn, &message);
 }
 
-void conductor_send_close(struct conductor_fixture *fixture, struct client_conn *conn,
-                          uint64_t call)
+void replica_fixture_send_close(struct replica_fixture *fixture, struct client_conn *conn,
+                                uint64_t call)
 {
     Wire__SessionCloseOp close = WIRE__SESSION_CLOSE_OP__INIT;
     Wire__Op op = WIRE__OP__INIT;
@@ -322,32 +322,33 @@ void conductor_send_close(struct conductor_fixture *fixture, struct client_conn 
     request.call = call;
     request.body_case = WIRE__REQUEST__BODY_OP;
     request.op = &op;
-    conductor_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, &request);
 }
 
-void conductor_send_sync(struct conductor_fixture *fixture, struct client_conn *conn, uint64_t call)
+void replica_fixture_send_sync(struct replica_fixture *fixture, struct client_conn *conn,
+                               uint64_t call)
 {
     Wire__SyncRead sync = WIRE__SYNC_READ__INIT;
     Wire__Request request = WIRE__REQUEST__INIT;
     request.call = call;
     request.body_case = WIRE__REQUEST__BODY_SYNC;
     request.sync = &sync;
-    conductor_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, &request);
 }
 
-void conductor_send_ping(struct conductor_fixture *fixture, struct client_conn *conn,
-                         uint64_t number)
+void replica_fixture_send_ping(struct replica_fixture *fixture, struct client_conn *conn,
+                               uint64_t number)
 {
     Wire__Ping ping = WIRE__PING__INIT;
     Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
     ping.ping = number;
     message.body_case = WIRE__TO_REPLICA__BODY_PING;
     message.ping = &ping;
-    conductor_hand_in(fixture, conn, &message);
+    replica_fixture_hand_in(fixture, conn, &message);
 }
 
 /* Into the log, before the start. */
-static void log_members(struct conductor_fixture *fixture, const struct raft_members *members,
+static void log_members(struct replica_fixture *fixture, const struct raft_members *members,
                         uint64_t term)
 {
     struct buffer bytes = {0};
@@ -361,7 +362,7 @@ static void log_members(struct conductor_fixture *fixture, const struct raft_mem
 }
 
 /* Of two voters this one is being removed. */
-static void log_leaving(struct conductor_fixture *fixture)
+static void log_leaving(struct replica_fixture *fixture)
 {
     struct raft_member self = {.id = 1, .incarnation = 5, .was_voter = true, .leaving = true};
     struct raft_member other = {
@@ -371,14 +372,14 @@ static void log_leaving(struct conductor_fixture *fixture)
 }
 
 /* This replica was leaving when it was made an ensemble of one (quorumd --recover-alone). */
-static void log_recovery(struct conductor_fixture *fixture)
+static void log_recovery(struct replica_fixture *fixture)
 {
     struct raft_member self = {.id = 1, .incarnation = 5, .voter = true};
     struct raft_members members = {.last_id = 2, .count = 1, .member = {self}};
     log_members(fixture, &members, 2);
 }
 
-static void found(struct conductor_fixture *fixture, struct replica_options *options)
+static void found(struct replica_fixture *fixture, struct replica_options *options)
 {
     options->configured.count = 1;
     options->configured.member[0] = (struct raft_member){.id = 1, .voter = true};
@@ -391,14 +392,14 @@ static void found(struct conductor_fixture *fixture, struct replica_options *opt
 /* Whatever the tree has may go. */
 static uint64_t index_of_bytes(void *context, uint64_t bytes)
 {
-    const struct conductor_fixture *fixture = context;
+    const struct replica_fixture *fixture = context;
     (void)bytes;
     return fixture->last + 1;
 }
 
 static void compact(void *context, uint64_t index)
 {
-    struct conductor_fixture *fixture = context;
+    struct replica_fixture *fixture = context;
     fixture->first_wanted = index;
 }
 
@@ -414,9 +415,9 @@ static void want_snapshot(void *context, uint64_t replica)
     (void)replica;
 }
 
-int conductor_begin(void **state, struct conductor_settings settings)
+int replica_fixture_begin(void **state, struct replica_settings settings)
 {
-    struct conductor_fixture *fixture = calloc(1, sizeof *fixture);
+    struct replica_fixture *fixture = calloc(1, sizeof *fixture);
     struct replica_env env = {
         .context = fixture,
         .peer_send_raft = send_raft,
@@ -457,8 +458,8 @@ int conductor_begin(void **state, struct conductor_settings settings)
     fixture->rows = omap_new();
     assert_non_null(fixture->rows);
     fixture->kv = kv_memory(fixture->rows);
-    fixture->kv.has_far = &fixture->is_far;
-    fixture->kv.is_near = is_near;
+    fixture->kv.has_cold_rows = &fixture->is_far;
+    fixture->kv.is_cached = is_cached;
     the_fixture = fixture;
     fixture->now_ms = 1000;
     found(fixture, &options);
@@ -474,15 +475,15 @@ int conductor_begin(void **state, struct conductor_settings settings)
     fixture->replica = replica_new(&options, &env, &fixture->kv, fixture->now_ms);
     assert_non_null(fixture->replica);
     assert_int_equal(replica_start(fixture->replica, &log_state, fixture->now_ms), ERR_OK);
-    conductor_pass_time(fixture, 100);
+    replica_fixture_pass_time(fixture, 100);
     assert_int_equal(replica_is_serving(fixture->replica), !settings.leaving);
     *state = fixture;
     return 0;
 }
 
-int conductor_teardown(void **state)
+int replica_fixture_teardown(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     replica_free(fixture->replica);
     omap_free(fixture->rows);
     for (uint64_t i = 1; i <= fixture->last; i++) {
@@ -495,26 +496,26 @@ int conductor_teardown(void **state)
     return 0;
 }
 
-void conductor_send_op(struct conductor_fixture *fixture, struct client_conn *conn,
-                       uint64_t sequence, Wire__Op *op)
+void replica_fixture_send_op(struct replica_fixture *fixture, struct client_conn *conn,
+                             uint64_t sequence, Wire__Op *op)
 {
     Wire__Request request = WIRE__REQUEST__INIT;
     request.call = sequence;
     request.sequence = sequence;
     request.body_case = WIRE__REQUEST__BODY_OP;
     request.op = op;
-    conductor_send(fixture, conn, &request);
-    conductor_turn(fixture);
+    replica_fixture_send(fixture, conn, &request);
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->answer_call, sequence);
 }
 
-struct client_conn *conductor_attached(struct conductor_fixture *fixture)
+struct client_conn *replica_fixture_attached(struct replica_fixture *fixture)
 {
     struct client_conn *conn = &fixture->conn[0];
-    conductor_pass_time(fixture, 1500); /* The level is looked at once a second. */
-    conductor_connect(fixture, conn);
-    conductor_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    conductor_turn(fixture);
+    replica_fixture_pass_time(fixture, 1500); /* The level is looked at once a second. */
+    replica_fixture_connect(fixture, conn);
+    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->opened_err, ERR_OK);
     return conn;
 }

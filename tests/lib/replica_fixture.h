@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The conductor of an ensemble of one, with clients, a log that becomes durable when the test says
+ * The replica of an ensemble of one, with clients, a log that becomes durable when the test says
  * so, and a clock that the test moves. Failures are those of cmocka.
  */
 #ifndef QUORUMFS_TESTS_REPLICA_FIXTURE_H
@@ -44,10 +44,10 @@ struct client_conn {
     uint64_t confirmed_ping;
     struct buffer bytes; /* all that a ZooKeeper client was sent */
     bool is_slow;        /* there is no room for an answer to it */
-    bool is_crowded;     /* nor for a large one */
+    bool is_overloaded;  /* nor for a large one */
 };
 
-struct conductor_fixture {
+struct replica_fixture {
     struct replica *replica;
     struct omap *rows;
     struct kv kv;
@@ -70,12 +70,12 @@ struct conductor_fixture {
     size_t far_looks;         /* so often that was found out, */
     size_t room_looks;        /* and whether a client has room */
     /* Is shown what clients are sent, if it is set. */
-    void (*told)(struct conductor_fixture *fixture, const struct client_conn *conn,
+    void (*told)(struct replica_fixture *fixture, const struct client_conn *conn,
                  const Wire__ToClient *message);
 };
 
 /* What the replica is configured with. */
-struct conductor_settings {
+struct replica_settings {
     bool leaving;   /* one of two voters, being removed: it neither leads nor serves */
     bool recovered; /* from that, as an ensemble of one */
     uint32_t feature_level;
@@ -85,37 +85,37 @@ struct conductor_settings {
 };
 
 /* Founds and starts it: it leads and serves. *state is the fixture, to be given to the teardown. */
-int conductor_begin(void **state, struct conductor_settings settings);
-int conductor_teardown(void **state);
+int replica_fixture_begin(void **state, struct replica_settings settings);
+int replica_fixture_teardown(void **state);
 
 /* Turns until nothing more becomes durable. */
-void conductor_turn(struct conductor_fixture *fixture);
-void conductor_pass_time(struct conductor_fixture *fixture, uint64_t ms);
+void replica_fixture_turn(struct replica_fixture *fixture);
+void replica_fixture_pass_time(struct replica_fixture *fixture, uint64_t ms);
 
 /* One of fixture->conn comes, and is welcomed. */
-void conductor_connect(struct conductor_fixture *fixture, struct client_conn *conn);
+void replica_fixture_connect(struct replica_fixture *fixture, struct client_conn *conn);
 /* The same of somebody else. */
-void conductor_connect_as(struct conductor_fixture *fixture, struct client_conn *conn,
-                          const struct client_origin *origin);
+void replica_fixture_connect_as(struct replica_fixture *fixture, struct client_conn *conn,
+                                const struct client_origin *origin);
 /* Opens a session, or attaches to that of `owner`. */
-void conductor_ask_session(struct conductor_fixture *fixture, struct client_conn *conn,
-                           const struct client_conn *owner, const char nonce[static 16]);
+void replica_fixture_ask_session(struct replica_fixture *fixture, struct client_conn *conn,
+                                 const struct client_conn *owner, const char nonce[static 16]);
 /* The first client, with a session, when the level has been raised. */
-struct client_conn *conductor_attached(struct conductor_fixture *fixture);
+struct client_conn *replica_fixture_attached(struct replica_fixture *fixture);
 
-/* Hand messages in; the conductor does not turn. */
-void conductor_hand_in(struct conductor_fixture *fixture, struct client_conn *conn,
-                       const Wire__ToReplica *message);
-void conductor_send(struct conductor_fixture *fixture, struct client_conn *conn,
-                    Wire__Request *request);
-void conductor_send_close(struct conductor_fixture *fixture, struct client_conn *conn,
-                          uint64_t call);
-void conductor_send_sync(struct conductor_fixture *fixture, struct client_conn *conn,
-                         uint64_t call);
-void conductor_send_ping(struct conductor_fixture *fixture, struct client_conn *conn,
-                         uint64_t number);
+/* Hand messages in; the replica does not turn. */
+void replica_fixture_hand_in(struct replica_fixture *fixture, struct client_conn *conn,
+                             const Wire__ToReplica *message);
+void replica_fixture_send(struct replica_fixture *fixture, struct client_conn *conn,
+                          Wire__Request *request);
+void replica_fixture_send_close(struct replica_fixture *fixture, struct client_conn *conn,
+                                uint64_t call);
+void replica_fixture_send_sync(struct replica_fixture *fixture, struct client_conn *conn,
+                               uint64_t call);
+void replica_fixture_send_ping(struct replica_fixture *fixture, struct client_conn *conn,
+                               uint64_t number);
 /* And turns: an operation of the client's session with this number. */
-void conductor_send_op(struct conductor_fixture *fixture, struct client_conn *conn,
-                       uint64_t sequence, Wire__Op *op);
+void replica_fixture_send_op(struct replica_fixture *fixture, struct client_conn *conn,
+                             uint64_t sequence, Wire__Op *op);
 
 #endif

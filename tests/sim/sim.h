@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The simulator: a whole ensemble with its clients in one thread, in virtual time, from one seed.
- * Real conductor, core, log and tree; network, disk, clock and RocksDB are replaced. A failed
+ * Real replica, core, log and tree; network, disk, clock and RocksDB are replaced. A failed
  * check prints the seed and ends the process.
  *
  * sim_world.c time, random numbers, faults · sim_net.c between replicas · sim_node.c, sim_save.c,
@@ -77,7 +77,7 @@ struct sim {
     uint64_t seed;
     uint64_t random;
     bool trace;
-    enum plant plant; /* a bug of the rim, to be found */
+    enum plant plant; /* a bug of the environment, to be found */
     bool healing;     /* no more faults */
     uint64_t healed_us;
     bool quiet; /* no more requests */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The network between the simulated replicas: connections that break and come back, messages that
- * are delayed, lost, doubled and overtake each other. Handed messages by the conductor's
- * environment; hands them to the conductor of the other node.
+ * are delayed, lost, doubled and overtake each other. Handed messages by the replica's
+ * environment; hands them to the replica of the other node.
  *
  * Invariant: what was sent on one connection, or to one life of a node, never reaches a later one.
  */

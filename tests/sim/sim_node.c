@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A simulated replica: the real conductor, core, log and tree in virtual time. Handed messages
+ * A simulated replica: the real replica, core, log and tree in virtual time. Handed messages
  * by sim_net.c and sim_serve.c, what is durable by sim_save.c.
  *
  * Invariants:
@@ -72,7 +72,7 @@ void sim_node_pause(struct sim_node *node, uint64_t until_us)
     }
 }
 
-/* ---- the environment of the conductor ---- */
+/* ---- the environment of the replica ---- */
 
 static void node_formed(void *context, const struct replica_identity *identity)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The log of a simulated replica: the real one over a virtual disk, with what its thread does in
- * virtual time. Handed work by the conductor's environment; hands back what became durable.
+ * virtual time. Handed work by the replica's environment; hands back what became durable.
  *
  * Invariants:
  *   1. Saves are done in order; what was under way for an earlier life of a node is dropped.

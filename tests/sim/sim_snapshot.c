@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Snapshots between simulated replicas: the rows of one at a moment, which take the place of those
- * of another after some time; either may crash before. Handed wishes by the conductor's
- * environment; the taker starts again with what it took, as the daemon does.
+ * of another after some time; either may crash before. Handed wishes by the replica's
+ * environment; the receiver starts again with what it took, as the daemon does.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -32,7 +32,7 @@ static void giving_free(struct giving *giving)
     free(giving);
 }
 
-/* The taker ends, with what it took in the place of its rows, and starts again. */
+/* The receiver ends, with what it took in the place of its rows, and starts again. */
 static void install(struct giving *giving)
 {
     struct sim_node *to = giving->to;

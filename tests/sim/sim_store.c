@@ -111,7 +111,7 @@ static void scan(void *context, const void *from, size_t from_len, size_t prefix
 }
 
 /* Some reads find the disk slow, and come later. */
-static bool is_near(void *context, const void *key, size_t key_len, size_t prefix_len)
+static bool is_cached(void *context, const void *key, size_t key_len, size_t prefix_len)
 {
     const struct sim_node *node = context;
     (void)key;
@@ -122,13 +122,13 @@ static bool is_near(void *context, const void *key, size_t key_len, size_t prefi
 
 struct kv sim_store_kv(struct sim_node *node)
 {
-    static const bool has_far = true;
+    static const bool has_cold_rows = true;
     node->kv = kv_memory(node->rows);
     return (struct kv){.context = node,
                        .get = get,
                        .get_durable = get_durable,
-                       .has_far = &has_far,
-                       .is_near = is_near,
+                       .has_cold_rows = &has_cold_rows,
+                       .is_cached = is_cached,
                        .put = put,
                        .remove = remove_row,
                        .take = take,

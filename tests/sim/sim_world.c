@@ -16,7 +16,7 @@
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/command.h"
-#include "server/clients/member_asks.h"
+#include "server/clients/member_requests.h"
 #include "server/replica.h"
 #include "tests/sim/sim.h"
 
@@ -368,7 +368,7 @@ static void change_some(struct sim *sim, void *arg)
             sim_trace(sim, "node %" PRIu64 " is asked for change %d of %" PRIu64, node->id,
                       (int)change.action, change.id);
             sim_node_time(node);
-            CHECK(member_asks_take(node->replica, sim->node_count > i + 1 ? i + 2 : i, &ask) ==
+            CHECK(member_requests_take(node->replica, sim->node_count > i + 1 ? i + 2 : i, &ask) ==
                   ERR_OK);
             sim_node_soon(node);
         }

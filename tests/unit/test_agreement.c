@@ -36,9 +36,9 @@ struct fixture {
     uint64_t own;      /* digest */
     size_t fail_count; /* how often the replica said that it must stop */
     enum err fail_err;
-    uint64_t diverged;            /* it noted that its tree is wrong at this entry; 0: it did not */
-    size_t told_count[PEERS + 1]; /* messages with digests, by replica */
-    uint64_t told_first;          /* index in the newest of them */
+    uint64_t diverged; /* it noted that its tree is wrong at this entry; 0: it did not */
+    size_t report_count[PEERS + 1]; /* messages with digests, by replica */
+    uint64_t told_first;            /* index in the newest of them */
     size_t told_len;
     uint64_t now_ms;
 };
@@ -52,7 +52,7 @@ static void send_peer(void *context, uint64_t replica, const Wire__PeerMessage *
     assert_int_equal(message->body_case, WIRE__PEER_MESSAGE__BODY_STATE_DIGESTS);
     assert_int_equal(message->state_digests->n_index, message->state_digests->n_digest);
     assert_in_range(replica, 2, PEERS);
-    fixture->told_count[replica]++;
+    fixture->report_count[replica]++;
     fixture->told_len = message->state_digests->n_index;
     fixture->told_first = message->state_digests->index[0];
 }
@@ -412,13 +412,13 @@ static void a_digest_is_told_once_to_each_other_replica(void **state)
     apply(fixture, DIGEST_EVERY);
     pass(fixture, TIME_TO_TELL);
     pass(fixture, TIME_TO_TELL);
-    assert_int_equal(fixture->told_count[2], 1);
-    assert_int_equal(fixture->told_count[3], 1);
+    assert_int_equal(fixture->report_count[2], 1);
+    assert_int_equal(fixture->report_count[3], 1);
     apply(fixture, 2u * DIGEST_EVERY);
     pass(fixture, TIME_TO_TELL - 1);
-    assert_int_equal(fixture->told_count[2], 1);
+    assert_int_equal(fixture->report_count[2], 1);
     pass(fixture, 1);
-    assert_int_equal(fixture->told_count[2], 2);
+    assert_int_equal(fixture->report_count[2], 2);
     assert_int_equal(fixture->told_len, 1);
     assert_int_equal(fixture->told_first, 2u * DIGEST_EVERY);
 }

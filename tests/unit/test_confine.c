@@ -167,9 +167,10 @@ static void what_a_client_claims_to_have_known_outside_is_gone(void **state)
         rows[i].ino = bound.ino[i];
         ones[i] = &rows[i];
     }
-    conductor_hand_in(bound.fixture, bound.conn,
-                      WIRE(ToReplica, to_replica, .body_case = WIRE__TO_REPLICA__BODY_RECLAIM,
-                           .reclaim = WIRE(Reclaim, reclaim, .n_nodes = NODES, .nodes = ones)));
+    replica_fixture_hand_in(
+        bound.fixture, bound.conn,
+        WIRE(ToReplica, to_replica, .body_case = WIRE__TO_REPLICA__BODY_RECLAIM,
+             .reclaim = WIRE(Reclaim, reclaim, .n_nodes = NODES, .nodes = ones)));
     assert_int_equal(bound.event_count, NODES);
     for (size_t i = 0; i < NODES; i++) {
         bool is_inside = i < OUT_DIR;
@@ -182,18 +183,19 @@ static void what_a_client_claims_to_have_known_outside_is_gone(void **state)
 
 static void watch(const char *path)
 {
-    conductor_hand_in(bound.fixture, bound.conn,
-                      WIRE(ToReplica, to_replica, .body_case = WIRE__TO_REPLICA__BODY_WATCH,
-                           .watch = WIRE(Watch, watch, .watch = 1, .recursive = true,
-                                         .path = wire_bytes(path, strlen(path)))));
+    replica_fixture_hand_in(bound.fixture, bound.conn,
+                            WIRE(ToReplica, to_replica, .body_case = WIRE__TO_REPLICA__BODY_WATCH,
+                                 .watch = WIRE(Watch, watch, .watch = 1, .recursive = true,
+                                               .path = wire_bytes(path, strlen(path)))));
 }
 
 static void expect_changes(const char *text)
 {
-    conductor_hand_in(bound.fixture, bound.conn,
-                      WIRE(ToReplica, to_replica, .body_case = WIRE__TO_REPLICA__BODY_WATCH_MORE,
-                           .watch_more = WIRE(WatchMore, watch_more, .watch = 1)));
-    conductor_turn(bound.fixture);
+    replica_fixture_hand_in(bound.fixture, bound.conn,
+                            WIRE(ToReplica, to_replica,
+                                 .body_case = WIRE__TO_REPLICA__BODY_WATCH_MORE,
+                                 .watch_more = WIRE(WatchMore, watch_more, .watch = 1)));
+    replica_fixture_turn(bound.fixture);
     assert_int_equal(buffer_append(&bound.changes, "", 1), ERR_OK);
     assert_string_equal((const char *)bound.changes.data, text);
     buffer_clear(&bound.changes);
@@ -278,7 +280,7 @@ static void a_removed_key_ends_connections_and_sessions(void **state)
     assert_int_equal(remove_key(), ERR_OK);
     assert_true(bound.conn->closed);
     assert_false(client_origin_of_key(bound.fixture->replica, "web", &origin));
-    conductor_pass_time(bound.fixture, 200);
+    replica_fixture_pass_time(bound.fixture, 200);
     assert_false(tree_session_get(bound.fixture->replica->tree, bound.conn->session, &session));
     assert_int_equal(bound_ask_root(REQUEST_LOOKUP(AT("/in/own"))), ERR_NO_NODE);
     assert_int_equal(remove_key(), ERR_KEY_NONE);
@@ -294,9 +296,9 @@ static void a_command_behind_the_removal_of_its_key_is_refused(void **state)
     remove->sequence = ++bound.root_sequence;
     write->sequence = ++bound.sequence;
     write->call = 77;
-    conductor_send(bound.fixture, bound.root, remove);
-    conductor_send(bound.fixture, bound.conn, write);
-    conductor_turn(bound.fixture);
+    replica_fixture_send(bound.fixture, bound.root, remove);
+    replica_fixture_send(bound.fixture, bound.conn, write);
+    replica_fixture_turn(bound.fixture);
     assert_int_equal(bound.conn->answer_call, 77);
     assert_int_equal(bound.conn->answer_err, ERR_KEY_REMOVED);
     assert_int_equal(bound_ask(REQUEST_LOOKUP(AT("/in/file"))), ERR_KEY_REMOVED);
@@ -312,12 +314,12 @@ static void a_session_goes_on_with_another_key(void **state)
     (void)state;
     assert_int_equal(bound_add_key("new", "/in", false), ERR_OK);
     assert_true(client_origin_of_key(bound.fixture->replica, "new", &origin));
-    conductor_connect_as(bound.fixture, newer, &origin);
-    conductor_ask_session(bound.fixture, newer, bound.conn, "nonce of the new");
-    conductor_turn(bound.fixture);
+    replica_fixture_connect_as(bound.fixture, newer, &origin);
+    replica_fixture_ask_session(bound.fixture, newer, bound.conn, "nonce of the new");
+    replica_fixture_turn(bound.fixture);
     assert_int_equal(newer->opened_err, ERR_OK);
     assert_int_equal(remove_key(), ERR_OK);
-    conductor_pass_time(bound.fixture, 500);
+    replica_fixture_pass_time(bound.fixture, 500);
     assert_false(newer->closed);
     assert_true(tree_session_get(bound.fixture->replica->tree, newer->session, &session));
     assert_int_equal(session.key, origin.key);

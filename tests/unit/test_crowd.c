@@ -24,7 +24,8 @@
 
 static int setup(void **state)
 {
-    return conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_LEVEL_MAX});
+    return replica_fixture_begin(state,
+                                 (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
 }
 
 static uint64_t processor_ns(void)
@@ -36,8 +37,8 @@ static uint64_t processor_ns(void)
 }
 
 /* What one of `count` costs, in the best of some tries: others use the processor and its caches, too. */
-static double cost_of_one(void (*each)(struct conductor_fixture *fixture, size_t count),
-                          struct conductor_fixture *fixture, size_t count)
+static double cost_of_one(void (*each)(struct replica_fixture *fixture, size_t count),
+                          struct replica_fixture *fixture, size_t count)
 {
     uint64_t best_ns = UINT64_MAX;
 
@@ -50,8 +51,8 @@ static double cost_of_one(void (*each)(struct conductor_fixture *fixture, size_t
     return (double)best_ns / (double)count;
 }
 
-static void expect_proportion(struct conductor_fixture *fixture,
-                              void (*each)(struct conductor_fixture *fixture, size_t count))
+static void expect_proportion(struct replica_fixture *fixture,
+                              void (*each)(struct replica_fixture *fixture, size_t count))
 {
     double few = cost_of_one(each, fixture, FEW);
     double many = cost_of_one(each, fixture, MANY);
@@ -62,7 +63,7 @@ static void expect_proportion(struct conductor_fixture *fixture,
 
 /* ---- reads that wait ---- */
 
-static void ask_for(struct conductor_fixture *fixture, struct client_conn *conn, uint64_t call,
+static void ask_for(struct replica_fixture *fixture, struct client_conn *conn, uint64_t call,
                     uint64_t zxid)
 {
     Wire__Address at = WIRE__ADDRESS__INIT;
@@ -75,31 +76,31 @@ static void ask_for(struct conductor_fixture *fixture, struct client_conn *conn,
     request.zxid_seen = zxid;
     request.body_case = WIRE__REQUEST__BODY_LOOKUP;
     request.lookup = &lookup;
-    conductor_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, &request);
 }
 
-static void sync_all(struct conductor_fixture *fixture, size_t count)
+static void sync_all(struct replica_fixture *fixture, size_t count)
 {
     struct client_conn *conn = &fixture->conn[0];
     size_t before = conn->answer_count;
 
     for (size_t i = 0; i < count; i++) {
-        conductor_send_sync(fixture, conn, i + 1);
+        replica_fixture_send_sync(fixture, conn, i + 1);
     }
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->answer_count - before, count);
 }
 
 static void syncs_cost_in_proportion(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
 
-    (void)conductor_attached(fixture);
+    (void)replica_fixture_attached(fixture);
     expect_proportion(fixture, sync_all);
 }
 
 /* Queues reads that wait for an entry which never comes. */
-static void turn_beside_many(struct conductor_fixture *fixture, size_t count)
+static void turn_beside_many(struct replica_fixture *fixture, size_t count)
 {
     struct client_conn *conn = &fixture->conn[0];
 
@@ -107,17 +108,17 @@ static void turn_beside_many(struct conductor_fixture *fixture, size_t count)
         ask_for(fixture, conn, 1, UINT64_MAX - conn->client->waiting);
     }
     for (size_t i = 0; i < TURNS; i++) {
-        conductor_turn(fixture);
+        replica_fixture_turn(fixture);
     }
 }
 
 static void reads_whose_entry_does_not_come_cost_no_turn(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     double few = 0;
     double many = 0;
 
-    (void)conductor_attached(fixture);
+    (void)replica_fixture_attached(fixture);
     few = cost_of_one(turn_beside_many, fixture, FEW) * FEW;
     many = cost_of_one(turn_beside_many, fixture, MANY) * MANY;
     print_message("%.0f ns for %u turns beside %u, %.0f ns beside %u\n", few, TURNS, FEW, many,
@@ -127,47 +128,47 @@ static void reads_whose_entry_does_not_come_cost_no_turn(void **state)
 
 static void reads_that_wait_for_the_disk_are_looked_at_by_pages(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     size_t before = conn->answer_count;
 
     fixture->is_far = true;
     for (size_t i = 0; i < FEW; i++) {
         ask_for(fixture, conn, i + 1, 0);
     }
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     fixture->far_looks = 0;
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_in_range(fixture->far_looks, 1, ROWS_FETCHED_MAX);
     assert_int_equal(conn->answer_count, before);
     fixture->is_far = false;
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->answer_count - before, FEW);
 }
 
 static void one_read_of_a_slow_client_is_looked_at_for_all(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     size_t before = conn->answer_count;
 
     conn->is_slow = true;
     for (size_t i = 0; i < FEW; i++) {
-        conductor_send_sync(fixture, conn, i + 1);
+        replica_fixture_send_sync(fixture, conn, i + 1);
     }
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     fixture->room_looks = 0;
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(fixture->room_looks, 1);
     assert_int_equal(conn->answer_count, before);
     conn->is_slow = false;
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->answer_count - before, FEW);
 }
 
 /* ---- many clients ---- */
 
-static void promise_all(struct conductor_fixture *fixture, size_t count)
+static void promise_all(struct replica_fixture *fixture, size_t count)
 {
     struct watches *watches = watches_new();
     struct watcher *watchers = calloc(count, sizeof(*watchers));
@@ -192,7 +193,7 @@ static void mounts_that_know_one_node_cost_in_proportion(void **state)
     expect_proportion(*state, promise_all);
 }
 
-static void watch(struct conductor_fixture *fixture, struct client_conn *conn)
+static void watch(struct replica_fixture *fixture, struct client_conn *conn)
 {
     Wire__Watch watch = WIRE__WATCH__INIT;
     Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
@@ -201,10 +202,10 @@ static void watch(struct conductor_fixture *fixture, struct client_conn *conn)
     watch.path = wire_bytes("/", 1);
     message.body_case = WIRE__TO_REPLICA__BODY_WATCH;
     message.watch = &watch;
-    conductor_hand_in(fixture, conn, &message);
+    replica_fixture_hand_in(fixture, conn, &message);
 }
 
-static void watch_all(struct conductor_fixture *fixture, size_t count)
+static void watch_all(struct replica_fixture *fixture, size_t count)
 {
     struct client_conn *conns = calloc(count, sizeof(*conns));
     Wire__WatchMore more = WIRE__WATCH_MORE__INIT;
@@ -215,11 +216,11 @@ static void watch_all(struct conductor_fixture *fixture, size_t count)
     message.body_case = WIRE__TO_REPLICA__BODY_WATCH_MORE;
     message.watch_more = &more;
     for (size_t i = 0; i < count; i++) {
-        conductor_connect(fixture, &conns[i]);
+        replica_fixture_connect(fixture, &conns[i]);
         watch(fixture, &conns[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        conductor_hand_in(fixture, &conns[i], &message);
+        replica_fixture_hand_in(fixture, &conns[i], &message);
     }
     for (size_t i = 0; i < count; i++) {
         client_closed(fixture->replica, conns[i].client);
@@ -234,9 +235,9 @@ static void clients_that_watch_files_cost_in_proportion(void **state)
 
 static void clients_whose_rows_are_on_the_disk_are_looked_at_by_pages(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
 
-    conductor_pass_time(fixture, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(fixture, 1500); /* The level is looked at once a second. */
     for (size_t i = 0; i < CONNS_MAX; i++) {
         (void)asker_attached_at(fixture, i);
     }
@@ -244,12 +245,12 @@ static void clients_whose_rows_are_on_the_disk_are_looked_at_by_pages(void **sta
     for (size_t i = 0; i < CONNS_MAX; i++) {
         asker_ask(fixture, &fixture->conn[i], ZK_EXISTS, "/");
     }
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     fixture->far_looks = 0;
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_in_range(fixture->far_looks, 1, ROWS_FETCHED_MAX);
     fixture->is_far = false;
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     for (size_t i = 0; i < CONNS_MAX; i++) {
         assert_int_not_equal(fixture->conn[i].bytes.len, 0);
     }
@@ -258,7 +259,7 @@ static void clients_whose_rows_are_on_the_disk_are_looked_at_by_pages(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, conductor_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
         TEST(syncs_cost_in_proportion),
         TEST(reads_whose_entry_does_not_come_cost_no_turn),
         TEST(reads_that_wait_for_the_disk_are_looked_at_by_pages),

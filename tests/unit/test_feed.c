@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/feed: which changes go to whom, when, and how much at once. A conductor that has nothing
- * but a tree, a history and streams.
+ * server/feed: which changes go to whom, when, and how much at once. A replica that has nothing
+ * but a tree, recent changes and streams.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,7 +15,7 @@
 
 #include "server/base/state.h"
 #include "server/clients/client.h"
-#include "server/clients/history.h"
+#include "server/clients/recent_changes.h"
 #include "server/native/feed.h"
 #include "server/native/native.h"
 #include "tests/lib/tree_fixture.h"
@@ -73,8 +73,8 @@ static void follow(struct world *world)
 {
     world->replica.applied_index = tree_applied_index(world->fixture->tree);
     for (size_t i = 0; i < world->fixture->result.change_count; i++) {
-        history_add(world->replica.history, world->fixture->tree, world->fixture->result.changes,
-                    world->fixture->result.change_count, i);
+        recent_changes_add(world->replica.recent_changes, world->fixture->tree,
+                           world->fixture->result.changes, world->fixture->result.change_count, i);
     }
 }
 
@@ -88,9 +88,10 @@ static int world_setup(void **state)
     struct replica *replica = &world->replica;
     replica->tree = world->fixture->tree;
     replica->applied_index = tree_applied_index(replica->tree);
-    replica->history = history_new(replica->applied_index, CHANGES_MAX, HISTORY_BYTES_MAX);
+    replica->recent_changes =
+        recent_changes_new(replica->applied_index, CHANGES_MAX, RECENT_CHANGES_BYTES_MAX);
     replica->feeds = feeds_new();
-    assert_non_null(replica->history);
+    assert_non_null(replica->recent_changes);
     assert_non_null(replica->feeds);
     replica->env.client_send = note_send;
     world->client.conn = &world->conn;
@@ -108,7 +109,7 @@ static int world_teardown(void **state)
     feeds_client_closed(&world->replica, &world->client);
     assert_int_equal(0, world->native.feed_count);
     feeds_free(world->replica.feeds);
-    history_free(world->replica.history);
+    recent_changes_free(world->replica.recent_changes);
     fixture_free(world->fixture);
     free(world);
     return 0;
@@ -225,7 +226,7 @@ static void a_stream_is_told_how_far_it_is_about_once_a_second(void **state)
     assert_in_range(world->conn.messages, 4, 5);
 }
 
-static void a_stream_from_before_the_history_begins_with_a_gap(void **state)
+static void a_stream_from_before_the_oldest_change_begins_with_a_gap(void **state)
 {
     struct world *world = *state;
     uint64_t since = 0;
@@ -246,7 +247,7 @@ static void a_stream_from_before_the_history_begins_with_a_gap(void **state)
     assert_string_equal("/f", world->conn.path);
 }
 
-static void a_reader_that_the_history_overtakes_is_told_what_it_missed(void **state)
+static void a_reader_that_falls_behind_is_told_what_it_missed(void **state)
 {
     struct world *world = *state;
     create(world, "/f", NODE_FILE);
@@ -376,8 +377,8 @@ int main(void)
         TEST(changes_wait_until_the_client_is_ready),
         TEST(only_the_node_and_its_children_are_told_unless_recursive),
         TEST(a_stream_is_told_how_far_it_is_about_once_a_second),
-        TEST(a_stream_from_before_the_history_begins_with_a_gap),
-        TEST(a_reader_that_the_history_overtakes_is_told_what_it_missed),
+        TEST(a_stream_from_before_the_oldest_change_begins_with_a_gap),
+        TEST(a_reader_that_falls_behind_is_told_what_it_missed),
         TEST(one_message_is_bounded),
         TEST(who_asks_for_what_is_yet_to_come_gets_that_only),
         TEST(too_many_or_bad_watches_are_refused),

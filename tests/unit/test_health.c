@@ -86,7 +86,7 @@ static void turn_at(uint64_t seconds)
 
 static const char *summary(void)
 {
-    health_judge(fixture.replica, &fixture.health);
+    health_evaluate(fixture.replica, &fixture.health);
     return fixture.health.summary;
 }
 

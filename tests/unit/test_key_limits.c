@@ -30,7 +30,7 @@ static void become_host_without_root(void)
     bound.fixture->told = NULL;
     bound.conn = &bound.fixture->conn[2];
     bound.sequence = 0;
-    conductor_connect_as(bound.fixture, bound.conn, &origin);
+    replica_fixture_connect_as(bound.fixture, bound.conn, &origin);
     bound_open(bound.conn, "nonce of no root");
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of server/log on a disk that is full or nearly so: the reserve, work that is done again,
- * the start, and what is told to the conductor (docs/consensus.md, "Disk space").
+ * the start, and what is told to the replica (docs/consensus.md, "Disk space").
  */
 #include <errno.h>
 #include <inttypes.h>

@@ -135,7 +135,7 @@ static void take_packet(const struct frame *frame, const struct buffer *request,
     uint32_t type = get_be32(frame->message + 4);
 
     assert_int_equal(get_be32(frame->message), get_be32(request->data + 4));
-    assert_int_equal(type, get_be32(request->data + 8) | (is_last ? 0 : ZK_GOES_ON));
+    assert_int_equal(type, get_be32(request->data + 8) | (is_last ? 0 : ZK_CONTINUES));
     assert_int_equal(buffer_append(rest, frame->message + from, frame->message_len - from), ERR_OK);
     put_be32(rest->data + 4, get_be32(request->data + 8));
 }

@@ -66,7 +66,7 @@ static bool gather(const struct frame *frame, struct buffer lists[LISTS])
     uint32_t type = get_be32(at + 4);
 
     assert_int_equal(get_be32(at), (uint32_t)-8);
-    assert_int_equal(type & ~(uint32_t)ZK_GOES_ON, SET_WATCHES2);
+    assert_int_equal(type & ~(uint32_t)ZK_CONTINUES, SET_WATCHES2);
     assert_true(get_be64(at + 8) == ZXID);
     at += 16;
     for (size_t list = 0; list < LISTS; list++) {
@@ -79,7 +79,7 @@ static bool gather(const struct frame *frame, struct buffer lists[LISTS])
         }
     }
     assert_ptr_equal(at, frame->message + frame->message_len);
-    return (type & ZK_GOES_ON) == 0;
+    return (type & ZK_CONTINUES) == 0;
 }
 
 /* Cuts the request, of which `step` more bytes come whenever there is not enough. */

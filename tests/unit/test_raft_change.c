@@ -362,7 +362,7 @@ static void a_follower_that_came_back_with_a_snapshot_needs_no_second_one(void *
     ensemble_free(e);
 }
 
-/* The giver cannot tell that from one that takes nothing. */
+/* The sender cannot tell that from one that takes nothing. */
 static void a_follower_that_refuses_a_snapshot_it_has_is_sent_entries(void **state)
 {
     struct ensemble *e = leave_behind(10);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The conductor of an ensemble of one: sessions, leases, barriers, what it takes for the log.
+ * The replica of an ensemble of one: sessions, leases, barriers, what it takes for the log.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,52 +16,55 @@
 
 static int setup(void **state)
 {
-    return conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_BASE});
+    return replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_BASE});
 }
 
 static int setup_recovered(void **state)
 {
-    return conductor_begin(
-        state, (struct conductor_settings){.feature_level = FEATURE_BASE, .recovered = true});
+    return replica_fixture_begin(
+        state, (struct replica_settings){.feature_level = FEATURE_BASE, .recovered = true});
 }
 
 static int setup_with_large_files(void **state)
 {
-    return conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_ZOOKEEPER,
-                                                              .file_bytes_max = FILE_BYTES_LIMIT});
+    return replica_fixture_begin(state,
+                                 (struct replica_settings){.feature_level = FEATURE_ZOOKEEPER,
+                                                           .file_bytes_max = FILE_BYTES_LIMIT});
 }
 
 static int setup_without_level(void **state)
 {
-    return conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_BASE,
-                                                              .file_bytes_max = FILE_BYTES_LIMIT});
+    return replica_fixture_begin(state,
+                                 (struct replica_settings){.feature_level = FEATURE_BASE,
+                                                           .file_bytes_max = FILE_BYTES_LIMIT});
 }
 
 static int setup_with_guards(void **state)
 {
-    return conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_GUARDS});
+    return replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_GUARDS});
 }
 
 static int setup_with_small_files(void **state)
 {
-    return conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_ZOOKEEPER});
+    return replica_fixture_begin(state,
+                                 (struct replica_settings){.feature_level = FEATURE_ZOOKEEPER});
 }
 
 /* ---- tests ---- */
 
 static void a_close_that_is_refused_is_answered(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *first = &fixture->conn[0];
     struct client_conn *second = &fixture->conn[1];
-    conductor_connect(fixture, first);
-    conductor_ask_session(fixture, first, NULL, "nonce of the 1st");
-    conductor_turn(fixture);
-    conductor_connect(fixture, second);
-    conductor_ask_session(fixture, second, first,
-                          "nonce of the 2nd"); /* Stands before the close. */
-    conductor_send_close(fixture, first, 77);
-    conductor_turn(fixture);
+    replica_fixture_connect(fixture, first);
+    replica_fixture_ask_session(fixture, first, NULL, "nonce of the 1st");
+    replica_fixture_turn(fixture);
+    replica_fixture_connect(fixture, second);
+    replica_fixture_ask_session(fixture, second, first,
+                                "nonce of the 2nd"); /* Stands before the close. */
+    replica_fixture_send_close(fixture, first, 77);
+    replica_fixture_turn(fixture);
     assert_int_equal(second->opened_err, ERR_OK);
     assert_int_equal(second->epoch, 2);
     assert_int_equal(first->answer_count, 1);
@@ -73,33 +76,33 @@ static void a_close_that_is_refused_is_answered(void **state)
 
 static void an_open_sent_again_on_another_connection_parts_the_first(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *first = &fixture->conn[0];
     struct client_conn *second = &fixture->conn[1];
-    conductor_connect(fixture, first);
-    conductor_ask_session(fixture, first, NULL, "one nonce of two");
-    conductor_turn(fixture);
-    conductor_connect(fixture, second);
-    conductor_ask_session(fixture, second, NULL, "one nonce of two");
-    conductor_turn(fixture);
+    replica_fixture_connect(fixture, first);
+    replica_fixture_ask_session(fixture, first, NULL, "one nonce of two");
+    replica_fixture_turn(fixture);
+    replica_fixture_connect(fixture, second);
+    replica_fixture_ask_session(fixture, second, NULL, "one nonce of two");
+    replica_fixture_turn(fixture);
     assert_int_equal(second->opened_err, ERR_OK);
     assert_int_equal(second->session, first->session);
     assert_int_equal(second->epoch, first->epoch);
     assert_true(first->closed);
-    conductor_send_close(fixture, first, 1);
-    conductor_turn(fixture);
+    replica_fixture_send_close(fixture, first, 1);
+    replica_fixture_turn(fixture);
     assert_int_equal(first->answer_err, ERR_SESSION_MOVED);
-    conductor_send_close(fixture, second, 2);
-    conductor_turn(fixture);
+    replica_fixture_send_close(fixture, second, 2);
+    replica_fixture_turn(fixture);
     assert_int_equal(second->answer_err, ERR_OK);
 }
 
 static void a_read_barrier_of_a_leader_alone_is_answered_in_the_same_turn(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
-    conductor_connect(fixture, conn);
-    conductor_send_sync(fixture, conn, 9);
+    replica_fixture_connect(fixture, conn);
+    replica_fixture_send_sync(fixture, conn, 9);
     assert_int_equal(conn->answer_count, 0);
     (void)replica_turn(fixture->replica, fixture->now_ms, 0);
     assert_int_equal(conn->answer_count, 1);
@@ -108,95 +111,95 @@ static void a_read_barrier_of_a_leader_alone_is_answered_in_the_same_turn(void *
 
 static void a_ping_is_confirmed_while_the_session_lives(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
-    conductor_connect(fixture, conn);
-    conductor_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    conductor_turn(fixture);
-    conductor_send_ping(fixture, conn, 1);
-    conductor_pass_time(fixture, 200);
+    replica_fixture_connect(fixture, conn);
+    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
+    replica_fixture_turn(fixture);
+    replica_fixture_send_ping(fixture, conn, 1);
+    replica_fixture_pass_time(fixture, 200);
     assert_int_equal(conn->confirmed_ping, 1);
 }
 
 static void a_ping_is_not_confirmed_when_the_close_of_its_session_may_be_in_the_log(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
-    conductor_connect(fixture, conn);
-    conductor_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    conductor_turn(fixture);
+    replica_fixture_connect(fixture, conn);
+    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
+    replica_fixture_turn(fixture);
     fixture->holding = true; /* The close is proposed and not yet durable. */
     uint64_t last = fixture->last;
-    conductor_pass_time(fixture, TIMEOUT_MS + 200);
+    replica_fixture_pass_time(fixture, TIMEOUT_MS + 200);
     assert_true(fixture->last > last);
-    conductor_send_ping(fixture, conn, 1);
-    conductor_pass_time(fixture, 500);
+    replica_fixture_send_ping(fixture, conn, 1);
+    replica_fixture_pass_time(fixture, 500);
     assert_int_equal(conn->confirmed_ping, 0);
     fixture->holding = false;
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_true(conn->closed);
 }
 
 static void a_session_that_ends_costs_no_other_its_lease(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *ending = &fixture->conn[0];
     struct client_conn *living = &fixture->conn[1];
-    conductor_connect(fixture, ending);
-    conductor_ask_session(fixture, ending, NULL, "nonce of the 1st");
-    conductor_turn(fixture);
-    conductor_pass_time(fixture, TIMEOUT_MS - 200);
-    conductor_connect(fixture, living);
-    conductor_ask_session(fixture, living, NULL, "nonce of the 2nd");
-    conductor_turn(fixture);
+    replica_fixture_connect(fixture, ending);
+    replica_fixture_ask_session(fixture, ending, NULL, "nonce of the 1st");
+    replica_fixture_turn(fixture);
+    replica_fixture_pass_time(fixture, TIMEOUT_MS - 200);
+    replica_fixture_connect(fixture, living);
+    replica_fixture_ask_session(fixture, living, NULL, "nonce of the 2nd");
+    replica_fixture_turn(fixture);
     fixture->holding = true; /* The close is proposed and not yet durable. */
-    conductor_pass_time(fixture, 400);
+    replica_fixture_pass_time(fixture, 400);
     assert_false(ending->closed);
-    conductor_send_ping(fixture, ending, 1);
-    conductor_send_ping(fixture, living, 1);
-    conductor_pass_time(fixture, 200);
+    replica_fixture_send_ping(fixture, ending, 1);
+    replica_fixture_send_ping(fixture, living, 1);
+    replica_fixture_pass_time(fixture, 200);
     assert_int_equal(ending->confirmed_ping, 0);
     assert_int_equal(living->confirmed_ping, 1);
 }
 
 static void a_stall_of_the_process_ends_no_session(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
-    conductor_connect(fixture, conn);
-    conductor_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    conductor_pass_time(fixture, 300); /* The touch of the opening is taken. */
+    replica_fixture_connect(fixture, conn);
+    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
+    replica_fixture_pass_time(fixture, 300); /* The touch of the opening is taken. */
     fixture->now_ms += 5 * TIMEOUT_MS;
-    conductor_turn(fixture);
-    conductor_pass_time(fixture, TIMEOUT_MS / 2);
+    replica_fixture_turn(fixture);
+    replica_fixture_pass_time(fixture, TIMEOUT_MS / 2);
     assert_false(conn->closed);
-    conductor_pass_time(fixture, TIMEOUT_MS);
+    replica_fixture_pass_time(fixture, TIMEOUT_MS);
     assert_true(conn->closed);
 }
 
 static void events_are_judged_by_the_time_at_which_they_are_handed_in(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
-    conductor_connect(fixture, conn);
-    conductor_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    conductor_pass_time(fixture, 300);
+    replica_fixture_connect(fixture, conn);
+    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
+    replica_fixture_pass_time(fixture, 300);
     fixture->now_ms += 5 * TIMEOUT_MS; /* A stall ends with a message, before the first turn. */
-    conductor_send_ping(fixture, conn, 1);
-    conductor_turn(fixture);
-    conductor_pass_time(fixture, TIMEOUT_MS - 200);
+    replica_fixture_send_ping(fixture, conn, 1);
+    replica_fixture_turn(fixture);
+    replica_fixture_pass_time(fixture, TIMEOUT_MS - 200);
     assert_false(conn->closed);
     assert_int_equal(conn->confirmed_ping, 1);
 }
 
 static void a_replica_that_was_leaving_serves_as_an_ensemble_of_one(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
     assert_true(replica_is_serving(fixture->replica));
-    conductor_connect(fixture, conn);
-    conductor_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    conductor_turn(fixture);
+    replica_fixture_connect(fixture, conn);
+    replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->opened_count, 1);
     assert_int_equal(conn->opened_err, ERR_OK);
     assert_false(conn->closed);
@@ -204,7 +207,7 @@ static void a_replica_that_was_leaving_serves_as_an_ensemble_of_one(void **state
 
 /* ---- large files ---- */
 
-static enum err send_stage(struct conductor_fixture *fixture, struct client_conn *conn,
+static enum err send_stage(struct replica_fixture *fixture, struct client_conn *conn,
                            uint64_t sequence)
 {
     Wire__Op op = WIRE__OP__INIT;
@@ -213,11 +216,11 @@ static enum err send_stage(struct conductor_fixture *fixture, struct client_conn
     stage.append = wire_bytes("x", 1);
     op.body_case = WIRE__OP__BODY_STAGE;
     op.stage = &stage;
-    conductor_send_op(fixture, conn, sequence, &op);
+    replica_fixture_send_op(fixture, conn, sequence, &op);
     return err_from_number(conn->answer_err);
 }
 
-static enum err send_truncate(struct conductor_fixture *fixture, struct client_conn *conn,
+static enum err send_truncate(struct replica_fixture *fixture, struct client_conn *conn,
                               uint64_t sequence, uint64_t bytes, uint64_t claimed_max)
 {
     Wire__Op op = WIRE__OP__INIT;
@@ -229,14 +232,14 @@ static enum err send_truncate(struct conductor_fixture *fixture, struct client_c
     write.bytes_max = claimed_max;
     op.body_case = WIRE__OP__BODY_WRITE;
     op.write = &write;
-    conductor_send_op(fixture, conn, sequence, &op);
+    replica_fixture_send_op(fixture, conn, sequence, &op);
     return err_from_number(conn->answer_err);
 }
 
 static void what_not_all_replicas_know_is_refused_at_admission(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     uint64_t last = 0;
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
     last = fixture->last;
@@ -248,8 +251,8 @@ static void what_not_all_replicas_know_is_refused_at_admission(void **state)
 
 static void a_replica_for_small_files_takes_no_parts_of_large_ones(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
     assert_int_equal(send_stage(fixture, conn, 1), ERR_FILE_TOO_BIG);
     /* Whatever a client says of its limit. */
@@ -260,8 +263,8 @@ static void a_replica_for_small_files_takes_no_parts_of_large_ones(void **state)
 
 static void a_replica_for_large_files_lets_them_grow(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_LIMIT);
     assert_int_equal(send_stage(fixture, conn, 1), ERR_OK);
     assert_int_equal(send_truncate(fixture, conn, 2, FILE_BYTES_LIMIT, 0), ERR_OK);
@@ -270,7 +273,7 @@ static void a_replica_for_large_files_lets_them_grow(void **state)
 
 /* ---- writes that name a lock ---- */
 
-static enum err write_under(struct conductor_fixture *fixture, struct client_conn *conn,
+static enum err write_under(struct replica_fixture *fixture, struct client_conn *conn,
                             uint64_t sequence, uint64_t fence)
 {
     Wire__Request request = WIRE__REQUEST__INIT;
@@ -285,16 +288,16 @@ static enum err write_under(struct conductor_fixture *fixture, struct client_con
     request.fence = fence;
     request.body_case = WIRE__REQUEST__BODY_OP;
     request.op = &op;
-    conductor_send(fixture, conn, &request);
-    conductor_turn(fixture);
+    replica_fixture_send(fixture, conn, &request);
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->answer_call, sequence);
     return err_from_number(conn->answer_err);
 }
 
 static void a_write_that_names_a_lock_is_refused_without_one(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__Op op = WIRE__OP__INIT;
     Wire__LockOp lock = WIRE__LOCK_OP__INIT;
     uint64_t fence = conn->session + 1;
@@ -305,7 +308,7 @@ static void a_write_that_names_a_lock_is_refused_without_one(void **state)
     lock.end = UINT64_MAX;
     op.body_case = WIRE__OP__BODY_LOCK;
     op.lock = &lock;
-    conductor_send_op(fixture, conn, 3, &op);
+    replica_fixture_send_op(fixture, conn, 3, &op);
     assert_int_equal(conn->answer_err, ERR_OK);
     assert_int_equal(write_under(fixture, conn, 4, fence), ERR_OK);
     assert_int_equal(write_under(fixture, conn, 5, conn->session - 1), ERR_LOCK_LOST);
@@ -314,8 +317,8 @@ static void a_write_that_names_a_lock_is_refused_without_one(void **state)
 /* A replica of another version may not know of it. */
 static void before_all_replicas_know_of_locks_in_writes_none_is_refused(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     assert_int_equal(write_under(fixture, conn, 1, 1), ERR_OK);
 }
 
@@ -323,35 +326,35 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_close_that_is_refused_is_answered, setup,
-                                        conductor_teardown),
+                                        replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(an_open_sent_again_on_another_connection_parts_the_first,
-                                        setup, conductor_teardown),
+                                        setup, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(
             a_read_barrier_of_a_leader_alone_is_answered_in_the_same_turn, setup,
-            conductor_teardown),
+            replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(a_ping_is_confirmed_while_the_session_lives, setup,
-                                        conductor_teardown),
+                                        replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(
             a_ping_is_not_confirmed_when_the_close_of_its_session_may_be_in_the_log, setup,
-            conductor_teardown),
+            replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(a_session_that_ends_costs_no_other_its_lease, setup,
-                                        conductor_teardown),
+                                        replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(a_stall_of_the_process_ends_no_session, setup,
-                                        conductor_teardown),
+                                        replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(events_are_judged_by_the_time_at_which_they_are_handed_in,
-                                        setup, conductor_teardown),
+                                        setup, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(a_replica_that_was_leaving_serves_as_an_ensemble_of_one,
-                                        setup_recovered, conductor_teardown),
+                                        setup_recovered, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(what_not_all_replicas_know_is_refused_at_admission,
-                                        setup_without_level, conductor_teardown),
+                                        setup_without_level, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(a_replica_for_small_files_takes_no_parts_of_large_ones,
-                                        setup_with_small_files, conductor_teardown),
+                                        setup_with_small_files, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(a_replica_for_large_files_lets_them_grow,
-                                        setup_with_large_files, conductor_teardown),
+                                        setup_with_large_files, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(a_write_that_names_a_lock_is_refused_without_one,
-                                        setup_with_guards, conductor_teardown),
+                                        setup_with_guards, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(before_all_replicas_know_of_locks_in_writes_none_is_refused,
-                                        setup_with_small_files, conductor_teardown),
+                                        setup_with_small_files, replica_fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

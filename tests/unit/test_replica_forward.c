@@ -24,11 +24,11 @@
 
 static int begin(void **state)
 {
-    return conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_BASE});
+    return replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_BASE});
 }
 
 /* The other replica is no member, which this part does not ask. */
-static void forward(struct conductor_fixture *fixture, uint64_t round, uint64_t first, size_t count,
+static void forward(struct replica_fixture *fixture, uint64_t round, uint64_t first, size_t count,
                     size_t bytes)
 {
     struct replica *replica = fixture->replica;
@@ -51,12 +51,12 @@ static void forward(struct conductor_fixture *fixture, uint64_t round, uint64_t 
     assert_int_equal(replica_peer_message(replica, OTHER, &message), ERR_OK);
     replica->peers->count = 0;
     free(command);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
 }
 
 static void a_leader_that_is_full_takes_nothing_behind_what_it_refused(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     size_t count = UNCOMMITTED_BYTES_MAX / MIB + 1;
     uint64_t before = fixture->last;
     fixture->holding = true; /* Nothing becomes durable. */
@@ -78,20 +78,20 @@ static void a_leader_that_is_full_takes_nothing_behind_what_it_refused(void **st
 }
 
 static uint64_t told_leader;
-static size_t told_count;
+static size_t report_count;
 
-static void note_pong(struct conductor_fixture *fixture, const struct client_conn *conn,
+static void note_pong(struct replica_fixture *fixture, const struct client_conn *conn,
                       const Wire__ToClient *message)
 {
     (void)fixture;
     (void)conn;
     if (message->body_case == WIRE__TO_CLIENT__BODY_PONG) {
         told_leader = message->pong->leader;
-        told_count++;
+        report_count++;
     }
 }
 
-static void set_leader(struct conductor_fixture *fixture, uint64_t leader)
+static void set_leader(struct replica_fixture *fixture, uint64_t leader)
 {
     fixture->replica->leader = leader;
     native_leader_changed(fixture->replica);
@@ -99,18 +99,18 @@ static void set_leader(struct conductor_fixture *fixture, uint64_t leader)
 
 static void clients_are_told_once_that_there_is_no_leader_or_one_again(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    conductor_connect(fixture, &fixture->conn[0]);
-    told_count = 0;
+    struct replica_fixture *fixture = *state;
+    replica_fixture_connect(fixture, &fixture->conn[0]);
+    report_count = 0;
     fixture->told = note_pong;
     set_leader(fixture, OTHER);
-    assert_int_equal(told_count, 0);
+    assert_int_equal(report_count, 0);
     set_leader(fixture, 0);
     set_leader(fixture, 0);
-    assert_int_equal(told_count, 1);
+    assert_int_equal(report_count, 1);
     assert_int_equal(told_leader, 0);
     set_leader(fixture, OTHER);
-    assert_int_equal(told_count, 2);
+    assert_int_equal(report_count, 2);
     assert_int_equal(told_leader, OTHER);
 }
 
@@ -222,9 +222,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_leader_that_is_full_takes_nothing_behind_what_it_refused,
-                                        begin, conductor_teardown),
+                                        begin, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(clients_are_told_once_that_there_is_no_leader_or_one_again,
-                                        begin, conductor_teardown),
+                                        begin, replica_fixture_teardown),
         cmocka_unit_test(a_follower_offers_what_was_refused_and_all_behind_it_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -20,7 +20,7 @@
 #define OTHER 2u
 #define JOINT 2u /* index of the entry that begins the removal */
 
-static void meet(struct conductor_fixture *fixture, uint64_t members_index, bool names_us)
+static void meet(struct replica_fixture *fixture, uint64_t members_index, bool names_us)
 {
     struct replica_hello hello = {.id = OTHER,
                                   .incarnation = OTHER_INCARNATION,
@@ -30,32 +30,32 @@ static void meet(struct conductor_fixture *fixture, uint64_t members_index, bool
                                   .member_count = names_us ? 2 : 1,
                                   .member = {OTHER, 1}};
     assert_int_equal(replica_peer_hello(fixture->replica, &hello, /* why */ NULL), ERR_OK);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
 }
 
 static int setup(void **state)
 {
-    (void)conductor_begin(
-        state, (struct conductor_settings){.feature_level = FEATURE_BASE, .leaving = true});
+    (void)replica_fixture_begin(
+        state, (struct replica_settings){.feature_level = FEATURE_BASE, .leaving = true});
     meet(*state, JOINT, true /* names us */);
     return 0;
 }
 
-static void hear(struct conductor_fixture *fixture, struct raft_message message)
+static void hear(struct replica_fixture *fixture, struct raft_message message)
 {
     message.from = OTHER;
     message.to = 1;
     assert_int_equal(replica_peer_raft(fixture->replica, &message), ERR_OK);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
 }
 
 /* The other one votes for us, and takes the first entry of the term. */
-static void lead(struct conductor_fixture *fixture)
+static void lead(struct replica_fixture *fixture)
 {
     uint64_t term = 0;
     fixture->said.type = RAFT_MSG_HEARTBEAT;
     for (size_t i = 0; i < 100 && fixture->said.type != RAFT_MSG_PREVOTE; i++) {
-        conductor_pass_time(fixture, 10);
+        replica_fixture_pass_time(fixture, 10);
     }
     assert_int_equal(fixture->said.type, RAFT_MSG_PREVOTE);
     term = fixture->said.term;
@@ -71,7 +71,7 @@ static void lead(struct conductor_fixture *fixture)
 
 static void who_is_removed_votes_until_the_members_without_it_are_committed(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct raft_message append = {
         .type = RAFT_MSG_APPEND, .term = 2, .log_index = JOINT, .log_term = 1, .commit = JOINT};
     hear(fixture, append);
@@ -89,7 +89,7 @@ static void who_is_removed_votes_until_the_members_without_it_are_committed(void
 
 static void a_leader_that_is_removed_leaves_when_that_is_committed(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     lead(fixture);
     assert_int_equal(fixture->replica->applied_index, JOINT + 1);
     assert_int_equal(fixture->last, JOINT + 2); /* The members without us. */
@@ -101,7 +101,7 @@ static void a_leader_that_is_removed_leaves_when_that_is_committed(void **state)
     assert_false(members_has_left(fixture->replica));
     lead(fixture);
     assert_int_equal(fixture->said.type, RAFT_MSG_TRANSFER);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_true(members_has_left(fixture->replica));
 }
 
@@ -110,9 +110,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
             who_is_removed_votes_until_the_members_without_it_are_committed, setup,
-            conductor_teardown),
+            replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(a_leader_that_is_removed_leaves_when_that_is_committed,
-                                        setup, conductor_teardown),
+                                        setup, replica_fixture_teardown),
     };
     return cmocka_run_group_tests_name("replica that leaves", tests, NULL, NULL);
 }

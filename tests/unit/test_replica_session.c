@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The conductor of an ensemble of one: who is there, who is sent away, and what goes by itself.
+ * The replica of an ensemble of one: who is there, who is sent away, and what goes by itself.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,13 +19,13 @@
 
 static int setup(void **state)
 {
-    return conductor_begin(
-        state, (struct conductor_settings){.feature_level = FEATURE_ZOOKEEPER, .reap_ms = 1000});
+    return replica_fixture_begin(
+        state, (struct replica_settings){.feature_level = FEATURE_ZOOKEEPER, .reap_ms = 1000});
 }
 
 /* ---- requests ---- */
 
-static void create(struct conductor_fixture *fixture, struct client_conn *conn, uint64_t sequence,
+static void create(struct replica_fixture *fixture, struct client_conn *conn, uint64_t sequence,
                    const char *path, Wire__CreateOp *create_op)
 {
     Wire__Op op = WIRE__OP__INIT;
@@ -35,11 +35,11 @@ static void create(struct conductor_fixture *fixture, struct client_conn *conn, 
     create_op->kind = WIRE__KIND__KIND_DIR;
     op.body_case = WIRE__OP__BODY_CREATE;
     op.create = create_op;
-    conductor_send_op(fixture, conn, sequence, &op);
+    replica_fixture_send_op(fixture, conn, sequence, &op);
     assert_int_equal(conn->answer_err, ERR_OK);
 }
 
-static void remove_path(struct conductor_fixture *fixture, struct client_conn *conn,
+static void remove_path(struct replica_fixture *fixture, struct client_conn *conn,
                         uint64_t sequence, const char *path)
 {
     Wire__Op op = WIRE__OP__INIT;
@@ -49,11 +49,10 @@ static void remove_path(struct conductor_fixture *fixture, struct client_conn *c
     remove.at = &at;
     op.body_case = WIRE__OP__BODY_REMOVE;
     op.remove = &remove;
-    conductor_send_op(fixture, conn, sequence, &op);
+    replica_fixture_send_op(fixture, conn, sequence, &op);
 }
 
-static enum err look_up(struct conductor_fixture *fixture, struct client_conn *conn,
-                        const char *path)
+static enum err look_up(struct replica_fixture *fixture, struct client_conn *conn, const char *path)
 {
     Wire__Request request = WIRE__REQUEST__INIT;
     Wire__LookupRead lookup = WIRE__LOOKUP_READ__INIT;
@@ -62,23 +61,23 @@ static enum err look_up(struct conductor_fixture *fixture, struct client_conn *c
     lookup.at = &at;
     request.body_case = WIRE__REQUEST__BODY_LOOKUP;
     request.lookup = &lookup;
-    conductor_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, &request);
     return err_from_number(conn->answer_err);
 }
 
-static void list(struct conductor_fixture *fixture, struct client_conn *conn, uint64_t after)
+static void list(struct replica_fixture *fixture, struct client_conn *conn, uint64_t after)
 {
     Wire__Request request = WIRE__REQUEST__INIT;
     Wire__SessionsRead sessions = WIRE__SESSIONS_READ__INIT;
     sessions.after = after;
     request.body_case = WIRE__REQUEST__BODY_SESSIONS;
     request.sessions = &sessions;
-    conductor_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, &request);
     assert_int_equal(conn->answer_err, ERR_OK);
 }
 
 /* Does not turn. */
-static void ask_kill(struct conductor_fixture *fixture, struct client_conn *conn, uint64_t session)
+static void ask_kill(struct replica_fixture *fixture, struct client_conn *conn, uint64_t session)
 {
     Wire__Request request = WIRE__REQUEST__INIT;
     Wire__SessionKill kill = WIRE__SESSION_KILL__INIT;
@@ -86,25 +85,25 @@ static void ask_kill(struct conductor_fixture *fixture, struct client_conn *conn
     request.call = 77;
     request.body_case = WIRE__REQUEST__BODY_SESSION_KILL;
     request.session_kill = &kill;
-    conductor_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, &request);
 }
 
-static enum err kill(struct conductor_fixture *fixture, struct client_conn *conn, uint64_t session)
+static enum err kill(struct replica_fixture *fixture, struct client_conn *conn, uint64_t session)
 {
     size_t count = conn->answer_count;
     ask_kill(fixture, conn, session);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->answer_count, count + 1);
     assert_int_equal(conn->answer_call, 77);
     return err_from_number(conn->answer_err);
 }
 
-static struct client_conn *another(struct conductor_fixture *fixture, size_t i, const char *nonce)
+static struct client_conn *another(struct replica_fixture *fixture, size_t i, const char *nonce)
 {
     struct client_conn *conn = &fixture->conn[i];
-    conductor_connect(fixture, conn);
-    conductor_ask_session(fixture, conn, NULL, nonce);
-    conductor_turn(fixture);
+    replica_fixture_connect(fixture, conn);
+    replica_fixture_ask_session(fixture, conn, NULL, nonce);
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->opened_err, ERR_OK);
     return conn;
 }
@@ -113,8 +112,8 @@ static struct client_conn *another(struct conductor_fixture *fixture, size_t i, 
 
 static void sessions_are_listed_with_what_they_have(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__CreateOp ephemeral = WIRE__CREATE_OP__INIT;
     Wire__Op op = WIRE__OP__INIT;
     Wire__LockOp lock = WIRE__LOCK_OP__INIT;
@@ -126,7 +125,7 @@ static void sessions_are_listed_with_what_they_have(void **state)
     lock.end = 1;
     op.body_case = WIRE__OP__BODY_LOCK;
     op.lock = &lock;
-    conductor_send_op(fixture, conn, 3, &op);
+    replica_fixture_send_op(fixture, conn, 3, &op);
     list(fixture, conn, 0);
     assert_int_equal(conn->session_count, 1);
     assert_true(conn->end);
@@ -142,8 +141,8 @@ static void sessions_are_listed_with_what_they_have(void **state)
 
 static void a_session_whose_client_has_gone_is_listed_without_it(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     struct client_conn *other = another(fixture, 1, "fedcba9876543210");
     client_closed(fixture->replica, conn->client);
     list(fixture, other, 0);
@@ -155,8 +154,8 @@ static void a_session_whose_client_has_gone_is_listed_without_it(void **state)
 
 static void more_sessions_than_a_page_are_listed_in_parts(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     size_t listed = 0;
     uint64_t after = 0;
     /* As they would come from other clients; the log of the fixture ends before so many. */
@@ -181,8 +180,8 @@ static void more_sessions_than_a_page_are_listed_in_parts(void **state)
 
 static void a_trusted_client_ends_the_session_of_another(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *victim = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *victim = replica_fixture_attached(fixture);
     struct client_conn *killer = another(fixture, 1, "fedcba9876543210");
     Wire__CreateOp ephemeral = WIRE__CREATE_OP__INIT;
     ephemeral.ephemeral = true;
@@ -198,8 +197,8 @@ static void a_trusted_client_ends_the_session_of_another(void **state)
 
 static void others_end_no_session_but_their_own(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *victim = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *victim = replica_fixture_attached(fixture);
     struct client_conn *stranger = another(fixture, 2, "fedcba9876543210");
     assert_int_equal(kill(fixture, stranger, victim->session), ERR_PERM);
     assert_int_equal(kill(fixture, stranger, 4711), ERR_PERM);
@@ -208,18 +207,18 @@ static void others_end_no_session_but_their_own(void **state)
 
 static void a_client_that_is_attached_anew_in_time_stays(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn victim = *conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn victim = *replica_fixture_attached(fixture);
     struct client_conn *killer = another(fixture, 1, "fedcba9876543210");
     struct client_conn *again = &fixture->conn[0];
     size_t count = 0;
     client_closed(fixture->replica, victim.client);
-    conductor_connect(fixture, again);
+    replica_fixture_connect(fixture, again);
     count = killer->answer_count;
     /* Both into one turn: the attach comes first. */
-    conductor_ask_session(fixture, again, &victim, "attached anew!!!");
+    replica_fixture_ask_session(fixture, again, &victim, "attached anew!!!");
     ask_kill(fixture, killer, victim.session);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(again->opened_err, ERR_OK);
     assert_int_equal(killer->answer_count, count + 1);
     assert_int_equal(killer->answer_err, ERR_SESSION_MOVED);
@@ -230,15 +229,15 @@ static void a_client_that_is_attached_anew_in_time_stays(void **state)
 
 static void two_that_ask_for_the_same_end_are_both_answered(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *killer = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *killer = replica_fixture_attached(fixture);
     struct client_conn *victim = another(fixture, 1, "fedcba9876543210");
     size_t count = killer->answer_count;
     ask_kill(fixture, killer, victim->session);
     ask_kill(fixture, killer, victim->session);
     assert_int_equal(killer->answer_count, count + 1);
     assert_int_equal(killer->answer_err, ERR_BUSY);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(killer->answer_count, count + 2);
     assert_int_equal(killer->answer_err, ERR_OK);
 }
@@ -246,13 +245,13 @@ static void two_that_ask_for_the_same_end_are_both_answered(void **state)
 /* A polite close and a kill of the same session have an answer each. */
 static void who_closes_while_being_killed_is_answered_too(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *killer = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *killer = replica_fixture_attached(fixture);
     struct client_conn *victim = another(fixture, 1, "fedcba9876543210");
     size_t count = killer->answer_count;
-    conductor_send_close(fixture, victim, 5);
+    replica_fixture_send_close(fixture, victim, 5);
     ask_kill(fixture, killer, victim->session);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(victim->answer_call, 5);
     assert_int_equal(victim->answer_err, ERR_OK);
     assert_int_equal(killer->answer_count, count + 1);
@@ -263,51 +262,51 @@ static void who_closes_while_being_killed_is_answered_too(void **state)
 
 static void the_leader_removes_an_empty_container(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__CreateOp container = WIRE__CREATE_OP__INIT;
     Wire__CreateOp child = WIRE__CREATE_OP__INIT;
     container.container = true;
     create(fixture, conn, 1, "/c", &container);
     create(fixture, conn, 2, "/c/a", &child);
     for (unsigned i = 0; i < 3; i++) {
-        conductor_pass_time(fixture, 500);
-        conductor_send_ping(fixture, conn, i + 1);
+        replica_fixture_pass_time(fixture, 500);
+        replica_fixture_send_ping(fixture, conn, i + 1);
     }
     assert_int_equal(look_up(fixture, conn, "/c"), ERR_OK);
     remove_path(fixture, conn, 3, "/c/a");
     assert_int_not_equal(conn->answer_ino, 0);
     assert_int_equal(look_up(fixture, conn, "/c"), ERR_OK);
-    conductor_pass_time(fixture, 1100);
+    replica_fixture_pass_time(fixture, 1100);
     assert_int_equal(look_up(fixture, conn, "/c"), ERR_NO_NODE);
 }
 
 static void the_leader_removes_what_has_outlived_its_time(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__CreateOp ttl = WIRE__CREATE_OP__INIT;
     ttl.ttl_ms = 500;
     create(fixture, conn, 1, "/t", &ttl);
     ttl.ttl_ms = 500000;
     create(fixture, conn, 2, "/u", &ttl);
-    conductor_pass_time(fixture, 1600);
+    replica_fixture_pass_time(fixture, 1600);
     assert_int_equal(look_up(fixture, conn, "/t"), ERR_NO_NODE);
     assert_int_equal(look_up(fixture, conn, "/u"), ERR_OK);
 }
 
 static void nothing_goes_into_the_log_while_nothing_is_due(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__CreateOp ttl = WIRE__CREATE_OP__INIT;
     uint64_t last = 0;
     ttl.ttl_ms = 500000;
     create(fixture, conn, 1, "/t", &ttl);
     last = fixture->last;
     for (unsigned i = 0; i < 5; i++) {
-        conductor_pass_time(fixture, 1000);
-        conductor_send_ping(fixture, conn, i + 1);
+        replica_fixture_pass_time(fixture, 1000);
+        replica_fixture_send_ping(fixture, conn, i + 1);
     }
     assert_int_equal(fixture->last, last);
 }
@@ -315,8 +314,8 @@ static void nothing_goes_into_the_log_while_nothing_is_due(void **state)
 /* Only the ensemble itself may ask for it. */
 static void a_client_cannot_have_nodes_removed_as_due(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
     Wire__Request request = WIRE__REQUEST__INIT;
     Wire__Op op = WIRE__OP__INIT;
@@ -336,7 +335,7 @@ static void a_client_cannot_have_nodes_removed_as_due(void **state)
 
 /* ---- quotas ---- */
 
-static enum err ask_space(struct conductor_fixture *fixture, struct client_conn *conn,
+static enum err ask_space(struct replica_fixture *fixture, struct client_conn *conn,
                           const char *path)
 {
     Wire__Request request = WIRE__REQUEST__INIT;
@@ -348,11 +347,11 @@ static enum err ask_space(struct conductor_fixture *fixture, struct client_conn 
     }
     request.body_case = WIRE__REQUEST__BODY_STATFS;
     request.statfs = &statfs;
-    conductor_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, &request);
     return err_from_number(conn->answer_err);
 }
 
-static void ask_attributes(struct conductor_fixture *fixture, struct client_conn *conn,
+static void ask_attributes(struct replica_fixture *fixture, struct client_conn *conn,
                            const char *path)
 {
     Wire__Request request = WIRE__REQUEST__INIT;
@@ -362,14 +361,14 @@ static void ask_attributes(struct conductor_fixture *fixture, struct client_conn
     xattrs.at = &at;
     request.body_case = WIRE__REQUEST__BODY_XATTRS;
     request.xattrs = &xattrs;
-    conductor_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, &request);
     assert_int_equal(conn->answer_err, ERR_OK);
 }
 
 static void the_quota_that_a_node_lies_under_is_told(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__CreateOp dir = WIRE__CREATE_OP__INIT;
     Wire__Op op = WIRE__OP__INIT;
     Wire__QuotaOp quota = WIRE__QUOTA_OP__INIT;
@@ -382,7 +381,7 @@ static void the_quota_that_a_node_lies_under_is_told(void **state)
     quota.nodes_max = 7;
     op.body_case = WIRE__OP__BODY_QUOTA;
     op.quota = &quota;
-    conductor_send_op(fixture, conn, 3, &op);
+    replica_fixture_send_op(fixture, conn, 3, &op);
     assert_int_equal(conn->answer_err, ERR_OK);
     assert_int_equal(ask_space(fixture, conn, "/q/a"), ERR_OK);
     assert_true(conn->has_quota);
@@ -399,7 +398,7 @@ static void the_quota_that_a_node_lies_under_is_told(void **state)
     assert_int_equal(ask_space(fixture, conn, "/none"), ERR_NO_NODE);
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, setup, conductor_teardown)
+#define test(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
 
 int main(void)
 {

@@ -21,13 +21,13 @@
 static int setup(void **state)
 {
     int status =
-        conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_LEVEL_MAX});
+        replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
 
-    conductor_pass_time(*state, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
     return status;
 }
 
-static void make_dir(struct conductor_fixture *fixture, struct client_conn *conn, const char *path)
+static void make_dir(struct replica_fixture *fixture, struct client_conn *conn, const char *path)
 {
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -36,13 +36,13 @@ static void make_dir(struct conductor_fixture *fixture, struct client_conn *conn
     jute_put_int(&out, ZK_CREATE);
     asker_put_create(&out, path, "");
     asker_send(fixture, conn, &packet);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     buffer_clear(&conn->bytes);
 }
 
 static void a_turn_applies_one_large_transaction_at_most(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     char dir[16];
 
@@ -70,7 +70,7 @@ static void a_turn_applies_one_large_transaction_at_most(void **state)
 #define CHANGES 6000
 
 /* Applies an entry of which more is to be told than a turn may. */
-static void begin_to_tell(struct conductor_fixture *fixture)
+static void begin_to_tell(struct replica_fixture *fixture)
 {
     struct replica *replica = fixture->replica;
     struct client_conn *conn = asker_attached(fixture);
@@ -92,7 +92,7 @@ static void begin_to_tell(struct conductor_fixture *fixture)
     asker_send(fixture, conn, &packet);
     asker_turn_once(fixture);
     replica_log_saved(replica, &fixture->saved);
-    while (!replica_is_telling(replica)) {
+    while (!replica_is_notifying(replica)) {
         assert_true(replica->applied_index < fixture->last);
         asker_turn_once(fixture);
     }
@@ -100,26 +100,26 @@ static void begin_to_tell(struct conductor_fixture *fixture)
 
 static void the_log_keeps_an_entry_until_all_is_told_of_it(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct replica *replica = fixture->replica;
 
     begin_to_tell(fixture);
     replica->now_ms += 1000;
     (void)upkeep_turn(replica);
     assert_in_range(fixture->first_wanted, 1, replica->applied_index + 1);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
 }
 
 /* Who remembers a wrong one takes the ensemble for an older copy of itself. */
 static void clients_hear_no_mark_until_all_is_told_of_an_entry(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
 
     assert_int_not_equal(restored_mark(fixture->replica), 0);
     begin_to_tell(fixture);
     assert_int_equal(restored_mark(fixture->replica), 0);
-    conductor_turn(fixture);
-    assert_false(replica_is_telling(fixture->replica));
+    replica_fixture_turn(fixture);
+    assert_false(replica_is_notifying(fixture->replica));
     assert_int_not_equal(restored_mark(fixture->replica), 0);
 }
 
@@ -127,8 +127,8 @@ static void clients_hear_no_mark_until_all_is_told_of_an_entry(void **state)
 #define CHMODS 6u
 
 /* Gives /f all its names, or changes it so often; one command. */
-static void send_many(struct conductor_fixture *fixture, struct client_conn *conn,
-                      uint64_t sequence, bool links)
+static void send_many(struct replica_fixture *fixture, struct client_conn *conn, uint64_t sequence,
+                      bool links)
 {
     static struct {
         Wire__Part part;
@@ -170,16 +170,16 @@ static void send_many(struct conductor_fixture *fixture, struct client_conn *con
     request.sequence = sequence;
     request.body_case = WIRE__REQUEST__BODY_OP;
     request.op = &op;
-    conductor_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, &request);
     asker_turn_once(fixture);
 }
 
 /* Else all who say that they live would do so in vain. */
 static void between_two_entries_with_much_to_tell_clients_are_heard(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct replica *replica = fixture->replica;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__Op op = WIRE__OP__INIT;
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     Wire__Address at = WIRE__ADDRESS__INIT;
@@ -190,10 +190,10 @@ static void between_two_entries_with_much_to_tell_clients_are_heard(void **state
     create.kind = WIRE__KIND__KIND_FILE;
     op.body_case = WIRE__OP__BODY_CREATE;
     op.create = &create;
-    conductor_send_op(fixture, conn, 1, &op);
+    replica_fixture_send_op(fixture, conn, 1, &op);
     send_many(fixture, conn, 2, /* links */ true);
     while (conn->answer_call != 2) {
-        conductor_turn(fixture);
+        replica_fixture_turn(fixture);
     }
     assert_int_equal(conn->answer_err, ERR_OK);
     fixture->holding = true;
@@ -205,20 +205,20 @@ static void between_two_entries_with_much_to_tell_clients_are_heard(void **state
     while (replica->applied_index < fixture->last) {
         asker_turn_once(fixture);
         is_heard = is_heard ||
-                   (replica->applied_index == fixture->last - 1 && !replica_is_telling(replica));
+                   (replica->applied_index == fixture->last - 1 && !replica_is_notifying(replica));
     }
     assert_true(is_heard);
 }
 
 static int setup_old(void **state)
 {
-    return conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_LINKS});
+    return replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LINKS});
 }
 
 #define WRITES 300u
 
 /* A transaction that makes files of 1 MiB out of nothing: one of so many, again and again. */
-static int32_t grow(struct conductor_fixture *fixture, struct client_conn *conn, uint64_t sequence,
+static int32_t grow(struct replica_fixture *fixture, struct client_conn *conn, uint64_t sequence,
                     size_t writes)
 {
     static Wire__Part parts[WRITES];
@@ -242,14 +242,14 @@ static int32_t grow(struct conductor_fixture *fixture, struct client_conn *conn,
     multi.n_parts = writes;
     op.body_case = WIRE__OP__BODY_MULTI;
     op.multi = &multi;
-    conductor_send_op(fixture, conn, sequence, &op);
+    replica_fixture_send_op(fixture, conn, sequence, &op);
     return conn->answer_err;
 }
 
 static void a_transaction_of_an_old_ensemble_takes_a_bounded_memory(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *conn = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *conn = replica_fixture_attached(fixture);
     uint64_t before = fixture->last;
 
     assert_int_equal(grow(fixture, conn, 1, WRITES), ERR_LIMIT);
@@ -258,7 +258,7 @@ static void a_transaction_of_an_old_ensemble_takes_a_bounded_memory(void **state
     assert_true(fixture->last > before);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, conductor_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
 
 int main(void)
 {
@@ -268,7 +268,7 @@ int main(void)
         TEST(clients_hear_no_mark_until_all_is_told_of_an_entry),
         TEST(between_two_entries_with_much_to_tell_clients_are_heard),
         cmocka_unit_test_setup_teardown(a_transaction_of_an_old_ensemble_takes_a_bounded_memory,
-                                        setup_old, conductor_teardown),
+                                        setup_old, replica_fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/net/snapshot_send with real files and without connections: what a taker is given is
+ * Tests of server/net/snapshot_send with real files and without connections: what a receiver is given is
  * what was offered.
  */
 #include "server/net/snapshot_send.h"
@@ -62,7 +62,7 @@ void peer_conn_close_bulk(struct peer_conn *conn)
     (void)conn;
 }
 
-/* ---- the rim ---- */
+/* ---- the environment ---- */
 
 static void append(const char *text)
 {
@@ -120,7 +120,7 @@ static void read_at(struct snapshot_sender *sender, uv_loop_t *loop, uint64_t of
     }
 }
 
-/* A taker wants a snapshot, and the checkpoint is made. */
+/* A receiver wants a snapshot, and the checkpoint is made. */
 static void want(struct snapshot_sender *sender, uv_loop_t *loop)
 {
     unsigned before = seen.checkpoints;

@@ -152,7 +152,7 @@ static void a_patch_may_not_pass_what_its_replica_allows(void **state)
     op.bytes_max = (uint64_t)FILE_BYTES_LIMIT + 1;
     assert_int_equal(fixture_write_with(fixture, "/f", &op), ERR_MALFORMED);
     assert_int_equal(chunk_rows(fixture), 0);
-    assert_true(omap_count(fixture->rows) <= rows + 4); /* kept answers */
+    assert_true(omap_count(fixture->rows) <= rows + 4); /* saved answers */
 }
 
 static void longer_data_may_be_changed_where_less_is_allowed(void **state)

@@ -320,7 +320,7 @@ static void a_new_field_with_the_value_of_none_needs_the_level_too(void **state)
     assert_int_equal(fixture_apply_bytes(fixture, command, sizeof(command)), ERR_OK);
 }
 
-/* A length that is too great must be refused as an older replica does it, with a kept answer. */
+/* A length that is too great must be refused as an older replica does it, with a saved answer. */
 static void without_the_level_the_old_limit_of_data_stands(void **state)
 {
     struct tree_fixture *fixture = *state;

@@ -484,7 +484,7 @@ static void add_random(struct multi *multi, uint64_t *random)
     }
 }
 
-/* All rows but those of the state and of kept answers, as one run of bytes. */
+/* All rows but those of the state and of saved answers, as one run of bytes. */
 static void gather_rows(const struct tree_fixture *fixture, struct buffer *out)
 {
     const struct omap_entry *row = omap_seek(fixture->rows, NULL, 0);

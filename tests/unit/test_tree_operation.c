@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of operations: it has all that commands of the log can hold, and says what the conductor
+ * The table of operations: it has all that commands of the log can hold, and says what the replica
  * asks before a command goes there.
  */
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A ZooKeeper client's connection at its conductor: cut packets and random bytes, listings of a
+ * A ZooKeeper client's connection at its replica: cut packets and random bytes, listings of a
  * directory that changes, answers that wait for room.
  */
 #include <setjmp.h>
@@ -19,11 +19,11 @@
 
 static int set_up(void **state)
 {
-    int status = conductor_begin(
-        state, (struct conductor_settings){.feature_level = FEATURE_LEVEL_MAX,
-                                           .zookeeper = {.connections_max = 2, .words = "mntr"}});
+    int status = replica_fixture_begin(
+        state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX,
+                                         .zookeeper = {.connections_max = 2, .words = "mntr"}});
 
-    conductor_pass_time(*state, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
     return status;
 }
 
@@ -46,10 +46,10 @@ static bool lists(const struct client_conn *conn, const char *name, size_t *out_
 }
 
 /* All that happens without any time. */
-static void settle(struct conductor_fixture *fixture)
+static void settle(struct replica_fixture *fixture)
 {
     do {
-        conductor_turn(fixture);
+        replica_fixture_turn(fixture);
     } while (fixture->due_ms <= fixture->now_ms);
 }
 
@@ -57,7 +57,7 @@ static void settle(struct conductor_fixture *fixture)
 
 static void a_listing_of_many_pages_is_the_state_of_its_beginning(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct client_conn *other = asker_attached_at(fixture, 1);
     size_t count = 0;
@@ -71,7 +71,7 @@ static void a_listing_of_many_pages_is_the_state_of_its_beginning(void **state)
     asker_ask(fixture, other, ZK_DELETE, "/many/7");
     asker_ask(fixture, other, ZK_DELETE, "/many/8");
     asker_ask(fixture, other, ZK_CREATE, "/many/8");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     for (int i = 0; i < 4; i++) {
         asker_turn_once(fixture);
     }
@@ -84,7 +84,7 @@ static void a_listing_of_many_pages_is_the_state_of_its_beginning(void **state)
 
 static void a_listing_does_not_show_what_its_session_writes_behind_it(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     size_t listing = 0;
     size_t count = 0;
@@ -105,7 +105,7 @@ static void a_listing_does_not_show_what_its_session_writes_behind_it(void **sta
 
 static void a_write_behind_a_sync_leaves_at_its_end(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_SYNC, "/");
@@ -120,7 +120,7 @@ static void a_write_behind_a_sync_leaves_at_its_end(void **state)
 
 static void a_listing_whose_client_leaves_is_forgotten(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_CREATE, "/many");
@@ -134,7 +134,7 @@ static void a_listing_whose_client_leaves_is_forgotten(void **state)
 
 static void a_listing_of_a_directory_that_goes_is_no_node(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_CREATE, "/many");
@@ -145,23 +145,23 @@ static void a_listing_of_a_directory_that_goes_is_no_node(void **state)
 
 static void answers_wait_in_order_until_there_is_room(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     conn->is_slow = true;
     asker_ask(fixture, conn, ZK_EXISTS, "/");
     asker_ask(fixture, conn, ZK_EXISTS, "/none");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->bytes.len, 0);
     conn->is_slow = false;
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(get_be32(conn->bytes.data + ASKER_HEADER_BYTES - 4), 0);
     assert_int_equal((int32_t)get_be32(conn->bytes.data + conn->bytes.len - 4), -101);
 }
 
 static void an_address_with_too_many_connections_is_closed(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *first = asker_attached(fixture);
     struct client_conn *second = asker_attached_at(fixture, 1);
     struct client_conn *third = asker_come(fixture, 2);
@@ -180,7 +180,7 @@ static void an_address_with_too_many_connections_is_closed(void **state)
 
 static void a_word_is_answered_and_one_that_is_not_allowed_is_not(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_come(fixture, 0);
 
     assert_int_equal(zk_word(fixture->replica, conn->client, (const uint8_t *)"mntr"), ERR_OK);
@@ -199,7 +199,7 @@ static void a_word_is_answered_and_one_that_is_not_allowed_is_not(void **state)
 /* So does ZooKeeper. */
 static void a_connect_request_of_another_version_with_more_behind_it_is_taken(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_come(fixture, 0);
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -208,7 +208,7 @@ static void a_connect_request_of_another_version_with_more_behind_it_is_taken(vo
     put_be32(packet.data, 7);
     jute_put_int(&out, 1);
     assert_int_equal(asker_hand_in(fixture, conn, &packet), ERR_OK);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(get_be32(conn->bytes.data + 4), 0);
     assert_int_not_equal(get_be64(conn->bytes.data + 12), 0);
     buffer_done(&packet);
@@ -216,7 +216,7 @@ static void a_connect_request_of_another_version_with_more_behind_it_is_taken(vo
 
 static void every_cut_of_a_connect_request_is_refused_or_answered(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
     size_t whole = 0;
@@ -234,7 +234,7 @@ static void every_cut_of_a_connect_request_is_refused_or_answered(void **state)
 /* Requests with random bits turned and ends cut off: answered, or refused by the connection. */
 static void random_bytes_do_nothing_else(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     unsigned seed = 7;
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
@@ -254,7 +254,7 @@ static void random_bytes_do_nothing_else(void **state)
         packet.len -= (size_t)rand_r(&seed) % 4;
         err = asker_hand_in(fixture, conn, &packet);
         assert_true(err == ERR_OK || err == ERR_MALFORMED);
-        conductor_turn(fixture);
+        replica_fixture_turn(fixture);
         if (err != ERR_OK || conn->closed) {
             asker_leave(fixture, conn);
             conn = asker_attached(fixture);
@@ -265,7 +265,7 @@ static void random_bytes_do_nothing_else(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, conductor_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, replica_fixture_teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_listing_of_many_pages_is_the_state_of_its_beginning),
         TEST(a_listing_does_not_show_what_its_session_writes_behind_it),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Listings of directories of many pages at their conductor: whatever happens to the names meanwhile,
+ * Listings of directories of many pages at their replica: whatever happens to the names meanwhile,
  * an answer is the state of one moment, and it leaves as the client takes it.
  */
 #include <setjmp.h>
@@ -25,47 +25,48 @@
 static int set_up(void **state)
 {
     int status =
-        conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_LEVEL_MAX});
+        replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
 
-    conductor_pass_time(*state, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
     return status;
 }
 
-static struct zk_rolls *rolls_of(const struct conductor_fixture *fixture)
+static struct zk_dir_cache *dir_cache_of(const struct replica_fixture *fixture)
 {
-    return &fixture->replica->zk->rolls;
+    return &fixture->replica->zk->dir_cache;
 }
 
 /* Other names take all of the memory, so that listings are read twice. */
-static int set_up_without_rolls(void **state)
+static int set_up_without_dir_cache(void **state)
 {
     int status = set_up(state);
 
-    rolls_of(*state)->memory = ZK_ROLLS_BYTES_MAX;
+    dir_cache_of(*state)->memory = ZK_DIR_CACHE_BYTES_MAX;
     return status;
 }
 
-static int tear_down_without_rolls(void **state)
+static int tear_down_without_dir_cache(void **state)
 {
-    rolls_of(*state)->memory -= ZK_ROLLS_BYTES_MAX;
-    return conductor_teardown(state);
+    dir_cache_of(*state)->memory -= ZK_DIR_CACHE_BYTES_MAX;
+    return replica_fixture_teardown(state);
 }
 
 /* Nobody has listed anything for long. */
-static void forget_rolls(struct conductor_fixture *fixture)
+static void clear_dir_cache(struct replica_fixture *fixture)
 {
-    struct zk_rolls *rolls = rolls_of(fixture);
+    struct zk_dir_cache *dir_cache = dir_cache_of(fixture);
 
-    while (!TAILQ_EMPTY(&rolls->whole)) {
-        TAILQ_FIRST(&rolls->whole)->used_ms = fixture->replica->now_ms - ZK_ROLL_KEPT_MS;
-        conductor_turn(fixture);
+    while (!TAILQ_EMPTY(&dir_cache->complete)) {
+        TAILQ_FIRST(&dir_cache->complete)->used_ms =
+            fixture->replica->now_ms - ZK_DIR_CACHE_IDLE_MS;
+        replica_fixture_turn(fixture);
     }
-    assert_null(rolls->by_ino);
+    assert_null(dir_cache->by_ino);
 }
 
 /* ---- requests and answers ---- */
 
-static void list(struct conductor_fixture *fixture, struct client_conn *conn, const char *path,
+static void list(struct replica_fixture *fixture, struct client_conn *conn, const char *path,
                  bool watches)
 {
     struct buffer packet = {0};
@@ -79,8 +80,7 @@ static void list(struct conductor_fixture *fixture, struct client_conn *conn, co
 }
 
 /* A multiRead of one directory. */
-static void read_multi(struct conductor_fixture *fixture, struct client_conn *conn,
-                       const char *path)
+static void read_multi(struct replica_fixture *fixture, struct client_conn *conn, const char *path)
 {
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -103,7 +103,7 @@ static bool is_whole(const struct client_conn *conn)
     return conn->bytes.len >= 4 && conn->bytes.len >= 4 + get_be32(conn->bytes.data);
 }
 
-static void turn_until_whole(struct conductor_fixture *fixture, struct client_conn *conn)
+static void turn_until_whole(struct replica_fixture *fixture, struct client_conn *conn)
 {
     for (unsigned i = 0; i < TURNS_MAX && !is_whole(conn); i++) {
         asker_turn_once(fixture);
@@ -134,7 +134,7 @@ static void take_names(struct jute_in *in, bool out_there[static NAMES])
 /* ---- random changes, with a model ---- */
 
 struct model {
-    struct conductor_fixture *fixture;
+    struct replica_fixture *fixture;
     struct client_conn *mount;
     uint64_t sequence;
     uint64_t seed;
@@ -221,16 +221,16 @@ static void change_some(struct model *model)
     }
     op.body_case = WIRE__OP__BODY_MULTI;
     op.multi = &multi;
-    conductor_send_op(model->fixture, model->mount, ++model->sequence, &op);
+    replica_fixture_send_op(model->fixture, model->mount, ++model->sequence, &op);
     assert_int_equal(model->mount->answer_err, ERR_OK);
 }
 
-static void begin_model(struct model *model, struct conductor_fixture *fixture,
+static void begin_model(struct model *model, struct replica_fixture *fixture,
                         struct client_conn *conn)
 {
     const char *given = getenv("SEED");
 
-    *model = (struct model){.fixture = fixture, .mount = conductor_attached(fixture)};
+    *model = (struct model){.fixture = fixture, .mount = replica_fixture_attached(fixture)};
     model->seed = given != NULL ? strtoull(given, NULL, 10) : (uint64_t)getpid() * 2654435761u + 1;
     print_message("SEED=%llu\n", (unsigned long long)model->seed);
     asker_ask(fixture, conn, ZK_CREATE, "/0");
@@ -246,7 +246,7 @@ static void begin_model(struct model *model, struct conductor_fixture *fixture,
 /* Whether the names are in memory, come there, or are read twice. */
 static void a_listing_is_the_state_of_the_moment_in_which_it_begins_to_leave(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 1);
     struct model *model = malloc(sizeof *model);
     bool expected[NAMES] = {false};
@@ -257,7 +257,7 @@ static void a_listing_is_the_state_of_the_moment_in_which_it_begins_to_leave(voi
     for (unsigned round = 0; round < ROUNDS; round++) {
         struct jute_in in;
         if (round % 2 == 1) {
-            forget_rolls(fixture);
+            clear_dir_cache(fixture);
         }
         buffer_clear(&conn->bytes);
         list(fixture, conn, "/0", /* watches */ false);
@@ -283,7 +283,7 @@ static void a_listing_is_the_state_of_the_moment_in_which_it_begins_to_leave(voi
 
 static void a_part_of_a_multi_read_is_the_state_of_its_beginning(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 1);
     struct model *model = malloc(sizeof *model);
     bool expected[NAMES];
@@ -310,7 +310,7 @@ static void a_part_of_a_multi_read_is_the_state_of_its_beginning(void **state)
 
 static void a_listing_of_a_directory_that_goes_while_it_leaves_is_whole(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 1);
     struct client_conn *other = asker_attached_at(fixture, 2);
     struct buffer packet = {0};
@@ -342,7 +342,7 @@ static void a_listing_of_a_directory_that_goes_while_it_leaves_is_whole(void **s
     jute_put_bool(&out, true);
     jute_put_int(&out, -1);
     assert_int_equal(asker_hand_in(fixture, other, &packet), ERR_OK);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     turn_until_whole(fixture, other);
     assert_int_equal(asker_code(other), 0);
     conn->is_slow = false;
@@ -357,7 +357,7 @@ static void a_listing_of_a_directory_that_goes_while_it_leaves_is_whole(void **s
 
 static void a_slow_client_is_sent_a_page_when_it_has_room_and_others_are_served(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
     size_t len = 0;
@@ -375,7 +375,7 @@ static void a_slow_client_is_sent_a_page_when_it_has_room_and_others_are_served(
         buffer_clear(&other->bytes);
         asker_ask(fixture, other, ZK_EXISTS, "/0");
         assert_int_equal(asker_code(other), 0);
-        conductor_turn(fixture);
+        replica_fixture_turn(fixture);
         assert_int_equal(conn->bytes.len, len);
     }
     /* The connection goes on behind it. */
@@ -386,38 +386,38 @@ static void a_slow_client_is_sent_a_page_when_it_has_room_and_others_are_served(
 }
 
 /* Begins a listing whose names are still coming into memory. */
-static void list_what_is_read(struct conductor_fixture *fixture, struct client_conn *conn)
+static void list_what_is_read(struct replica_fixture *fixture, struct client_conn *conn)
 {
     asker_ask(fixture, conn, ZK_CREATE, "/0");
     for (size_t first = 0; first + ASKER_MANY <= NAMES; first += ASKER_MANY) {
         asker_make_many_from(fixture, conn, "/0", first);
     }
-    forget_rolls(fixture);
+    clear_dir_cache(fixture);
     buffer_clear(&conn->bytes);
     list(fixture, conn, "/0", /* watches */ false);
     asker_turn_once(fixture);
-    assert_false(TAILQ_EMPTY(&rolls_of(fixture)->unread));
+    assert_false(TAILQ_EMPTY(&dir_cache_of(fixture)->unread));
 }
 
 static void names_that_cannot_be_kept_are_read_in_another_way(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
-    struct zk_rolls *rolls = rolls_of(fixture);
+    struct zk_dir_cache *dir_cache = dir_cache_of(fixture);
     bool there[NAMES];
     struct jute_in in;
 
     list_what_is_read(fixture, conn);
-    rolls->memory += ZK_ROLLS_BYTES_MAX;
+    dir_cache->memory += ZK_DIR_CACHE_BYTES_MAX;
     asker_turn_once(fixture);
-    assert_null(rolls->by_ino);
+    assert_null(dir_cache->by_ino);
     asker_ask(fixture, other, ZK_CREATE, "/0/20999");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(conn->bytes.len, 0);
-    rolls->memory -= ZK_ROLLS_BYTES_MAX;
+    dir_cache->memory -= ZK_DIR_CACHE_BYTES_MAX;
     turn_until_whole(fixture, conn);
-    assert_null(rolls->by_ino);
+    assert_null(dir_cache->by_ino);
     in = jute_in(conn->bytes.data + ASKER_HEADER_BYTES, conn->bytes.len - ASKER_HEADER_BYTES);
     take_names(&in, there);
     assert_true(there[20999]);
@@ -425,14 +425,14 @@ static void names_that_cannot_be_kept_are_read_in_another_way(void **state)
 
 static void names_stay_in_memory_until_nobody_has_listed_them_for_long(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
-    struct zk_roll *roll = NULL;
+    struct zk_cached_dir *cached = NULL;
     size_t len = 0;
 
     list_what_is_read(fixture, conn);
-    roll = TAILQ_FIRST(&rolls_of(fixture)->unread);
+    cached = TAILQ_FIRST(&dir_cache_of(fixture)->unread);
     list(fixture, other, "/0", /* watches */ false);
     turn_until_whole(fixture, conn);
     turn_until_whole(fixture, other);
@@ -440,30 +440,30 @@ static void names_stay_in_memory_until_nobody_has_listed_them_for_long(void **st
     len = conn->bytes.len;
     buffer_clear(&conn->bytes);
     asker_ask(fixture, other, ZK_DELETE, "/0/7");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     list(fixture, conn, "/0", /* watches */ false);
     turn_until_whole(fixture, conn);
     assert_int_equal(conn->bytes.len, len - strlen("7") - 4);
-    assert_ptr_equal(TAILQ_FIRST(&rolls_of(fixture)->whole), roll);
-    forget_rolls(fixture);
-    assert_int_equal(rolls_of(fixture)->memory, 0);
+    assert_ptr_equal(TAILQ_FIRST(&dir_cache_of(fixture)->complete), cached);
+    clear_dir_cache(fixture);
+    assert_int_equal(dir_cache_of(fixture)->memory, 0);
 }
 
 static void a_directory_that_grows_has_its_names_in_memory(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
 
     asker_ask(fixture, conn, ZK_CREATE, "/0");
     asker_make_many(fixture, conn, "/0");
-    conductor_turn(fixture);
-    assert_non_null(TAILQ_FIRST(&rolls_of(fixture)->whole));
-    assert_int_equal(TAILQ_FIRST(&rolls_of(fixture)->whole)->packed.count, ASKER_MANY);
+    replica_fixture_turn(fixture);
+    assert_non_null(TAILQ_FIRST(&dir_cache_of(fixture)->complete));
+    assert_int_equal(TAILQ_FIRST(&dir_cache_of(fixture)->complete)->packed.count, ASKER_MANY);
 }
 
 static void listings_of_several_clients_leave_side_by_side(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
     bool both = false;
@@ -496,7 +496,7 @@ static void take_apart(void *context, struct client_conn *conn, const void *byte
 
 static void what_comes_while_a_listing_leaves_is_sent_behind_it_in_order(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
     struct buffer packet = {0};
@@ -513,7 +513,7 @@ static void what_comes_while_a_listing_leaves_is_sent_behind_it_in_order(void **
     assert_false(is_whole(conn));
     conn->is_slow = true;
     asker_ask(fixture, other, ZK_CREATE, "/0/new");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     jute_put_int(&out, ZK_XID_AUTH);
     jute_put_int(&out, ZK_AUTH);
     jute_put_int(&out, 0);
@@ -548,7 +548,7 @@ static void what_comes_while_a_listing_leaves_is_sent_behind_it_in_order(void **
 }
 
 /* Makes and deletes a node again and again, as one command. */
-static void flap(struct conductor_fixture *fixture, struct client_conn *conn, const char *path)
+static void flap(struct replica_fixture *fixture, struct client_conn *conn, const char *path)
 {
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -571,14 +571,14 @@ static void flap(struct conductor_fixture *fixture, struct client_conn *conn, co
     jute_put_int(&out, -1);
     buffer_clear(&conn->bytes);
     assert_int_equal(asker_hand_in(fixture, conn, &packet), ERR_OK);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(asker_code(conn), 0);
     buffer_done(&packet);
 }
 
 static void what_is_held_back_for_a_listing_has_a_limit(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
     struct buffer packet = {0};
@@ -615,7 +615,7 @@ static void what_is_held_back_for_a_listing_has_a_limit(void **state)
 
 static void who_leaves_while_his_listing_does_is_forgotten(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_CREATE, "/0");
@@ -628,15 +628,15 @@ static void who_leaves_while_his_listing_does_is_forgotten(void **state)
     asker_leave(fixture, conn);
     conn = asker_attached(fixture);
     asker_ask(fixture, conn, ZK_DELETE, "/0/7");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(asker_code(conn), 0);
 }
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, conductor_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, replica_fixture_teardown)
 #define TEST_WITHOUT_ROLLS(name) \
-    cmocka_unit_test_setup_teardown(name, set_up_without_rolls, tear_down_without_rolls)
+    cmocka_unit_test_setup_teardown(name, set_up_without_dir_cache, tear_down_without_dir_cache)
     const struct CMUnitTest tests[] = {
         TEST(a_listing_is_the_state_of_the_moment_in_which_it_begins_to_leave),
         TEST_WITHOUT_ROLLS(a_listing_is_the_state_of_the_moment_in_which_it_begins_to_leave),

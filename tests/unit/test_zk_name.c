@@ -35,7 +35,7 @@ static void expect_shown(const char *path, const char *wanted)
     assert_int_equal(shown.len, strlen(wanted));
     assert_memory_equal(shown.data, wanted, shown.len);
     assert_int_equal(zk_name_len((const uint8_t *)path + 1, strlen(path) - 1), strlen(wanted) - 1);
-    meant = zk_path_meant(meant, &memory);
+    meant = zk_path_unescaped(meant, &memory);
     assert_int_equal(meant.len, strlen(path));
     assert_memory_equal(meant.data, path, meant.len);
     buffer_done(&memory);
@@ -85,7 +85,7 @@ static void each_name_of_a_path_counts_by_itself(void **state)
     (void)state;
     assert_int_equal(buffer_append_u8(&shown, 0), ERR_OK);
     assert_string_equal((const char *)shown.data, "/a%25%e9/100%/%c3/%a9");
-    meant = zk_path_meant(meant, &memory);
+    meant = zk_path_unescaped(meant, &memory);
     assert_int_equal(meant.len, strlen(path));
     assert_memory_equal(meant.data, path, meant.len);
     buffer_done(&memory);
@@ -112,7 +112,8 @@ static void no_two_names_look_the_same(void **state)
         shown = shown_as(path, sizeof(path));
         assert_true(tree_zookeeper_name_is_valid(shown.data + 1, shown.len - 1));
         assert_int_equal(zk_name_len(path + 1, sizeof(path) - 1), shown.len - 1);
-        meant = zk_path_meant((struct jute_bytes){.data = shown.data, .len = shown.len}, &memory);
+        meant =
+            zk_path_unescaped((struct jute_bytes){.data = shown.data, .len = shown.len}, &memory);
         assert_int_equal(meant.len, sizeof(path));
         assert_memory_equal(meant.data, path, sizeof(path));
         buffer_done(&memory);

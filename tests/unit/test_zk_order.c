@@ -24,15 +24,15 @@
 static int set_up(void **state)
 {
     int status =
-        conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_LEVEL_MAX});
+        replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
 
-    conductor_pass_time(*state, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
     return status;
 }
 
 /* ---- requests ---- */
 
-static void set_data(struct conductor_fixture *fixture, struct client_conn *conn, const char *path,
+static void set_data(struct replica_fixture *fixture, struct client_conn *conn, const char *path,
                      const void *data, size_t len)
 {
     struct buffer packet = {0};
@@ -47,8 +47,7 @@ static void set_data(struct conductor_fixture *fixture, struct client_conn *conn
 }
 
 /* A create for those whom the client has proved to be. */
-static void create_own(struct conductor_fixture *fixture, struct client_conn *conn,
-                       const char *path)
+static void create_own(struct replica_fixture *fixture, struct client_conn *conn, const char *path)
 {
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -65,7 +64,7 @@ static void create_own(struct conductor_fixture *fixture, struct client_conn *co
     asker_send(fixture, conn, &packet);
 }
 
-static void authenticate(struct conductor_fixture *fixture, struct client_conn *conn)
+static void authenticate(struct replica_fixture *fixture, struct client_conn *conn)
 {
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -81,14 +80,14 @@ static void authenticate(struct conductor_fixture *fixture, struct client_conn *
 /* ---- answers ---- */
 
 /* Turns until so many answers have come whole. */
-static void turn_until(struct conductor_fixture *fixture, const struct client_conn *conn,
+static void turn_until(struct replica_fixture *fixture, const struct client_conn *conn,
                        size_t count)
 {
     size_t there = 0;
 
     for (unsigned turns = 0; there < count; turns++) {
         assert_true(turns < TURNS_MAX);
-        conductor_turn(fixture);
+        replica_fixture_turn(fixture);
         there = 0;
         for (size_t at = 0; at + 4 <= conn->bytes.len; there++) {
             at += 4 + get_be32(conn->bytes.data + at);
@@ -133,7 +132,7 @@ static void expect_data(struct jute_in *in, char first)
 /* ---- tests ---- */
 
 /* The names are more than are read in a turn, before the listing is asked for or not. */
-static void list_between_writes(struct conductor_fixture *fixture, bool before)
+static void list_between_writes(struct replica_fixture *fixture, bool before)
 {
     struct client_conn *conn = asker_attached(fixture);
     struct jute_in in;
@@ -142,14 +141,14 @@ static void list_between_writes(struct conductor_fixture *fixture, bool before)
     bool has_before = false;
 
     asker_ask(fixture, conn, ZK_CREATE, "/many");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     fixture->holding = !before;
     asker_make_many(fixture, conn, "/many");
     fixture->holding = true;
     asker_ask(fixture, conn, ZK_CREATE, "/many/before");
     asker_ask(fixture, conn, ZK_GET_CHILDREN, "/many");
     asker_ask(fixture, conn, ZK_CREATE, "/many/behind");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     fixture->holding = false;
     turn_until(fixture, conn, before ? 3 : 4);
 
@@ -180,12 +179,12 @@ static void nor_does_one_of_a_directory_that_becomes_large_before_it(void **stat
 }
 
 /* A client that takes nothing, and the node /a. */
-static struct client_conn *slow_with_node(struct conductor_fixture *fixture)
+static struct client_conn *slow_with_node(struct replica_fixture *fixture)
 {
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_CREATE, "/a");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     buffer_clear(&conn->bytes);
     conn->is_slow = true;
     return conn;
@@ -193,14 +192,14 @@ static struct client_conn *slow_with_node(struct conductor_fixture *fixture)
 
 static void a_read_of_a_slow_client_does_not_show_what_was_sent_behind_it(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = slow_with_node(fixture);
     struct jute_in in;
 
     set_data(fixture, conn, "/a", "1", 1);
     asker_ask(fixture, conn, ZK_GET_DATA, "/a");
     set_data(fixture, conn, "/a", "2", 1);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     conn->is_slow = false;
     turn_until(fixture, conn, 3);
 
@@ -214,7 +213,7 @@ static void a_read_of_a_slow_client_does_not_show_what_was_sent_behind_it(void *
 static void a_slow_client_is_not_sent_much_and_gets_it_in_order(void **state)
 {
     static char data[FILE_BYTES_MAX / 2];
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = slow_with_node(fixture);
     struct jute_in in;
 
@@ -224,7 +223,7 @@ static void a_slow_client_is_not_sent_much_and_gets_it_in_order(void **state)
         asker_ask(fixture, conn, ZK_GET_DATA, "/a");
     }
     set_data(fixture, conn, "/a", "2", 1);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_true(conn->bytes.len < SEND_QUEUE_BYTES_MAX);
     conn->is_slow = false;
     turn_until(fixture, conn, READS + 2);
@@ -241,26 +240,26 @@ static void a_slow_client_is_not_sent_much_and_gets_it_in_order(void **state)
 static void many_small_listings_do_not_part_the_writes_between_them(void **state)
 {
     static const char data[1000];
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     uint64_t before = 0;
 
     asker_ask(fixture, conn, ZK_CREATE, "/a");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     before = fixture->last;
     fixture->holding = true;
     for (int i = 0; i < PAIRS; i++) {
         set_data(fixture, conn, "/a", data, sizeof data);
         asker_ask(fixture, conn, ZK_GET_CHILDREN, "/a");
     }
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     assert_int_equal(fixture->last - before, PAIRS);
     fixture->holding = false;
 }
 
 static void what_is_sent_behind_the_end_of_a_session_is_not_done(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
     struct client_conn *other = asker_attached_at(fixture, 1);
 
@@ -268,7 +267,7 @@ static void what_is_sent_behind_the_end_of_a_session_is_not_done(void **state)
     asker_ask(fixture, conn, ZK_CLOSE_SESSION, "");
     asker_ask(fixture, conn, ZK_CREATE, "/behind");
     do {
-        conductor_turn(fixture);
+        replica_fixture_turn(fixture);
     } while (fixture->due_ms <= fixture->now_ms);
     assert_true(conn->closed);
     asker_ask(fixture, other, ZK_EXISTS, "/before");
@@ -280,7 +279,7 @@ static void what_is_sent_behind_the_end_of_a_session_is_not_done(void **state)
 
 static void an_auth_counts_for_what_is_sent_behind_it(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct jute_in in;
 
@@ -299,13 +298,13 @@ static void an_auth_counts_for_what_is_sent_behind_it(void **state)
     expect_code(&in, ZK_OK);
 }
 
-static void send_multi(struct conductor_fixture *fixture, struct client_conn *conn, bool goes_on)
+static void send_multi(struct replica_fixture *fixture, struct client_conn *conn, bool goes_on)
 {
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
 
     jute_put_int(&out, 7);
-    jute_put_int(&out, ZK_MULTI | (goes_on ? ZK_GOES_ON : 0));
+    jute_put_int(&out, ZK_MULTI | (goes_on ? ZK_CONTINUES : 0));
     jute_put_int(&out, ZK_DELETE);
     jute_put_bool(&out, false);
     jute_put_int(&out, -1);
@@ -322,7 +321,7 @@ static void send_multi(struct conductor_fixture *fixture, struct client_conn *co
 /* A client that gets two answers to a request leaves. */
 static void a_transaction_in_packets_has_one_answer_also_where_nothing_is_changed(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct jute_in in;
 
@@ -340,7 +339,7 @@ static void a_transaction_in_packets_has_one_answer_also_where_nothing_is_change
 
 static void a_transaction_with_a_packet_that_has_no_room_in_the_log_is_refused(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -350,7 +349,7 @@ static void a_transaction_with_a_packet_that_has_no_room_in_the_log_is_refused(v
     assert_non_null(data);
     memset(data, 'x', COMMAND_BYTES_MAX);
     jute_put_int(&out, 7);
-    jute_put_int(&out, ZK_MULTI | ZK_GOES_ON);
+    jute_put_int(&out, ZK_MULTI | ZK_CONTINUES);
     jute_put_int(&out, ZK_CREATE);
     jute_put_bool(&out, false);
     jute_put_int(&out, -1);
@@ -367,8 +366,8 @@ static void a_transaction_with_a_packet_that_has_no_room_in_the_log_is_refused(v
 static void a_transaction_answers_the_paths_that_it_was_asked_for(void **state)
 {
     static const char path[] = "/caf%e9/x";
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *mount = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -384,7 +383,7 @@ static void a_transaction_answers_the_paths_that_it_was_asked_for(void **state)
     create.mode = 0777;
     op.body_case = WIRE__OP__BODY_CREATE;
     op.create = &create;
-    conductor_send_op(fixture, mount, 1, &op);
+    replica_fixture_send_op(fixture, mount, 1, &op);
     assert_int_equal(mount->answer_err, ERR_OK);
     jute_put_int(&out, 1);
     jute_put_int(&out, ZK_MULTI);
@@ -409,8 +408,8 @@ static void a_transaction_answers_the_paths_that_it_was_asked_for(void **state)
 
 static void a_transaction_that_removes_one_of_several_names_answers_that(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *mount = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
     Wire__Op op = WIRE__OP__INIT;
     Wire__LinkOp link = WIRE__LINK_OP__INIT;
@@ -419,14 +418,14 @@ static void a_transaction_that_removes_one_of_several_names_answers_that(void **
 
     asker_ask(fixture, conn, ZK_CREATE, "/none"); /* that send_multi removes */
     set_data(fixture, conn, "/none", "x", 1);     /* Without data it would be a directory. */
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     at.path = wire_bytes("/none", 5);
     other.path = wire_bytes("/other", 6);
     link.at = &at;
     link.to = &other;
     op.body_case = WIRE__OP__BODY_LINK;
     op.link = &link;
-    conductor_send_op(fixture, mount, 1, &op);
+    replica_fixture_send_op(fixture, mount, 1, &op);
     assert_int_equal(mount->answer_err, ERR_OK);
     buffer_clear(&conn->bytes);
     send_multi(fixture, conn, /* goes_on */ false);
@@ -438,7 +437,7 @@ static void a_transaction_that_removes_one_of_several_names_answers_that(void **
 /* That makes room. */
 static void a_transaction_in_packets_may_remove_nodes_while_the_disk_is_low(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct jute_in in;
 
@@ -459,7 +458,7 @@ static void who_sends_much_that_has_to_wait_is_not_read_any_more(void **state)
 {
     static const int32_t types[] = {ZK_SYNC, ZK_EXISTS, ZK_CREATE, ZK_AUTH};
     static char path[FILE_BYTES_MAX / 2];
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
 
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
         struct client_conn *conn = asker_attached(fixture);
@@ -479,11 +478,11 @@ static void who_sends_much_that_has_to_wait_is_not_read_any_more(void **state)
     }
 }
 
-/* The rim has cut its long data out, which goes to the log before its turn comes. */
+/* The environment has cut its long data out, which goes to the log before its turn comes. */
 static void nor_who_sends_a_large_request_that_has_to_wait(void **state)
 {
     static const uint8_t bytes[ZK_PIECE_BYTES];
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = slow_with_node(fixture);
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
@@ -492,7 +491,7 @@ static void nor_who_sends_a_large_request_that_has_to_wait(void **state)
     asker_ask(fixture, conn, ZK_GET_EPHEMERALS, "/");
     for (; piece.number < WRITES_WAITING_BYTES_MAX / ZK_PIECE_BYTES; piece.number++) {
         assert_int_equal(zk_piece(fixture->replica, conn->client, &piece), ERR_OK);
-        conductor_turn(fixture);
+        replica_fixture_turn(fixture);
     }
     assert_false(client_is_full(fixture->replica, conn->client));
     jute_put_int(&out, 1);
@@ -511,7 +510,7 @@ static void nor_who_sends_a_large_request_that_has_to_wait(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, conductor_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, replica_fixture_teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_read_of_many_turns_does_not_show_what_was_sent_behind_it),
         TEST(nor_does_one_of_a_directory_that_becomes_large_before_it),

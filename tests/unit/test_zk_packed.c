@@ -93,7 +93,7 @@ static void check_view(struct model *model, size_t view)
 static void look(struct model *model, size_t view)
 {
     check_view(model, view);
-    assert_int_equal(zk_packed_look(&model->packed, &model->views[view]), ERR_OK);
+    assert_int_equal(zk_packed_view_open(&model->packed, &model->views[view]), ERR_OK);
     memcpy(model->seen[view], model->there, sizeof(model->there));
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads and watches of ZooKeeper clients at their conductor: what is large has a limit and goes by
+ * Reads and watches of ZooKeeper clients at their replica: what is large has a limit and goes by
  * turns, and what mounts do is seen by those who come back.
  */
 #include <setjmp.h>
@@ -19,12 +19,12 @@
 
 static int set_up(void **state)
 {
-    int status = conductor_begin(
-        state, (struct conductor_settings){.feature_level = FEATURE_LEVEL_MAX,
-                                           .file_bytes_max = 4 * MIB,
-                                           .zookeeper = {.words = "mntr, wchs, isro"}});
+    int status = replica_fixture_begin(
+        state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX,
+                                         .file_bytes_max = 4 * MIB,
+                                         .zookeeper = {.words = "mntr, wchs, isro"}});
 
-    conductor_pass_time(*state, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
     return status;
 }
 
@@ -46,7 +46,7 @@ static void put_text(struct jute_out *out, const char *text)
 
 static void a_ping_is_answered_under_the_number_of_pings(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
 
@@ -76,7 +76,7 @@ static void put_end(struct jute_out *out)
 
 static void a_multi_read_above_its_limit_ends_the_connection(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
     struct jute_out out = begin(&packet, ZK_CREATE);
@@ -86,7 +86,7 @@ static void a_multi_read_above_its_limit_ends_the_connection(void **state)
     memset(data, 'x', MIB - 200);
     asker_put_create(&out, "/big", data);
     assert_int_equal(asker_hand_in(fixture, conn, &packet), ERR_OK);
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     buffer_clear(&conn->bytes);
 
     out = begin(&packet, ZK_MULTI_READ);
@@ -123,7 +123,7 @@ static void take_names(struct jute_in *in, size_t count)
 
 static void a_multi_read_of_large_directories_takes_turns(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct client_conn *other = asker_attached_at(fixture, 1);
     struct buffer packet = {0};
@@ -141,7 +141,7 @@ static void a_multi_read_of_large_directories_takes_turns(void **state)
     asker_turn_once(fixture);
     assert_int_equal(conn->bytes.len, 0);
     asker_ask(fixture, other, ZK_DELETE, "/many/8"); /* behind the first part's state */
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     for (int i = 0; i < 10; i++) {
         asker_turn_once(fixture);
     }
@@ -164,7 +164,7 @@ static void a_multi_read_of_large_directories_takes_turns(void **state)
 
 static void a_multi_read_with_a_part_that_is_none_is_refused_as_a_whole(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
     struct jute_out out = begin(&packet, ZK_MULTI_READ);
@@ -180,8 +180,8 @@ static void a_multi_read_with_a_part_that_is_none_is_refused_as_a_whole(void **s
 
 static void a_file_of_a_mount_has_no_names_in_a_multi_read(void **state)
 {
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *mount = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
     Wire__Op op = WIRE__OP__INIT;
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
@@ -196,7 +196,7 @@ static void a_file_of_a_mount_has_no_names_in_a_multi_read(void **state)
     create.mode = 0666;
     op.body_case = WIRE__OP__BODY_CREATE;
     op.create = &create;
-    conductor_send_op(fixture, mount, 1, &op);
+    replica_fixture_send_op(fixture, mount, 1, &op);
     assert_int_equal(mount->answer_err, ERR_OK);
 
     out = begin(&packet, ZK_MULTI_READ);
@@ -212,48 +212,48 @@ static void a_file_of_a_mount_has_no_names_in_a_multi_read(void **state)
 }
 
 /* Makes /large. */
-static void make_large(struct conductor_fixture *fixture, struct client_conn *conn, uint64_t bytes)
+static void make_large(struct replica_fixture *fixture, struct client_conn *conn, uint64_t bytes)
 {
-    struct client_conn *mount = conductor_attached(fixture);
+    struct client_conn *mount = replica_fixture_attached(fixture);
     Wire__Op op = WIRE__OP__INIT;
     Wire__WriteOp grow = WIRE__WRITE_OP__INIT;
     Wire__Address at = WIRE__ADDRESS__INIT;
 
     asker_ask(fixture, conn, ZK_CREATE, "/large");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     at.path = wire_bytes("/large", 6);
     grow.at = &at;
     grow.truncate = true;
     grow.truncate_bytes = bytes;
     op.body_case = WIRE__OP__BODY_WRITE;
     op.write = &grow;
-    conductor_send_op(fixture, mount, 1, &op);
+    replica_fixture_send_op(fixture, mount, 1, &op);
     assert_int_equal(mount->answer_err, ERR_OK);
     buffer_clear(&conn->bytes);
 }
 
 static void only_a_large_file_waits_for_room_for_large_answers(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 1);
 
     asker_ask(fixture, conn, ZK_CREATE, "/small");
     make_large(fixture, conn, 2 * MIB);
-    conn->is_crowded = true;
+    conn->is_overloaded = true;
     asker_ask(fixture, conn, ZK_GET_DATA, "/small");
     assert_int_equal(asker_code(conn), 0);
     buffer_clear(&conn->bytes);
     asker_ask(fixture, conn, ZK_GET_DATA, "/large");
     asker_turn_once(fixture);
     assert_int_equal(conn->bytes.len, 0);
-    conn->is_crowded = false;
+    conn->is_overloaded = false;
     asker_turn_once(fixture);
     assert_true(conn->bytes.len > 2 * MIB);
 }
 
 static void a_client_that_takes_a_large_file_slowly_keeps_it_from_nobody(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *slow = asker_attached_at(fixture, 1);
     struct client_conn *other = asker_attached_at(fixture, 2);
 
@@ -280,7 +280,7 @@ static void a_client_that_takes_a_large_file_slowly_keeps_it_from_nobody(void **
 /* ---- many nodes ---- */
 
 /* What lies below a path, which takes this many turns. */
-static void expect_below(struct conductor_fixture *fixture, struct client_conn *conn,
+static void expect_below(struct replica_fixture *fixture, struct client_conn *conn,
                          const char *path, uint32_t count, bool at_once)
 {
     struct buffer packet = {0};
@@ -300,14 +300,14 @@ static void expect_below(struct conductor_fixture *fixture, struct client_conn *
 
 static void a_large_tree_is_counted_by_turns(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_ask(fixture, conn, ZK_CREATE, "/a");
     asker_ask(fixture, conn, ZK_CREATE, "/a/b");
     asker_ask(fixture, conn, ZK_CREATE, "/a/c");
     asker_ask(fixture, conn, ZK_CREATE, "/a/c/d");
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     expect_below(fixture, conn, "/a", 3, /* at_once */ true);
     asker_make_many(fixture, conn, "/a/b");
     asker_make_many(fixture, conn, "/a/c");
@@ -319,7 +319,7 @@ static void a_large_tree_is_counted_by_turns(void **state)
 
 static void the_empty_path_is_the_root_however_many_names_it_has(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     asker_make_many(fixture, conn, "");
@@ -334,7 +334,7 @@ static void the_empty_path_is_the_root_however_many_names_it_has(void **state)
 /* ---- watches ---- */
 
 /* The answer to a four-letter word, from a connection of its own. */
-static const char *ask_word(struct conductor_fixture *fixture, const char *word)
+static const char *ask_word(struct replica_fixture *fixture, const char *word)
 {
     struct client_conn *conn = asker_come(fixture, 2);
 
@@ -345,7 +345,7 @@ static const char *ask_word(struct conductor_fixture *fixture, const char *word)
 }
 
 /* exists() with a watch. */
-static int32_t watch_once(struct conductor_fixture *fixture, struct client_conn *conn,
+static int32_t watch_once(struct replica_fixture *fixture, struct client_conn *conn,
                           const char *path)
 {
     struct buffer packet = {0};
@@ -359,7 +359,7 @@ static int32_t watch_once(struct conductor_fixture *fixture, struct client_conn 
 }
 
 /* The same on a path of `len` bytes that is made of a number. */
-static int32_t watch_long(struct conductor_fixture *fixture, struct client_conn *conn, size_t len,
+static int32_t watch_long(struct replica_fixture *fixture, struct client_conn *conn, size_t len,
                           int number)
 {
     char *path = calloc(1, len + 1);
@@ -378,7 +378,7 @@ static int32_t watch_long(struct conductor_fixture *fixture, struct client_conn 
 
 static void a_path_that_no_node_can_have_is_not_watched(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
 
     assert_int_equal(watch_long(fixture, conn, PATH_BYTES_MAX + 1, 1), ZK_NO_NODE);
@@ -389,7 +389,7 @@ static void a_path_that_no_node_can_have_is_not_watched(void **state)
 
 static void watches_of_a_connection_have_a_limit(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     int32_t code = ZK_NO_NODE;
     int count = 0;
@@ -407,7 +407,7 @@ static void watches_of_a_connection_have_a_limit(void **state)
 }
 
 /* Asks for a watch, or about one: a path and a number. */
-static int32_t ask_watch(struct conductor_fixture *fixture, struct client_conn *conn, int32_t type,
+static int32_t ask_watch(struct replica_fixture *fixture, struct client_conn *conn, int32_t type,
                          int32_t mode)
 {
     struct buffer packet = {0};
@@ -422,7 +422,7 @@ static int32_t ask_watch(struct conductor_fixture *fixture, struct client_conn *
 
 static void each_kind_of_watch_is_removed_by_its_name(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
     enum {
         CHILDREN = 1,
@@ -453,7 +453,7 @@ static void each_kind_of_watch_is_removed_by_its_name(void **state)
 
 /* ---- renames ---- */
 
-static void move(struct conductor_fixture *fixture, struct client_conn *mount, uint64_t sequence,
+static void move(struct replica_fixture *fixture, struct client_conn *mount, uint64_t sequence,
                  const char *from, const char *to, bool exchange)
 {
     Wire__Op op = WIRE__OP__INIT;
@@ -468,11 +468,11 @@ static void move(struct conductor_fixture *fixture, struct client_conn *mount, u
     rename.exchange = exchange;
     op.body_case = WIRE__OP__BODY_RENAME;
     op.rename = &rename;
-    conductor_send_op(fixture, mount, sequence, &op);
+    replica_fixture_send_op(fixture, mount, sequence, &op);
     assert_int_equal(mount->answer_err, ERR_OK);
 }
 
-static uint64_t newest_zxid(struct conductor_fixture *fixture, struct client_conn *conn)
+static uint64_t newest_zxid(struct replica_fixture *fixture, struct client_conn *conn)
 {
     buffer_clear(&conn->bytes);
     asker_ask(fixture, conn, ZK_EXISTS, "/");
@@ -480,7 +480,7 @@ static uint64_t newest_zxid(struct conductor_fixture *fixture, struct client_con
 }
 
 /* The type of the event that a client is told that has watched a path and last saw `zxid`; 0: none. */
-static int32_t missed(struct conductor_fixture *fixture, struct client_conn *conn, uint64_t zxid,
+static int32_t missed(struct replica_fixture *fixture, struct client_conn *conn, uint64_t zxid,
                       const char *path, bool children)
 {
     struct buffer packet = {0};
@@ -507,15 +507,15 @@ static int32_t missed(struct conductor_fixture *fixture, struct client_conn *con
 static void a_rename_is_not_missed_by_those_who_were_away(void **state)
 {
     static const char *const paths[] = {"/a", "/a/f", "/a/g", "/b", "/b/f", "/c", "/c/f"};
-    struct conductor_fixture *fixture = *state;
-    struct client_conn *mount = conductor_attached(fixture);
+    struct replica_fixture *fixture = *state;
+    struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
     uint64_t before = 0;
 
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
         asker_ask(fixture, conn, ZK_CREATE, paths[i]);
     }
-    conductor_turn(fixture);
+    replica_fixture_turn(fixture);
     before = newest_zxid(fixture, conn);
     assert_int_equal(missed(fixture, conn, before, "/a/f", /* children */ false), 0);
     move(fixture, mount, 1, "/a/g", "/a/f", /* exchange */ false);
@@ -538,7 +538,7 @@ static void a_rename_is_not_missed_by_those_who_were_away(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, conductor_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, replica_fixture_teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_ping_is_answered_under_the_number_of_pings),
         TEST(a_multi_read_above_its_limit_ends_the_connection),

@@ -23,15 +23,15 @@
 static int setup(void **state)
 {
     int status =
-        conductor_begin(state, (struct conductor_settings){.feature_level = FEATURE_LEVEL_MAX,
-                                                           .zookeeper = {.words = "*"}});
+        replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX,
+                                                               .zookeeper = {.words = "*"}});
 
-    conductor_pass_time(*state, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
     return status;
 }
 
 /* The client watches WATCHES paths from /FIRST on, where nothing is. */
-static void watch_many(struct conductor_fixture *fixture, struct client_conn *conn, int first)
+static void watch_many(struct replica_fixture *fixture, struct client_conn *conn, int first)
 {
     for (int i = first; i < first + WATCHES; i++) {
         struct buffer packet = {0};
@@ -48,7 +48,7 @@ static void watch_many(struct conductor_fixture *fixture, struct client_conn *co
 }
 
 /* Asks for a word that takes more than a page. */
-static struct client_conn *begin(struct conductor_fixture *fixture, size_t at, const char *word)
+static struct client_conn *begin(struct replica_fixture *fixture, size_t at, const char *word)
 {
     struct client_conn *conn = asker_come(fixture, at);
 
@@ -59,7 +59,7 @@ static struct client_conn *begin(struct conductor_fixture *fixture, size_t at, c
 }
 
 /* Turns until all has come; how many lines. */
-static int finish(struct conductor_fixture *fixture, struct client_conn *conn)
+static int finish(struct replica_fixture *fixture, struct client_conn *conn)
 {
     int lines = 0;
 
@@ -75,7 +75,7 @@ static int finish(struct conductor_fixture *fixture, struct client_conn *conn)
 
 static void watches_are_told_by_pages(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *watching = asker_attached(fixture);
     struct client_conn *conn = NULL;
 
@@ -91,7 +91,7 @@ static void watches_are_told_by_pages(void **state)
 static void watches_may_go_while_they_are_told(void **state)
 {
     static const char *const words[] = {"wchc", "wchp"};
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
 
     for (size_t i = 0; i < 2; i++) {
         struct client_conn *watching = asker_attached(fixture);
@@ -109,7 +109,7 @@ static void watches_may_go_while_they_are_told(void **state)
 }
 
 /* What mntr says of all watches. */
-static uint64_t count_watches(struct conductor_fixture *fixture)
+static uint64_t count_watches(struct replica_fixture *fixture)
 {
     static const char key[] = "zk_watch_count\t";
     struct client_conn *conn = asker_come(fixture, 1);
@@ -129,7 +129,7 @@ static uint64_t count_watches(struct conductor_fixture *fixture)
 
 static void many_watches_of_a_client_go_by_parts(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *watching = asker_attached(fixture);
 
     for (int i = 0; i < 4; i++) {
@@ -144,8 +144,7 @@ static void many_watches_of_a_client_go_by_parts(void **state)
 }
 
 /* What wchs says. */
-static void assert_watched(struct conductor_fixture *fixture, int connections, int paths,
-                           int watches)
+static void assert_watched(struct replica_fixture *fixture, int connections, int paths, int watches)
 {
     struct client_conn *conn = asker_come(fixture, 2);
     char wanted[96];
@@ -162,7 +161,7 @@ static void assert_watched(struct conductor_fixture *fixture, int connections, i
 /* They are counted as they come and go, not when somebody asks. */
 static void the_sums_of_all_watches_are_known(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *one = asker_attached(fixture);
     struct client_conn *other = asker_attached_at(fixture, 1);
 
@@ -180,7 +179,7 @@ static void the_sums_of_all_watches_are_known(void **state)
 }
 
 /* A connection without a session: it asks for one that cannot be. */
-static void connect_in_vain(struct conductor_fixture *fixture, struct client_conn *conn)
+static void connect_in_vain(struct replica_fixture *fixture, struct client_conn *conn)
 {
     static const struct client_origin origin = {.uid = 65534, .address = "127.0.0.1:1"};
     struct buffer packet = {0};
@@ -199,7 +198,7 @@ static void connect_in_vain(struct conductor_fixture *fixture, struct client_con
 
 static void connections_are_told_by_pages_and_may_go(void **state)
 {
-    struct conductor_fixture *fixture = *state;
+    struct replica_fixture *fixture = *state;
     struct client_conn *conns = calloc(CLIENTS, sizeof *conns);
     struct client_conn *conn = NULL;
     int left = CLIENTS;
@@ -225,7 +224,7 @@ static void connections_are_told_by_pages_and_may_go(void **state)
     free(conns);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, conductor_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
 
 int main(void)
 {

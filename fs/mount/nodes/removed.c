@@ -120,7 +120,7 @@ void removed_note(struct mount *mount, struct inode *inode)
     removed->mount = mount;
     removed->inode = inode;
     removed->due_ms = uv_now(mount->loop) + PAUSE_MS;
-    removed->until_ms = removed->due_ms + KEPT_MS;
+    removed->until_ms = removed->due_ms + REMOVED_NODES_KEEP_MS;
     removed->waiter.done = copied;
     inode->is_removed = true;
     inode_ref(inode);

@@ -3,7 +3,7 @@
  * Removed files that programs of this host still use, through a bind mount, an open in progress or an open file. They
  * keep working as on a local disk until the kernel forgets them.
  *
- * The replica keeps the data of a removed file for a while (KEPT_MS). Most files are not in use, and the kernel forgets
+ * The replica keeps the data of a removed file for a while (REMOVED_NODES_KEEP_MS). Most files are not in use, and the kernel forgets
  * them along with their names. The data of the others is copied into this process's memory and is lost when the process
  * ends.
  */

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Membership changes that clients request. Event loop thread only.
+ */
+#ifndef QUORUMFS_SERVER_CLIENTS_MEMBER_REQUESTS_H
+#define QUORUMFS_SERVER_CLIENTS_MEMBER_REQUESTS_H
+
+#include "server/base/state.h"
+
+struct member_requests;
+
+struct member_requests *member_requests_new(void); /* NULL: no memory */
+void member_requests_free(struct member_requests *requests);
+
+/* Asks the leader for `change` or `reconfig` on behalf of a client; the other must be NULL.
+ * client_protocol.members_told reports the outcome, possibly before this call returns. ERR_NO_LEADER, ERR_LIMIT:
+ * nothing was sent. */
+enum err member_requests_begin(struct replica *replica, struct client *client, uint64_t call,
+                               Wire__MembersChange *change, Wire__Reconfig *reconfig);
+void member_requests_client_closed(struct replica *replica, const struct client *client);
+/* Times out the requests that the leader has not answered. */
+void member_requests_turn(struct replica *replica);
+
+/* Handles a request from another replica, which takes this one for the leader. ERR_MALFORMED. */
+enum err member_requests_take(struct replica *replica, uint64_t from, const Wire__MembersAsk *ask);
+/* Handles the leader's reply. */
+void member_requests_answered(struct replica *replica, const Wire__MembersTold *reply);
+
+#endif

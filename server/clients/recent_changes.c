@@ -1,0 +1,395 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The most recent changes, with their paths.
+ *
+ * A change names its directory by inode number. A small cache (`places`) holds the paths of recently used
+ * directories, so the tree is asked only once for each. A write then costs one lookup and one copy.
+ *
+ * Invariants:
+ *   1. The ring holds the records in (zxid, number) order. Record `at`, with first <= at < end, is in slot at %
+ *      slots.
+ *   2. `begin` is after every dropped record and before every record in the ring.
+ *   3. A cached path is that of its directory as of the last applied entry, or the directory is gone: inode numbers
+ *      are never reused, and a rename of a directory clears the cache.
+ */
+#include "server/clients/recent_changes.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/check.h"
+#include "common/limits.h"
+
+#define PLACES        1024u /* slots in the path cache */
+#define RECORD_AROUND 16u   /* malloc overhead per record, in bytes */
+
+/* A slot of the path cache. */
+struct place {
+    uint64_t ino;
+    uint8_t *path; /* owned; NULL: free. "" is the root */
+    size_t len;
+    bool truncated;
+};
+
+struct recent_changes {
+    struct change_record **ring;
+    size_t slots;
+    size_t bytes_max;
+    size_t bytes;
+    uint64_t first;
+    uint64_t end;
+    struct change_position begin;
+    struct place places[PLACES];
+    struct buffer path; /* scratch space for the path being built */
+    struct buffer to_path;
+};
+
+struct recent_changes *recent_changes_new(uint64_t zxid, size_t changes_max, size_t bytes_max)
+{
+    struct recent_changes *recent = calloc(1, sizeof *recent);
+
+    CHECK(changes_max > 0);
+    if (recent == NULL) {
+        return NULL;
+    }
+    recent->ring = calloc(changes_max, sizeof(struct change_record *));
+    recent->slots = changes_max;
+    recent->bytes_max = bytes_max;
+    recent->begin = (struct change_position){.zxid = zxid};
+    if (recent->ring == NULL) {
+        free(recent);
+        return NULL;
+    }
+    return recent;
+}
+
+/* ---- positions ---- */
+
+bool change_position_is_before(const struct change_position *a, const struct change_position *b)
+{
+    return a->zxid != b->zxid ? a->zxid < b->zxid : a->skip < b->skip;
+}
+
+/* True if the record comes after the position. */
+static bool is_behind(const struct change_record *record, const struct change_position *position)
+{
+    uint64_t before = record->zxid - 1;
+
+    return before > position->zxid || (before == position->zxid && record->number > position->skip);
+}
+
+struct change_position recent_changes_begin(const struct recent_changes *recent)
+{
+    return recent->begin;
+}
+
+const struct change_record *recent_changes_at(const struct recent_changes *recent, uint64_t at)
+{
+    CHECK_OP(at, >=, recent->first);
+    return at < recent->end ? recent->ring[at % recent->slots] : NULL;
+}
+
+uint64_t recent_changes_seek(const struct recent_changes *recent,
+                             const struct change_position *position)
+{
+    uint64_t low = recent->first;
+    uint64_t high = recent->end;
+
+    CHECK(!change_position_is_before(position, &recent->begin));
+    while (low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        if (is_behind(recent->ring[middle % recent->slots], position)) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    return low;
+}
+
+size_t recent_changes_count(const struct recent_changes *recent)
+{
+    return (size_t)(recent->end - recent->first);
+}
+
+size_t recent_changes_bytes(const struct recent_changes *recent)
+{
+    return recent->bytes;
+}
+
+/* ---- dropping ---- */
+
+static size_t size_of(const struct change_record *record)
+{
+    return sizeof *record + RECORD_AROUND + record->path_len + record->to_path_len;
+}
+
+static void drop_oldest(struct recent_changes *recent)
+{
+    size_t slot = recent->first % recent->slots;
+    struct change_record *record = recent->ring[slot];
+
+    CHECK(record != NULL && record->zxid > 0);
+    recent->begin = (struct change_position){.zxid = record->zxid - 1, .skip = record->number};
+    recent->bytes -= size_of(record);
+    recent->ring[slot] = NULL;
+    recent->first++;
+    free(record);
+}
+
+static void places_clear(struct recent_changes *recent)
+{
+    for (size_t i = 0; i < PLACES; i++) {
+        free(recent->places[i].path);
+        recent->places[i] = (struct place){0};
+    }
+}
+
+void recent_changes_free(struct recent_changes *recent)
+{
+    if (recent == NULL) {
+        return;
+    }
+    while (recent->first < recent->end) {
+        drop_oldest(recent);
+    }
+    places_clear(recent);
+    buffer_done(&recent->path);
+    buffer_done(&recent->to_path);
+    free((void *)recent->ring);
+    free(recent);
+}
+
+/* Empties the list, because memory ran out for a change of the entry `zxid`. */
+static void lose(struct recent_changes *recent, uint64_t zxid)
+{
+    while (recent->first < recent->end) {
+        drop_oldest(recent);
+    }
+    places_clear(recent);
+    recent->begin = (struct change_position){.zxid = zxid};
+}
+
+/* ---- paths ---- */
+
+/* The changes of one entry. A later change may remove a directory that an earlier one refers to. */
+struct entry {
+    struct recent_changes *recent;
+    struct tree *tree;
+    const struct tree_change *changes;
+    size_t count;
+};
+
+static struct place *place_of(struct recent_changes *recent, uint64_t ino)
+{
+    return &recent->places[(ino * 0x9E3779B97F4A7C15u >> 32) % PLACES];
+}
+
+static void place_keep(struct recent_changes *recent, uint64_t ino, const struct buffer *path)
+{
+    struct place *place = place_of(recent, ino);
+    size_t len = path->len < PATH_BYTES_MAX ? path->len : PATH_BYTES_MAX;
+    uint8_t *copy = malloc(len > 0 ? len : 1);
+
+    free(place->path);
+    *place = (struct place){0};
+    if (copy == NULL) {
+        return; /* The next use looks the path up again. */
+    }
+    if (len > 0) {
+        memcpy(copy, path->data, len);
+    }
+    *place = (struct place){.ino = ino, .path = copy, .len = len, .truncated = len < path->len};
+}
+
+static enum err prepend(struct buffer *path, const uint8_t *bytes, size_t len)
+{
+    if (buffer_reserve(path, len + 1) == NULL) {
+        return ERR_MEMORY;
+    }
+    if (path->len > 0) {
+        memmove(path->data + len + 1, path->data, path->len);
+    }
+    path->data[0] = '/';
+    memcpy(path->data + 1, bytes, len);
+    path->len += len + 1;
+    return ERR_OK;
+}
+
+/* Finds the change that removed the directory `ino` in this entry, searching from index `from`. */
+static const struct tree_change *removal_of(const struct entry *entry, size_t from, uint64_t ino)
+{
+    for (size_t i = from; i < entry->count; i++) {
+        if (entry->changes[i].kind == CHANGE_REMOVED && entry->changes[i].ino == ino) {
+            return &entry->changes[i];
+        }
+    }
+    return NULL;
+}
+
+/* Looks up the path of an uncached directory in the tree. The names of directories that this entry removed come from
+ * its changes. */
+static enum err path_ask(const struct entry *entry, size_t from, uint64_t ino, struct buffer *out)
+{
+    struct buffer below = {0}; /* the names of the removed directories */
+    enum err err = tree_path(entry->tree, ino, out);
+    uint64_t at = ino;
+
+    while (err == ERR_STALE) {
+        const struct tree_change *removal = removal_of(entry, from, at);
+        if (removal == NULL) {
+            break; /* The directory is unknown. A gap in the records is better than a crash. */
+        }
+        from = (size_t)(removal - entry->changes) + 1;
+        err = prepend(&below, removal->name.bytes, removal->name.len);
+        if (err == ERR_OK) {
+            at = removal->parent;
+            err = tree_path(entry->tree, at, out);
+        }
+    }
+    if (err == ERR_OK && at == ROOT_INO) {
+        buffer_clear(out); /* The next component brings its own "/". */
+    }
+    if (err == ERR_OK && below.len > 0) {
+        err = buffer_append(out, below.data, below.len);
+    }
+    buffer_done(&below);
+    return err;
+}
+
+/* Sets *out to the path of `name` in the directory `ino`. Cuts a path that is too long for a record, and then sets
+ * *out_truncated. */
+static enum err path_make(const struct entry *entry, size_t change, uint64_t ino,
+                          struct node_name name, struct buffer *out, bool *out_truncated)
+{
+    struct recent_changes *recent = entry->recent;
+    struct place *place = place_of(recent, ino);
+    enum err err = ERR_OK;
+
+    buffer_clear(out);
+    if (place->path == NULL || place->ino != ino) {
+        err = path_ask(entry, change + 1, ino, out);
+        if (err != ERR_OK) {
+            return err;
+        }
+        place_keep(recent, ino, out);
+    } else {
+        err = buffer_append(out, place->path, place->len);
+        *out_truncated = *out_truncated || place->truncated;
+    }
+    if (err == ERR_OK && (name.len > 0 || out->len == 0)) {
+        err = buffer_append_u8(out, '/');
+    }
+    if (err == ERR_OK && name.len > 0) {
+        err = buffer_append(out, name.bytes, name.len);
+    }
+    if (err == ERR_OK && out->len > PATH_BYTES_MAX) {
+        out->len = PATH_BYTES_MAX;
+        *out_truncated = true;
+    }
+    return err;
+}
+
+/* ---- adding ---- */
+
+static enum err record_new(const struct recent_changes *recent, const struct tree_change *change,
+                           bool truncated, struct change_record **out)
+{
+    const struct buffer *path = &recent->path;
+    const struct buffer *to_path = &recent->to_path;
+    struct change_record *record = malloc(sizeof *record + path->len + to_path->len);
+
+    if (record == NULL) {
+        return ERR_MEMORY;
+    }
+    *record = (struct change_record){
+        .zxid = change->zxid,
+        .parent = change->parent,
+        .to_parent = change->to_parent,
+        .version = change->attr.version,
+        .kind = change->kind,
+        .node_kind = change->attr.kind,
+        .path_len = (uint16_t)path->len,
+        .to_path_len = (uint16_t)to_path->len,
+        .exchanged = change->exchanged,
+        .truncated = truncated,
+    };
+    memcpy(record->bytes, path->data, path->len);
+    if (to_path->len > 0) {
+        memcpy(record->bytes + path->len, to_path->data, to_path->len);
+    }
+    *out = record;
+    return ERR_OK;
+}
+
+static void put(struct recent_changes *recent, struct change_record *record)
+{
+    while (recent->first < recent->end && (recent->end - recent->first >= recent->slots ||
+                                           recent->bytes + size_of(record) > recent->bytes_max)) {
+        drop_oldest(recent);
+    }
+    recent->ring[recent->end % recent->slots] = record;
+    recent->end++;
+    recent->bytes += size_of(record);
+}
+
+static bool may_have_children(const struct node_attr *attr)
+{
+    return attr->kind == NODE_DIR || attr->kind == NODE_PLAIN;
+}
+
+/* True if the change renames a directory, which changes all paths below it. */
+static bool moves_directory(const struct tree_change *change)
+{
+    return change->kind == CHANGE_RENAMED &&
+           (may_have_children(&change->attr) ||
+            (change->exchanged && may_have_children(&change->replaced_attr)));
+}
+
+static enum err add_one(const struct entry *entry, size_t number)
+{
+    struct recent_changes *recent = entry->recent;
+    const struct tree_change *change = &entry->changes[number];
+    struct change_record *record = NULL;
+    bool truncated = false;
+
+    if (moves_directory(change)) {
+        places_clear(recent);
+    }
+    buffer_clear(&recent->to_path);
+    enum err err =
+        path_make(entry, number, change->parent, change->name, &recent->path, &truncated);
+    if (err == ERR_OK && change->kind == CHANGE_RENAMED) {
+        err = path_make(entry, number, change->to_parent, change->to_name, &recent->to_path,
+                        &truncated);
+    }
+    if (err == ERR_OK) {
+        err = record_new(recent, change, truncated, &record);
+    }
+    if (err == ERR_OK) {
+        record->number = (uint32_t)number + 1;
+        put(recent, record);
+    }
+    /* Cache a new directory: files are likely to be created in it next, and a lookup visits every ancestor. */
+    if (err == ERR_OK && change->kind == CHANGE_CREATED && change->attr.kind == NODE_DIR &&
+        !truncated) {
+        place_keep(recent, change->ino, &recent->path);
+    }
+    return err;
+}
+
+void recent_changes_add(struct recent_changes *recent, struct tree *tree,
+                        const struct tree_change *changes, size_t count, size_t at)
+{
+    struct entry entry = {.recent = recent, .tree = tree, .changes = changes, .count = count};
+    bool is_lost = changes[at].zxid <= recent->begin.zxid;
+
+    if (!is_lost && add_one(&entry, at) != ERR_OK) {
+        lose(recent, changes[at].zxid);
+    }
+}
+
+const struct change_record *recent_changes_newest(const struct recent_changes *recent)
+{
+    return recent->first < recent->end ? recent->ring[(recent->end - 1) % recent->slots] : NULL;
+}

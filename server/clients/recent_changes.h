@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The most recent changes that this replica has applied, with their paths, in memory. Change streams (feed.h) read
+ * from it. It is bounded by count and bytes, drops the oldest records first, and is empty after a restart. Event
+ * loop thread only.
+ *
+ * The records of an entry have the same order and numbers on all replicas.
+ */
+#ifndef QUORUMFS_SERVER_CLIENTS_RECENT_CHANGES_H
+#define QUORUMFS_SERVER_CLIENTS_RECENT_CHANGES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "server/tree/tree.h"
+
+/* A position between two changes: after all entries up to `zxid` and the first `skip` changes of the next entry. */
+struct change_position {
+    uint64_t zxid;
+    uint32_t skip;
+};
+
+/* One change. Paths are absolute, not NUL-terminated, at most PATH_BYTES_MAX. */
+struct change_record {
+    uint64_t zxid;
+    uint64_t parent; /* the directory that contains the node; for the root, the root */
+    uint64_t to_parent;
+    uint32_t number; /* among the changes of the entry, from 1 */
+    uint32_t version;
+    enum change_kind kind;
+    enum node_kind node_kind;
+    uint16_t path_len;
+    uint16_t to_path_len; /* 0 unless renamed */
+    bool exchanged;
+    bool truncated;  /* a path was longer than PATH_BYTES_MAX and was cut */
+    uint8_t bytes[]; /* path, then to_path */
+};
+
+struct recent_changes;
+
+/* Creates a list that begins after the entry `zxid`. NULL: no memory. */
+struct recent_changes *recent_changes_new(uint64_t zxid, size_t changes_max, size_t bytes_max);
+void recent_changes_free(struct recent_changes *recent);
+
+/* Adds changes[at], a change of the entry that `tree` has just applied. Changes must be added in order. If memory
+ * runs out, the list becomes empty and begins after this entry. */
+void recent_changes_add(struct recent_changes *recent, struct tree *tree,
+                        const struct tree_change *changes, size_t count, size_t at);
+
+/* The record of the change that was added last. NULL: memory ran out for this change or an earlier one. */
+const struct change_record *recent_changes_newest(const struct recent_changes *recent);
+
+/* The position at which the list begins. Earlier changes are unknown. */
+struct change_position recent_changes_begin(const struct recent_changes *recent);
+
+/* True if a comes before b. */
+bool change_position_is_before(const struct change_position *a, const struct change_position *b);
+
+/* Returns the index of the first record after `position`, which must not be before recent_changes_begin. recent_changes_at takes
+ * such an index and returns NULL after the last record. */
+uint64_t recent_changes_seek(const struct recent_changes *recent,
+                             const struct change_position *position);
+const struct change_record *recent_changes_at(const struct recent_changes *recent, uint64_t at);
+
+size_t recent_changes_count(const struct recent_changes *recent);
+size_t recent_changes_bytes(const struct recent_changes *recent);
+
+#endif

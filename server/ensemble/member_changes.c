@@ -1,0 +1,386 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The leader changes the members, on request of an operator or a ZooKeeper client, or on its own
+ * (docs/consensus.md, "Members").
+ *
+ * The steps of a new replica, or of one whose folder was wiped:
+ *
+ *     voter, wiped --(demoted)--+
+ *                               v
+ *     added: learner, incarnation not known --(its hello)--> learner, joining --(caught up)--> voter
+ *
+ * Each arrow is one change, made by the leader of that moment. For the first one the old incarnation must be
+ * silent: if both run, an operator has given one id to two processes.
+ *
+ * Invariant: a new id must be higher than all earlier ones, so no id is used twice.
+ */
+#include "server/ensemble/member_changes.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "common/check.h"
+#include "common/logging.h"
+#include "common/parse.h"
+#include "server/ensemble/handover.h"
+#include "server/ensemble/members.h"
+#include "server/ensemble/reconfig.h"
+#include "server/ensemble/reports.h"
+#include "server/ensemble/upkeep.h"
+
+#define LOOK_MS    100u  /* interval of the leader's check for a due change */
+#define CAUGHT_UP  1000u /* entries that a new voter may lack */
+#define HOST_BYTES 256u
+
+struct member_changes {
+    uint64_t look_due_ms;
+};
+
+struct member_changes *member_changes_new(void)
+{
+    return calloc(1, sizeof(struct member_changes));
+}
+
+void member_changes_free(struct member_changes *changes)
+{
+    free(changes);
+}
+
+/* ---- requested changes ---- */
+
+static enum err change(const struct replica *replica, const struct raft_members *wanted)
+{
+    struct raft_event event = {.type = RAFT_EV_CHANGE, .members = wanted};
+
+    return replica_step(replica, &event);
+}
+
+static struct raft_member *find(struct raft_members *members, uint64_t id)
+{
+    for (size_t i = 0; i < members->count; i++) {
+        if (members->member[i].id == id) {
+            return &members->member[i];
+        }
+    }
+    return NULL;
+}
+
+/* Sets a member's address, which must be unique. */
+static enum err place(const struct raft_members *members, const ProtobufCBinaryData *address,
+                      struct raft_member *member)
+{
+    char text[sizeof member->address] = "";
+    char host[HOST_BYTES];
+    uint16_t port = 0;
+
+    if (address->len == 0 || address->len >= sizeof text ||
+        memchr(address->data, '\0', address->len) != NULL) {
+        return ERR_INVALID;
+    }
+    memcpy(text, address->data, address->len);
+    if (parse_address(text, 0, host, sizeof host, &port) != ERR_OK || port == 0) {
+        return ERR_INVALID;
+    }
+    for (size_t i = 0; i < members->count; i++) {
+        const struct raft_member *other = &members->member[i];
+        if (other->id != member->id && strcasecmp(other->address, text) == 0) {
+            return ERR_ADDRESS_USED;
+        }
+    }
+    memcpy(member->address, text, sizeof text);
+    return ERR_OK;
+}
+
+static enum err add(struct raft_members *members, uint64_t id, const ProtobufCBinaryData *address)
+{
+    struct raft_member member = {.id = id, .joining = true};
+    enum err err = id != 0 ? place(members, address, &member) : ERR_INVALID;
+    const struct raft_member *known = find(members, id);
+
+    if (err == ERR_INVALID) {
+        return err;
+    }
+    /* This is a retry after a lost answer. */
+    if (known != NULL && (known->voter || known->joining) &&
+        strcasecmp(known->address, member.address) == 0) {
+        return ERR_OK;
+    }
+    if (id <= members->last_id) {
+        return ERR_MEMBER_USED;
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (members->count == MEMBERS_MAX) {
+        return ERR_LIMIT;
+    }
+    members->member[members->count++] = member;
+    members->last_id = id;
+    return ERR_OK;
+}
+
+static void drop(struct raft_members *members, const struct raft_member *member)
+{
+    size_t at = (size_t)(member - members->member);
+
+    memmove(&members->member[at], &members->member[at + 1],
+            (members->count - at - 1) * sizeof members->member[0]);
+    members->count--;
+}
+
+/* Applies the requested change to `members`. */
+static enum err edit(const Wire__MembersChange *wanted, struct raft_members *members)
+{
+    struct raft_member *member = find(members, wanted->id);
+    bool is_end_of_vote = wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE ||
+                          wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE;
+
+    if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_ADD) {
+        return add(members, wanted->id, &wanted->address);
+    }
+    if (!is_end_of_vote && wanted->action != WIRE__MEMBERS_ACTION__MEMBERS_PROMOTE &&
+        wanted->action != WIRE__MEMBERS_ACTION__MEMBERS_MOVE) {
+        return ERR_INVALID;
+    }
+    if (member == NULL) {
+        return ERR_MEMBER_NONE;
+    }
+    if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_MOVE) {
+        return place(members, &wanted->address, member);
+    }
+    if (is_end_of_vote && member->voter && raft_members_voters(members) == 1) {
+        return ERR_LAST_VOTER;
+    }
+    if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE) {
+        drop(members, member);
+    } else if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE) {
+        member->voter = false;
+        member->joining = false;
+    } else {
+        member->joining = !member->voter;
+    }
+    return ERR_OK;
+}
+
+/* True if replica `id` would hand leadership on at once: its disk is low and some other voter's is not. */
+static bool would_bounce(const struct replica *replica, uint64_t id)
+{
+    return upkeep_is_low(replica, id) &&
+           (!upkeep_is_low(replica, replica->identity.id) ||
+            handover_successor(replica, members_now(replica), /* has_space */ true) != 0);
+}
+
+/* Refuses a transfer that cannot succeed, because changes wait during a transfer. */
+static enum err transfer(const struct replica *replica, uint64_t id)
+{
+    const struct raft_members *members = members_now(replica);
+    struct raft_event event = {.type = RAFT_EV_TRANSFER, .peer = id};
+    struct progress progress = {.id = id};
+
+    if (id == replica->identity.id) {
+        return ERR_OK;
+    }
+    if (id == 0 && raft_members_voters(members) == 1) {
+        return ERR_LAST_VOTER;
+    }
+    if (id == 0) {
+        event.peer = handover_choice(replica, members);
+    }
+    (void)reports_progress(replica, event.peer, &progress);
+    if (would_bounce(replica, event.peer)) {
+        return ERR_MEMBER_FULL;
+    }
+    if (event.peer == 0 || progress.absence.is_absent || progress.is_behind) {
+        return ERR_MEMBER_AWAY;
+    }
+    return replica_step(replica, &event);
+}
+
+static const struct raft_peer_status *status_of(const struct raft_status *status, uint64_t id)
+{
+    for (size_t i = 0; i < status->peer_count; i++) {
+        if (status->peer[i].id == id) {
+            return &status->peer[i];
+        }
+    }
+    return NULL;
+}
+
+static bool is_up(const struct replica *replica, const struct raft_status *status, uint64_t id)
+{
+    const struct raft_peer_status *known = status_of(status, id);
+
+    return id == replica->identity.id || (known != NULL && known->active &&
+                                          replica->env.peer_is_connected(replica->env.context, id));
+}
+
+/* True if a majority of the new voters is connected. Without one the change would stop the ensemble. */
+static bool has_quorum(const struct replica *replica, const struct raft_status *status,
+                       const struct raft_members *members)
+{
+    size_t up = 0;
+
+    for (size_t i = 0; i < members->count; i++) {
+        const struct raft_member *member = &members->member[i];
+        up += member->voter && is_up(replica, status, member->id) ? 1 : 0;
+    }
+    return up > raft_members_voters(members) / 2;
+}
+
+static bool stays_voter(const struct replica *replica, const struct raft_members *members)
+{
+    const struct raft_member *self = raft_members_find(members, replica->identity.id);
+
+    return self != NULL && self->voter;
+}
+
+/* Makes all of these changes, or none. */
+static enum err try_parts(const struct replica *replica, Wire__MembersChange *const *parts,
+                          size_t count)
+{
+    struct raft_members members = *members_now(replica);
+    struct raft_status status;
+    enum err err = ERR_OK;
+
+    raft_status(replica->raft, &status);
+    err = status.change_ready ? ERR_OK : ERR_MEMBERS_BUSY;
+    for (size_t i = 0; i < count && err == ERR_OK; i++) {
+        err = edit(parts[i], &members);
+    }
+    if (err == ERR_OK && !has_quorum(replica, &status, &members)) {
+        err = ERR_NO_QUORUM;
+    }
+    if (err != ERR_OK || count == 0) {
+        return err;
+    }
+    if (!stays_voter(replica, &members)) {
+        handover(replica, &members); /* Transfer leadership first. */
+        return ERR_MEMBERS_BUSY;
+    }
+    return change(replica, &members);
+}
+
+/* Makes all of these changes or none, and logs the result. Leader only. */
+static enum err execute_parts(const struct replica *replica, Wire__MembersChange *const *parts,
+                              size_t count)
+{
+    enum err err = try_parts(replica, parts, count);
+
+    /* Do not log early requests: clients repeat them, which would flood the log. */
+    for (size_t i = 0; i < count && err != ERR_MEMBERS_BUSY && err != ERR_NO_QUORUM; i++) {
+        log_info("replica", "members_change", "action=%d id=%" PRIu64 " address=\"%.*s\" err=%s",
+                 (int)parts[i]->action, parts[i]->id, (int)parts[i]->address.len,
+                 (const char *)parts[i]->address.data, err_name(err));
+    }
+    return err;
+}
+
+/* True if the id was removed for good: the committed members lack it, and it is not above their last_id. No id is
+ * used twice. */
+static bool was_removed(const struct replica *replica, uint64_t id)
+{
+    uint64_t index = 0;
+    const struct raft_members *members = members_committed(replica, &index);
+
+    return id != 0 && id <= members->last_id && raft_members_find(members, id) == NULL;
+}
+
+/* On the leader. */
+static enum err execute(const struct replica *replica, Wire__MembersChange *wanted)
+{
+    if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER) {
+        return transfer(replica, wanted->id);
+    }
+    if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE &&
+        was_removed(replica, wanted->id)) {
+        return ERR_OK; /* The operator did not get the answer, and asks again. */
+    }
+    return execute_parts(replica, &wanted, 1);
+}
+
+/* The same for a ZooKeeper client's request. */
+static enum err execute_reconfig(const struct replica *replica, const Wire__Reconfig *wanted)
+{
+    uint64_t version = 0;
+
+    if (!reconfig_is_published(replica, &version)) {
+        return ERR_MEMBERS_BUSY; /* The members have changed, and the tree does not say so yet. */
+    }
+    if (version != wanted->version) {
+        return ERR_BAD_VERSION;
+    }
+    return execute_parts(replica, wanted->changes, wanted->n_changes);
+}
+
+enum err member_changes_execute(const struct replica *replica, Wire__MembersChange *change,
+                                const Wire__Reconfig *reconfig)
+{
+    struct raft_status status;
+
+    raft_status(replica->raft, &status);
+    if (status.role != RAFT_LEADER) {
+        return ERR_NO_LEADER;
+    }
+    if (change != NULL) {
+        return execute(replica, change);
+    }
+    CHECK(reconfig != NULL);
+    return execute_reconfig(replica, reconfig);
+}
+
+/* ---- changes by the leader itself ---- */
+
+/* Takes a member's next step towards voter, if one is due. True if `member` was changed. */
+static bool step(const struct replica *replica, const struct raft_status *status,
+                 struct raft_member *member)
+{
+    const struct peer *peer = peers_find(replica->peers, member->id);
+    const struct raft_peer_status *known = status_of(status, member->id);
+    /* This applies even if the peer is no longer empty: a leader may have failed before its change was committed. */
+    bool is_other = peer != NULL && peer->known && peer->incarnation != member->incarnation &&
+                    replica->env.peer_is_connected(replica->env.context, member->id);
+
+    if (known == NULL) {
+        return false;
+    }
+    if (is_other && !known->active && member->voter) {
+        log_warn("replica", "member_wiped", "peer=%" PRIu64 " action=\"replaced\"", member->id);
+        member->voter = false;
+        member->joining = true;
+        return true;
+    }
+    if (is_other && !known->active) {
+        member->incarnation = peer->incarnation;
+        return true;
+    }
+    if (member->joining && !member->voter && member->incarnation != 0 && known->active &&
+        !known->snapshot && known->match_index + CAUGHT_UP >= status->commit_index &&
+        known->match_index > 0) {
+        member->voter = true;
+        member->joining = false;
+        return true;
+    }
+    return false;
+}
+
+void member_changes_turn(const struct replica *replica)
+{
+    struct raft_members members = *members_now(replica);
+    struct raft_status status;
+
+    raft_status(replica->raft, &status);
+    if (!status.change_ready || replica->now_ms < replica->member_changes->look_due_ms) {
+        return;
+    }
+    replica->member_changes->look_due_ms = replica->now_ms + LOOK_MS;
+    for (size_t i = 0; i < members.count; i++) {
+        if (step(replica, &status, &members.member[i])) {
+            enum err err = change(replica, &members);
+            log_info("replica", "members_step", "peer=%" PRIu64 " voter=%d err=%s",
+                     members.member[i].id, members.member[i].voter ? 1 : 0, err_name(err));
+            return;
+        }
+    }
+}

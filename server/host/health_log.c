@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes the health into the log and into the line "Status" of `systemctl status`.
+ */
+#include "server/host/health_log.h"
+
+#include <string.h>
+#include <systemd/sd-daemon.h>
+#include <xxhash.h>
+
+#include "common/logging.h"
+#include "server/ensemble/health.h"
+
+/* Hashes the health without the disk, clock and lag figures, which change all the time. 0: the ensemble is healthy. */
+static uint64_t fingerprint(const struct health *health)
+{
+    uint64_t hash = XXH3_64bits(health->refusal, strlen(health->refusal));
+
+    for (size_t i = 0; i < health->reason_count; i++) {
+        const uint64_t reason[] = {health->reason[i].risk, health->reason[i].member};
+        hash = XXH3_64bits_withSeed(reason, sizeof reason, hash);
+    }
+    return health->state == HEALTH_WORKS ? 0 : hash;
+}
+
+void health_log_update(struct health_log *health_log, const struct replica *replica)
+{
+    struct health health;
+    uint64_t before = health_log->seen;
+
+    health_evaluate(replica, &health);
+    health_log->seen = fingerprint(&health);
+    if (health_log->seen != before) {
+        return;
+    }
+    (void)sd_notifyf(0, "STATUS=%s", health.summary);
+    if (health_log->seen != health_log->logged) {
+        health_log->logged = health_log->seen;
+        logging_write(health.state == HEALTH_WORKS ? LOG_LEVEL_INFO : LOG_LEVEL_WARN, "daemon",
+                      "health", "state=%s reason=\"%s\"", health_state_name(health.state),
+                      health.summary);
+    }
+}

@@ -1,0 +1,441 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The receiving side of snapshots.
+ *
+ * Invariants:
+ *   1. At most one chunk is in flight: requested, or being written. Everything before (file, offset) is written.
+ *   2. is_busy is true exactly while a thread pool request is in progress; nothing is freed then.
+ *   3. `snapshot` is set from the offer until its files are removed or the process restarts. The log after it is
+ *      kept for as long (snapshot_receiver_index).
+ */
+#include "server/net/snapshot_receive.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/check.h"
+#include "common/clock.h"
+#include "common/limits.h"
+#include "common/logging.h"
+#include "server/store/snapshot.h"
+
+#define DIAL_AGAIN_MS    500u   /* after a lost connection */
+#define SENDER_SILENT_MS 30000u /* after this silence, wait for another offer */
+#define PATH_BYTES       700u
+
+struct snapshot_receiver {
+    uv_loop_t *loop;
+    struct peer_conns *peers;
+    const char *data;
+    void (*complete)(void *arg);
+    void *arg;
+    uint64_t from;            /* the sender; 0: no transfer in progress */
+    struct snapshot snapshot; /* as offered */
+    struct peer_conn *conn;
+    bool is_open; /* the connection's handshake is done */
+    uint64_t dial_ms;
+    uint64_t heard_ms;
+    uint32_t file; /* index of the current file; file_count: all are complete */
+    uint64_t offset;
+    uv_file fd; /* of `file`; -1: not open */
+    bool is_busy;
+    bool stopped;
+    bool is_complete;
+    uv_fs_t request;
+    uv_work_t work;
+    enum err work_err;
+    uint8_t *bytes; /* SNAPSHOT_CHUNK_BYTES, allocated during a transfer */
+    size_t len;
+};
+
+/* ---- ending a transfer ---- */
+
+static void close_file(struct snapshot_receiver *receiver)
+{
+    if (receiver->fd >= 0) {
+        (void)close(receiver->fd);
+        receiver->fd = -1;
+    }
+}
+
+static void close_conn(struct snapshot_receiver *receiver)
+{
+    if (receiver->conn != NULL) {
+        peer_conn_close_bulk(receiver->conn);
+        receiver->conn = NULL;
+    }
+    receiver->is_open = false;
+}
+
+static void forget(struct snapshot_receiver *receiver)
+{
+    CHECK(!receiver->is_busy);
+    close_conn(receiver);
+    close_file(receiver);
+    snapshot_done(&receiver->snapshot);
+    free(receiver->bytes);
+    receiver->bytes = NULL;
+    receiver->from = 0;
+}
+
+/* Tells the sender that the transfer is over. `installed`: this replica has, or will have, the snapshot's content. */
+static void tell_end(struct snapshot_receiver *receiver, uint64_t to, uint64_t snapshot,
+                     bool installed)
+{
+    Wire__SnapshotEnd end = WIRE__SNAPSHOT_END__INIT;
+    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
+
+    end.snapshot = snapshot;
+    end.installed = installed;
+    message.body_case = WIRE__PEER_MESSAGE__BODY_SNAPSHOT_END;
+    message.snapshot_end = &end;
+    peer_conns_send(receiver->peers, to, &message);
+}
+
+static void remove_files(uv_work_t *work)
+{
+    const struct snapshot_receiver *receiver = work->data;
+    char folder[PATH_BYTES];
+
+    (void)snprintf(folder, sizeof(folder), "%.600s/incoming", receiver->data);
+    (void)snapshot_take_begin(receiver->data);
+    (void)rmdir(folder);
+}
+
+static void on_removed(uv_work_t *work, int status)
+{
+    struct snapshot_receiver *receiver = work->data;
+
+    (void)status;
+    receiver->is_busy = false;
+    forget(receiver);
+}
+
+/* Removes the files on the thread pool, because that is slow. Also removes the marker that a failed sync may have
+ * left; otherwise a later start would install a snapshot that the log no longer reaches back to. */
+static void discard(struct snapshot_receiver *receiver)
+{
+    close_conn(receiver);
+    close_file(receiver);
+    receiver->work.data = receiver;
+    CHECK(uv_queue_work(receiver->loop, &receiver->work, remove_files, on_removed) == 0);
+    receiver->is_busy = true;
+}
+
+static void give_up(struct snapshot_receiver *receiver, const char *why, enum err err)
+{
+    log_warn("snapshot", "not_taken", "peer=%" PRIu64 " index=%" PRIu64 " reason=\"%s\" err=%s",
+             receiver->from, receiver->snapshot.index, why, err_name(err));
+    tell_end(receiver, receiver->from, receiver->snapshot.id, false /* installed */);
+    discard(receiver);
+}
+
+/* ---- syncing the files ---- */
+
+static void sync_all(uv_work_t *work)
+{
+    struct snapshot_receiver *receiver = work->data;
+
+    receiver->work_err = snapshot_take_end(receiver->data, &receiver->snapshot);
+}
+
+static void on_synced(uv_work_t *work, int status)
+{
+    struct snapshot_receiver *receiver = work->data;
+
+    receiver->is_busy = false;
+    if (receiver->stopped) {
+        forget(receiver);
+    } else if (status != 0 || receiver->work_err != ERR_OK) {
+        give_up(receiver, "syncing", receiver->work_err);
+    } else {
+        log_info("snapshot", "taken", "peer=%" PRIu64 " index=%" PRIu64 " files=%zu",
+                 receiver->from, receiver->snapshot.index, receiver->snapshot.file_count);
+        tell_end(receiver, receiver->from, receiver->snapshot.id, true /* installed */);
+        receiver->is_complete = true;
+        close_conn(receiver);
+        receiver->complete(receiver->arg);
+    }
+}
+
+static void finish(struct snapshot_receiver *receiver)
+{
+    close_file(receiver);
+    receiver->work.data = receiver;
+    if (uv_queue_work(receiver->loop, &receiver->work, sync_all, on_synced) != 0) {
+        give_up(receiver, "syncing", ERR_MEMORY);
+        return;
+    }
+    receiver->is_busy = true;
+}
+
+/* ---- chunks ---- */
+
+static enum err open_file(struct snapshot_receiver *receiver)
+{
+    char path[PATH_BYTES + SNAPSHOT_NAME_BYTES + 12];
+
+    (void)snprintf(path, sizeof(path), "%.600s/incoming/%s", receiver->data,
+                   receiver->snapshot.files[receiver->file].name);
+    receiver->fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    return receiver->fd >= 0 ? ERR_OK : ERR_IO;
+}
+
+/* Skips the complete files, creating empty ones on the way. True: all files are complete. */
+static bool advance(struct snapshot_receiver *receiver, enum err *out_err)
+{
+    *out_err = ERR_OK;
+    while (receiver->file < receiver->snapshot.file_count && *out_err == ERR_OK) {
+        if (receiver->fd < 0) {
+            *out_err = open_file(receiver);
+        }
+        if (receiver->offset < receiver->snapshot.files[receiver->file].bytes) {
+            return false;
+        }
+        close_file(receiver);
+        receiver->file++;
+        receiver->offset = 0;
+    }
+    return *out_err == ERR_OK;
+}
+
+static void ask(struct snapshot_receiver *receiver)
+{
+    Wire__SnapshotRead read = WIRE__SNAPSHOT_READ__INIT;
+    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
+    enum err err = ERR_OK;
+
+    if (receiver->is_busy || !receiver->is_open) {
+        return;
+    }
+    if (advance(receiver, &err)) {
+        finish(receiver);
+        return;
+    }
+    if (err != ERR_OK) {
+        give_up(receiver, "opening a file", err);
+        return;
+    }
+    read.snapshot = receiver->snapshot.id;
+    read.file = receiver->file;
+    read.offset = receiver->offset;
+    message.body_case = WIRE__PEER_MESSAGE__BODY_SNAPSHOT_READ;
+    message.snapshot_read = &read;
+    peer_conn_send_bulk(receiver->conn, &message, NULL, 0);
+}
+
+static void on_written(uv_fs_t *request)
+{
+    struct snapshot_receiver *receiver = request->data;
+    ssize_t result = request->result;
+
+    uv_fs_req_cleanup(request);
+    receiver->is_busy = false;
+    if (receiver->stopped) {
+        forget(receiver);
+    } else if (result < 0 || (size_t)result != receiver->len) {
+        give_up(receiver, "writing", result < 0 ? err_from_errno((int)-result) : ERR_NO_SPACE);
+    } else {
+        receiver->offset += receiver->len;
+        ask(receiver);
+    }
+}
+
+enum err snapshot_receiver_chunk(struct snapshot_receiver *receiver, struct peer_conn *conn,
+                                 const Wire__SnapshotChunk *chunk, const uint8_t *bytes, size_t len)
+{
+    uint64_t left = 0;
+    uv_buf_t written;
+
+    if (conn != receiver->conn) {
+        return ERR_CLOSED;
+    }
+    if (receiver->is_busy || receiver->file >= receiver->snapshot.file_count ||
+        chunk->snapshot != receiver->snapshot.id || chunk->file != receiver->file ||
+        chunk->offset != receiver->offset) {
+        return ERR_MALFORMED;
+    }
+    left = receiver->snapshot.files[receiver->file].bytes - receiver->offset;
+    if (len != (left < SNAPSHOT_CHUNK_BYTES ? left : SNAPSHOT_CHUNK_BYTES)) {
+        return ERR_MALFORMED;
+    }
+    receiver->heard_ms = clock_monotonic_ms();
+    memcpy(receiver->bytes, bytes, len);
+    receiver->len = len;
+    receiver->request.data = receiver;
+    written = uv_buf_init((char *)receiver->bytes, (unsigned)len);
+    if (uv_fs_write(receiver->loop, &receiver->request, receiver->fd, &written, 1,
+                    (int64_t)receiver->offset, on_written) != 0) {
+        return ERR_MEMORY;
+    }
+    receiver->is_busy = true;
+    return ERR_OK;
+}
+
+/* ---- connections ---- */
+
+static void connect_now(struct snapshot_receiver *receiver)
+{
+    receiver->is_open = false;
+    receiver->conn = peer_conns_dial_bulk(receiver->peers, receiver->from);
+    receiver->dial_ms = clock_monotonic_ms() + DIAL_AGAIN_MS;
+}
+
+void snapshot_receiver_opened(struct snapshot_receiver *receiver, struct peer_conn *conn)
+{
+    if (conn == receiver->conn) {
+        receiver->is_open = true;
+        ask(receiver);
+    }
+}
+
+void snapshot_receiver_closed(struct snapshot_receiver *receiver, struct peer_conn *conn)
+{
+    if (conn == receiver->conn) {
+        receiver->conn = NULL;
+        receiver->is_open = false;
+        receiver->dial_ms = clock_monotonic_ms() + DIAL_AGAIN_MS;
+    }
+}
+
+void snapshot_receiver_turn(struct snapshot_receiver *receiver, uint64_t applied, uint64_t now_ms)
+{
+    if (receiver->from == 0 || receiver->is_busy || receiver->stopped || receiver->is_complete) {
+        return;
+    }
+    if (applied >= receiver->snapshot.index) {
+        log_info("snapshot", "not_needed", "peer=%" PRIu64 " index=%" PRIu64 " applied=%" PRIu64,
+                 receiver->from, receiver->snapshot.index, applied);
+        tell_end(receiver, receiver->from, receiver->snapshot.id, true /* installed */);
+        discard(receiver);
+    } else if (now_ms > receiver->heard_ms + SENDER_SILENT_MS) {
+        give_up(receiver, "no answer", ERR_TIMEOUT);
+    } else if (receiver->conn == NULL && now_ms >= receiver->dial_ms) {
+        connect_now(receiver);
+    }
+}
+
+/* ---- offers ---- */
+
+static enum err copy_offer(struct snapshot *to, const Wire__SnapshotOffer *offer)
+{
+    if (offer->n_files == 0 || offer->n_files > SNAPSHOT_FILES_MAX || offer->index == 0) {
+        return ERR_MALFORMED;
+    }
+    *to = (struct snapshot){.id = offer->snapshot, .index = offer->index, .term = offer->term};
+    to->files = calloc(offer->n_files, sizeof(to->files[0]));
+    if (to->files == NULL) {
+        return ERR_MEMORY;
+    }
+    for (size_t i = 0; i < offer->n_files; i++) {
+        const Wire__SnapshotOffer__File *file = offer->files[i];
+        if (!snapshot_name_is_good((const char *)file->name.data, file->name.len) ||
+            file->bytes > INT64_MAX) {
+            snapshot_done(to);
+            return ERR_MALFORMED;
+        }
+        memcpy(to->files[i].name, file->name.data, file->name.len);
+        to->files[i].bytes = file->bytes;
+    }
+    to->file_count = offer->n_files;
+    return ERR_OK;
+}
+
+static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
+                      const Wire__SnapshotOffer *offer)
+{
+    struct snapshot snapshot;
+    enum err err = copy_offer(&snapshot, offer);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (receiver->from != 0) {
+        forget(receiver);
+    }
+    receiver->snapshot = snapshot;
+    receiver->from = from;
+    receiver->file = 0;
+    receiver->offset = 0;
+    receiver->heard_ms = clock_monotonic_ms();
+    receiver->bytes = malloc(SNAPSHOT_CHUNK_BYTES);
+    err = receiver->bytes != NULL ? snapshot_take_begin(receiver->data) : ERR_MEMORY;
+    if (err != ERR_OK) {
+        give_up(receiver, "preparing the folder", err);
+        return ERR_OK; /* the offer was good */
+    }
+    log_info("snapshot", "taking", "peer=%" PRIu64 " index=%" PRIu64 " files=%zu", from,
+             receiver->snapshot.index, receiver->snapshot.file_count);
+    connect_now(receiver);
+    return ERR_OK;
+}
+
+enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t from,
+                                 const Wire__SnapshotOffer *offer, uint64_t applied)
+{
+    /* Switch to another sender if the current one is unreachable: it may have died. */
+    bool is_other = receiver->from != from && !receiver->is_open;
+    bool is_newer = receiver->from == 0 || is_other || offer->index > receiver->snapshot.index;
+
+    /* Ignore a repeated offer, and any offer while the thread pool is busy: the sender offers again. */
+    if (receiver->stopped || receiver->is_complete || receiver->is_busy) {
+        return ERR_OK;
+    }
+    if (offer->index <= applied) {
+        tell_end(receiver, from, offer->snapshot, true /* installed */);
+        return ERR_OK;
+    }
+    return is_newer ? begin(receiver, from, offer) : ERR_OK;
+}
+
+uint64_t snapshot_receiver_index(const struct snapshot_receiver *receiver)
+{
+    return receiver->from != 0 ? receiver->snapshot.index : UINT64_MAX;
+}
+
+/* ---- lifecycle ---- */
+
+struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_conns *peers,
+                                                const char *data, void (*complete)(void *arg),
+                                                void *arg)
+{
+    struct snapshot_receiver *receiver = calloc(1, sizeof(*receiver));
+
+    if (receiver != NULL) {
+        receiver->loop = loop;
+        receiver->peers = peers;
+        receiver->data = data;
+        receiver->complete = complete;
+        receiver->arg = arg;
+        receiver->fd = -1;
+    }
+    return receiver;
+}
+
+void snapshot_receiver_stop(struct snapshot_receiver *receiver)
+{
+    receiver->stopped = true;
+    if (!receiver->is_busy) {
+        forget(receiver);
+    } else {
+        close_conn(receiver);
+    }
+}
+
+bool snapshot_receiver_is_idle(const struct snapshot_receiver *receiver)
+{
+    return !receiver->is_busy;
+}
+
+void snapshot_receiver_free(struct snapshot_receiver *receiver)
+{
+    if (receiver != NULL) {
+        CHECK(snapshot_receiver_is_idle(receiver));
+        forget(receiver);
+        free(receiver);
+    }
+}

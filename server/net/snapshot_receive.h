@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Fetches the tree as files into DATA/incoming, from a replica (the "sender") that has offered them. After a lost
+ * connection the transfer resumes; an offer with a higher index restarts it. When all files are synced, the daemon
+ * restarts the replica, which installs them (server/store/snapshot.h).
+ *
+ * Event loop thread only; files are written on libuv's pool.
+ */
+#ifndef QUORUMFS_NET_SNAPSHOT_RECEIVE_H
+#define QUORUMFS_NET_SNAPSHOT_RECEIVE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+#include "common/err.h"
+#include "common/wire.h"
+#include "server/net/peer_conn.h"
+
+struct snapshot_receiver;
+
+/* `complete` is called once, when a snapshot is ready to install. NULL: no memory. */
+struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_conns *peers,
+                                                const char *data, void (*complete)(void *arg),
+                                                void *arg);
+
+/* Handles an offer. `applied` is this replica's applied index; a snapshot that is not newer is declined, and the
+ * sender is told. ERR_MALFORMED: file names or counts that no checkpoint can have. */
+enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t from,
+                                 const Wire__SnapshotOffer *offer, uint64_t applied);
+
+/* Call once per turn. Reconnects when due. Abandons a snapshot that the log has overtaken through another leader. */
+void snapshot_receiver_turn(struct snapshot_receiver *receiver, uint64_t applied, uint64_t now_ms);
+
+/* The last entry of the snapshot that is being fetched or is ready to install; UINT64_MAX: none. Entries above it
+ * must stay in the log: this replica may have acknowledged them, and needs them again after the snapshot. */
+uint64_t snapshot_receiver_index(const struct snapshot_receiver *receiver);
+
+/* ---- struct bulk_events ---- */
+
+void snapshot_receiver_opened(struct snapshot_receiver *receiver, struct peer_conn *conn);
+enum err snapshot_receiver_chunk(struct snapshot_receiver *receiver, struct peer_conn *conn,
+                                 const Wire__SnapshotChunk *chunk, const uint8_t *bytes,
+                                 size_t len);
+void snapshot_receiver_closed(struct snapshot_receiver *receiver, struct peer_conn *conn);
+
+/* Starts the shutdown; no more callbacks follow. The receiver may be freed once snapshot_receiver_is_idle. */
+void snapshot_receiver_stop(struct snapshot_receiver *receiver);
+bool snapshot_receiver_is_idle(const struct snapshot_receiver *receiver);
+void snapshot_receiver_free(struct snapshot_receiver *receiver);
+
+#endif

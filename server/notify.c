@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Notifies clients of an applied entry: its changes go to recent_changes.h and to all watchers, then its answer goes to
+ * the client that asked. A transaction may have 65,536 changes, and a change 50,000 watchers, so this may take
+ * several turns.
+ *
+ * Invariant: until all notifications are sent, client requests wait (replica_is_notifying) and no other code reads
+ * the tree for a client. So no client sees the effect of an entry before its notification.
+ */
+#include "server/clients/command.h"
+#include "server/clients/leases.h"
+#include "server/clients/recent_changes.h"
+#include "server/ensemble/agreement.h"
+#include "server/native/event.h"
+#include "server/replica.h"
+#include "server/replica_internal.h"
+#include "server/zk/zk.h"
+
+#define TURN_CHANGES 5000u /* changes per turn: about 5 ms */
+#define WATCHERS     8u    /* this many watch events cost as much as one change */
+
+static void note_directories(struct replica *replica, const struct tree_result *result)
+{
+    for (size_t i = 0; i < result->change_count; i++) {
+        const struct node_attr *parent = &result->changes[i].parent_attr;
+        if (parent->children >= STATS_LARGE_MIN) {
+            stats_note_directory(&replica->stats, parent->ino, parent->children);
+        }
+    }
+}
+
+void notify_begin(struct replica *replica, uint64_t index, const struct tree_result *result)
+{
+    replica->loop->notifier = (struct notifier){
+        .index = index, .result = *result, .maker = native_maker(replica, result)};
+    note_directories(replica, result);
+    zk_events_begin(replica, result);
+}
+
+static void notify_change(struct replica *replica, const struct notifier *notifier, size_t at)
+{
+    const struct tree_result *result = &notifier->result;
+
+    if (result->changes[at].only_finished) { /* Only mounts have a use for it. */
+        native_event(replica, &result->changes[at], notifier->maker);
+        return;
+    }
+    zk_names_apply_change(replica, &result->changes[at]);
+    recent_changes_add(replica->recent_changes, replica->tree, result->changes,
+                       result->change_count, at);
+    native_event(replica, &result->changes[at], notifier->maker);
+    zk_event(replica, result, recent_changes_newest(replica->recent_changes));
+}
+
+void notify_end(struct replica *replica, uint64_t index)
+{
+    replica->loop->notifier.index = 0;
+    replica->applied_index = index;
+    agreement_applied(replica);
+}
+
+size_t notify_continue(struct replica *replica)
+{
+    struct notifier *notifier = &replica->loop->notifier;
+    const struct tree_result *result = &notifier->result;
+    uint64_t events_before = replica->events_sent;
+    size_t work = 0;
+
+    for (size_t sent = 1; notifier->sent < result->change_count && work < TURN_CHANGES; sent++) {
+        notify_change(replica, notifier, notifier->sent++);
+        work = sent + (size_t)(replica->events_sent - events_before) / WATCHERS;
+    }
+    if (notifier->sent < result->change_count) {
+        return work;
+    }
+    notify_end(replica, notifier->index);
+    /* Grants follow the changes, so that the new holder of a dead session's lock knows that the session's nodes are
+     * gone. */
+    native_grants(replica, result);
+    leases_follow(replica, result);
+    commands_applied(replica, result);
+    return work;
+}
+
+bool replica_is_notifying(const struct replica *replica)
+{
+    return replica->loop->notifier.index != 0;
+}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Private to the files of this folder, which join the modules of a replica: replica_life.c (new, start, free),
+ * replica_peer.c (messages of other replicas), replica.c (the turn), notify.c and losses.c (lost log data).
+ */
+#ifndef QUORUMFS_SERVER_REPLICA_INTERNAL_H
+#define QUORUMFS_SERVER_REPLICA_INTERNAL_H
+
+#include "server/base/newest_members.h"
+#include "server/base/state.h"
+
+/* Limits of one read from the log. */
+#define LOG_READ_BYTES (1u * MIB)
+#define LOG_READ_COUNT 512u
+
+/* An applied entry whose notifications are being sent. */
+struct notifier {
+    uint64_t index; /* of the entry; 0: there is none */
+    struct tree_result result;
+    uint64_t maker; /* the session that learns the changes from its answer; 0: none */
+    size_t sent;    /* changes notified so far */
+};
+
+/* The state that only these files use. */
+struct replica_loop {
+    uint64_t deadline_ms;      /* returned by the last turn */
+    int64_t clock_ns;          /* the wall clock of this machine */
+    uint64_t apply_index;      /* apply up to here when the store has room */
+    size_t work_left;          /* of this turn (TURN_WORK_MAX) */
+    uint64_t log_bytes;        /* running total of the applied entries' bytes */
+    uint64_t serving_asked_ms; /* when the read index was requested; 0: not yet */
+    uint64_t serving_index;    /* UINT64_MAX: not known yet */
+    bool has_left;             /* this replica was removed and has closed its clients */
+    uint64_t leaderless_ms;    /* when to tell clients that there is no leader; 0: not due */
+    uint64_t sample_index;     /* the entry whose commit latency is being measured; 0: none */
+    uint64_t sample_us;        /* when it was appended */
+    struct notifier notifier;
+};
+
+/* ---- replica.c ---- */
+
+/* Records a change of role, leader or term, and notifies the affected modules. */
+void replica_follow_role(struct replica *replica);
+/* Stops serving if this replica was removed from the ensemble. */
+void replica_follow_members(struct replica *replica);
+/* This replica belongs to an ensemble from now on. */
+void replica_set_formed(struct replica *replica, const struct replica_identity *identity);
+
+/* ---- losses.c ---- */
+
+/* Decides and logs what this replica may do if the log has lost entries or the vote. Sets start->lost_index.
+ * ERR_CORRUPT: the replica must not start. */
+enum err losses_check(const struct replica *replica, const struct log_state *state,
+                      const struct newest_members *newest, struct raft_start *start);
+/* Logs a loss of entries that the leader has reported. */
+void losses_log_reported(const struct replica *replica, const struct raft_effects *effects);
+/* Ends this replica for good if it acts as the only voter although a peer of its ensemble has
+ * newer members: it may have written entries that no other replica has. True: it has ended. */
+bool losses_end_older_copy(const struct replica *replica, const struct replica_hello *hello);
+
+/* ---- notify.c ---- */
+
+/* Call after the tree has applied a command. No further entry is applied until all notifications are sent
+ * (replica_is_notifying). */
+void notify_begin(struct replica *replica, uint64_t index, const struct tree_result *result);
+/* Marks an entry as applied, once no notifications remain. */
+void notify_end(struct replica *replica, uint64_t index);
+/* Sends as many notifications as one turn allows. Returns the work done, counted in changes. */
+size_t notify_continue(struct replica *replica);
+
+#endif

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests whether a node is cached: readable without waiting for the disk.
+ */
+#ifndef QUORUMFS_TREE_CACHED_H
+#define QUORUMFS_TREE_CACHED_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "server/tree/tree.h"
+
+/* The rows that a read needs besides the node and its ancestors. */
+struct tree_extra_rows {
+    uint64_t offset; /* start of the data range */
+    uint64_t bytes;  /* its length; may extend past the end */
+    bool has_more;   /* extended attributes and ACL */
+    bool has_page;   /* one page of children */
+    uint64_t cookie; /* the page starts after this cookie */
+};
+
+/* Returns false, and starts a fetch, if some rows are only on disk. Ask again when the store wakes the event loop.
+ * Missing nodes and invalid addresses count as cached. */
+bool tree_is_cached(struct tree *tree, const struct tree_address *at,
+                    const struct tree_extra_rows *rest);
+
+#endif

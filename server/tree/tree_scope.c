@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Confines a client to the scope of its key (tree_client_key.h). Every operation and every read passes this check.
+ *
+ * The check covers the addresses in a message. The table of operations says how each operation uses them. Address
+ * fields are found by their protobuf type, so none can be forgotten.
+ *
+ * Invariant: tree->scope is up to date for the most recently used key. Each entry clears it, and a command cannot move
+ * the directory of its own key.
+ */
+#include <string.h>
+
+#include "common/check.h"
+#include "common/path.h"
+#include "server/tree/tree_operation.h"
+
+/* ---- the directory of a key ---- */
+
+/* Resolves the key's path without permission checks. False: it does not exist. */
+static bool find_top(struct tree *tree, const struct tree_client_key *key, uint64_t *out)
+{
+    const char *name = NULL;
+    size_t name_len = 0;
+    size_t offset = 0;
+
+    *out = ROOT_INO;
+    while (path_next(key->path, key->path_len, &offset, &name, &name_len)) {
+        if (!node_load_child(tree, *out, (const uint8_t *)name, name_len, &tree->walker)) {
+            return false;
+        }
+        *out = tree->walker.attr.ino;
+    }
+    return true;
+}
+
+static const struct key_scope *scope_of(struct tree *tree, uint64_t id)
+{
+    struct key_scope *scope = &tree->scope;
+
+    CHECK(id != 0);
+    if (scope->asked != id) {
+        scope->asked = id;
+        scope->is_there = tree_client_key_get(tree, id, &scope->key);
+        scope->is_whole = scope->is_there && scope->key.path_len == 1;
+        scope->has_top = scope->is_there && find_top(tree, &scope->key, &scope->top);
+    }
+    return scope;
+}
+
+void scope_forget(struct tree *tree)
+{
+    tree->scope.asked = 0;
+}
+
+/* ---- nodes ---- */
+
+/* True if the node is the key's directory or lies below it. */
+static bool leads_to_top(struct tree *tree, const struct key_scope *scope, uint64_t ino)
+{
+    for (uint64_t steps = 0; ino != scope->top; steps++) {
+        CHECK_OP(steps, <=, tree->node_count); /* rename prevents cycles */
+        if (ino == ROOT_INO || !node_parent(tree, ino, &ino)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Like leads_to_top, but tries every name of the node. */
+static bool is_inside(struct tree *tree, const struct key_scope *scope, uint64_t ino)
+{
+    size_t count = 0;
+
+    if (!scope->has_top) {
+        return false;
+    }
+    if (leads_to_top(tree, scope, ino)) {
+        return true;
+    }
+    if (node_load(tree, ino, &tree->walker)) {
+        count = link_names(tree, &tree->walker);
+    }
+    for (size_t i = 1; i < count; i++) {
+        if (leads_to_top(tree, scope, link_name_at(tree, i)->parent)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if `path` is `top` or lies below it. */
+static bool is_at_or_below(const void *path, size_t len, const void *top, size_t top_len)
+{
+    return top_len <= 1 || (len >= top_len && memcmp(path, top, top_len) == 0 &&
+                            (len == top_len || ((const char *)path)[top_len] == '/'));
+}
+
+static bool path_is_inside(const struct key_scope *scope, const uint8_t *path, size_t len)
+{
+    return is_at_or_below(path, len, scope->key.path, scope->key.path_len);
+}
+
+/* With `is_below`, the key's directory itself is refused. */
+static enum err check_address(struct tree *tree, const struct key_scope *scope,
+                              const struct tree_address *at, bool is_below)
+{
+    if (scope->is_whole) {
+        return ERR_OK;
+    }
+    if (at->path_len != 0) {
+        return path_is_inside(scope, at->path, at->path_len) &&
+                       !(is_below && at->path_len == scope->key.path_len)
+                   ? ERR_OK
+                   : ERR_ACCESS;
+    }
+    if (!is_inside(tree, scope, at->ino)) {
+        return ERR_STALE;
+    }
+    return is_below && at->name_len == 0 && at->ino == scope->top ? ERR_ACCESS : ERR_OK;
+}
+
+/* Checks all address fields of the message. */
+static enum err check_addresses(struct tree *tree, const struct key_scope *scope,
+                                const ProtobufCMessage *message, bool is_below)
+{
+    const ProtobufCMessageDescriptor *type = message->descriptor;
+
+    for (unsigned i = 0; i < type->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &type->fields[i];
+        if (field->type != PROTOBUF_C_TYPE_MESSAGE ||
+            field->descriptor != &wire__address__descriptor) {
+            continue;
+        }
+        CHECK(field->label != PROTOBUF_C_LABEL_REPEATED);
+        const Wire__Address *wire =
+            *(Wire__Address *const *)(const void *)((const char *)message + field->offset);
+        if (wire == NULL && type == &wire__write_op__descriptor) {
+            continue; /* The write copies from no other node. */
+        }
+        const struct tree_address at =
+            wire != NULL ? address_from_wire(wire) : (struct tree_address){.ino = ROOT_INO};
+        enum err err = check_address(tree, scope, &at, is_below);
+        if (err != ERR_OK) {
+            return err;
+        }
+    }
+    return ERR_OK;
+}
+
+/* ---- reads ---- */
+
+enum err tree_scope_check(struct tree *tree, uint64_t key, const struct tree_address *at)
+{
+    const struct key_scope *scope = key != 0 ? scope_of(tree, key) : NULL;
+
+    if (scope == NULL) {
+        return ERR_OK;
+    }
+    return scope->is_there ? check_address(tree, scope, at, /* is_below */ false) : ERR_KEY_REMOVED;
+}
+
+enum err tree_scope_check_all(struct tree *tree, uint64_t key, const ProtobufCMessage *message)
+{
+    const struct key_scope *scope = key != 0 ? scope_of(tree, key) : NULL;
+
+    if (scope == NULL) {
+        return ERR_OK;
+    }
+    return scope->is_there ? check_addresses(tree, scope, message, /* is_below */ false)
+                           : ERR_KEY_REMOVED;
+}
+
+bool tree_scope_has(struct tree *tree, uint64_t key, uint64_t ino)
+{
+    const struct tree_address at = {.ino = ino};
+
+    return tree_scope_check(tree, key, &at) == ERR_OK;
+}
+
+bool tree_scope_is_top(struct tree *tree, uint64_t key, uint64_t ino)
+{
+    const struct key_scope *scope = key != 0 ? scope_of(tree, key) : NULL;
+
+    return scope != NULL && !scope->is_whole && scope->has_top && scope->top == ino;
+}
+
+bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_t *len)
+{
+    const struct key_scope *scope = key != 0 ? scope_of(tree, key) : NULL;
+
+    if (scope == NULL || (scope->is_there && path_is_inside(scope, *path, *len))) {
+        return true;
+    }
+    if (!scope->is_there || !is_at_or_below(scope->key.path, scope->key.path_len, *path, *len)) {
+        return false;
+    }
+    *path = (const uint8_t *)scope->key.path;
+    *len = scope->key.path_len;
+    return true;
+}
+
+/* ---- operations ---- */
+
+/* A session may always release its own locks and nodes, wherever they are now: its end would release them too. */
+static bool gives_back(const ProtobufCMessage *message)
+{
+    if (message->descriptor == &wire__lock_op__descriptor) {
+        const Wire__LockOp *op = (const void *)message;
+        return op->cancel != 0 || op->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
+    }
+    return message->descriptor == &wire__remove_op__descriptor &&
+           ((const Wire__RemoveOp *)(const void *)message)->owned;
+}
+
+/* A read-only key may take read locks. */
+static enum err check_lock(struct tree *tree, const struct key_scope *scope, const Wire__LockOp *op)
+{
+    const struct tree_address at = {.ino = op->ino};
+
+    if (scope->key.read_only && op->type != WIRE__LOCK_TYPE__LOCK_TYPE_READ) {
+        return ERR_KEY_READ_ONLY;
+    }
+    return check_address(tree, scope, &at, /* is_below */ false);
+}
+
+enum err scope_check_operation(struct tree *tree, uint64_t key, enum operation_scope what,
+                               const ProtobufCMessage *message)
+{
+    const struct key_scope *scope = scope_of(tree, key);
+
+    if (!scope->is_there) {
+        return ERR_KEY_REMOVED;
+    }
+    if (what == ADDRESSES_NOTHING || gives_back(message)) {
+        return ERR_OK;
+    }
+    if (what == MANAGES) {
+        return scope->key.admin ? ERR_OK : ERR_NOT_ADMIN;
+    }
+    if (what == LOCKS) {
+        return check_lock(tree, scope, (const void *)message);
+    }
+    if (what != READS && scope->key.read_only) {
+        return ERR_KEY_READ_ONLY;
+    }
+    return check_addresses(tree, scope, message, /* is_below */ what == CHANGES_BELOW);
+}

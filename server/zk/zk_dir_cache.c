@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Caches the names of directories with at least ZK_DIR_CACHE_NAMES_MIN children. Caching starts when a client lists such a
+ * directory, or when one reaches that size while ZooKeeper clients are connected. The names are loaded once, one page
+ * per turn, and zk_names_apply_change then applies each change. A directory is evicted after long disuse
+ * or when memory is needed.
+ *
+ * Invariant: between two entries, a list holds exactly the names of its directory with cookies up to cached->cookie.
+ */
+#include "server/zk/zk_dir_cache.h"
+
+#include <stdlib.h>
+
+#include "common/check.h"
+#include "server/zk/zk_internal.h"
+
+static struct zk_cached_dir *find(const struct zk_dir_cache *dir_cache, uint64_t ino)
+{
+    struct zk_cached_dir *cached = NULL;
+
+    HASH_FIND(hh, dir_cache->by_ino, &ino, sizeof(ino), cached);
+    return cached;
+}
+
+bool zk_cached_dir_is_complete(const struct zk_cached_dir *cached)
+{
+    return cached->cookie == UINT64_MAX;
+}
+
+static struct zk_cached_dir_list *list_of(struct zk_dir_cache *dir_cache,
+                                          const struct zk_cached_dir *cached)
+{
+    return zk_cached_dir_is_complete(cached) ? &dir_cache->complete : &dir_cache->unread;
+}
+
+static void drop(struct zk_dir_cache *dir_cache, struct zk_cached_dir *cached)
+{
+    CHECK(dir_cache->by_ino != NULL);
+    TAILQ_REMOVE(list_of(dir_cache, cached), cached, link);
+    HASH_DEL(dir_cache->by_ino, cached);
+    zk_packed_done(&cached->packed);
+    free(cached);
+}
+
+/* NULL: no memory. */
+static struct zk_cached_dir *begin(struct replica *replica, const struct node_attr *dir)
+{
+    struct zk_dir_cache *dir_cache = &replica->zk->dir_cache;
+    struct zk_cached_dir *cached = calloc(1, sizeof(*cached));
+
+    if (cached == NULL) {
+        return NULL;
+    }
+    cached->ino = dir->ino;
+    cached->expected = dir->children;
+    cached->used_ms = replica->now_ms;
+    HASH_ADD(hh, dir_cache->by_ino, ino, sizeof(cached->ino), cached);
+    if (cached->hh.tbl == NULL) {
+        free(cached);
+        return NULL;
+    }
+    zk_packed_init(&cached->packed, &dir_cache->memory);
+    TAILQ_INSERT_TAIL(&dir_cache->unread, cached, link);
+    return cached;
+}
+
+/* ---- reading ---- */
+
+struct page {
+    struct zk_cached_dir *cached;
+    size_t left;
+    enum err err;
+};
+
+static bool read_name(void *arg, struct node_name name, uint64_t cookie)
+{
+    struct page *page = arg;
+    struct zk_cached_dir *cached = page->cached;
+
+    /* Names with the same cookie are read in the same page. */
+    if (page->left == 0 && cookie != cached->cookie) {
+        return false;
+    }
+    page->left -= page->left != 0 ? 1 : 0;
+    cached->cookie = cookie;
+    page->err = zk_packed_add(&cached->packed, cookie, name.bytes, name.len);
+    return page->err == ERR_OK;
+}
+
+/* Extrapolates the total size. Names are sorted by hash, so the loaded ones are a fair sample. */
+static bool is_too_long(const struct zk_cached_dir *cached)
+{
+    uint64_t count = cached->packed.count;
+
+    return count != 0 && cached->packed.bytes / count * cached->expected > ZK_DIR_CACHE_BYTES_MAX;
+}
+
+/* Loads the next page. Returns false if the list cannot be kept and was freed. */
+static bool read_page(struct replica *replica, struct zk_cached_dir *cached, size_t names)
+{
+    struct zk_dir_cache *dir_cache = &replica->zk->dir_cache;
+    struct page page = {.cached = cached, .left = names};
+    bool is_end = tree_child_names(replica->tree, cached->ino, cached->cookie, read_name, &page);
+
+    if (page.err != ERR_OK || (!is_end && is_too_long(cached))) {
+        drop(dir_cache, cached);
+        return false;
+    }
+    if (is_end) {
+        TAILQ_REMOVE(&dir_cache->unread, cached, link);
+        cached->cookie = UINT64_MAX;
+        TAILQ_INSERT_TAIL(&dir_cache->complete, cached, link);
+    }
+    return true;
+}
+
+struct zk_cached_dir *zk_dir_cache_find(struct replica *replica, const struct node_attr *dir,
+                                        bool may_begin)
+{
+    struct zk_dir_cache *dir_cache = &replica->zk->dir_cache;
+    struct zk_cached_dir *cached = find(dir_cache, dir->ino);
+
+    if (cached == NULL && may_begin && dir->children >= ZK_DIR_CACHE_NAMES_MIN &&
+        dir_cache->memory < ZK_DIR_CACHE_BYTES_MAX) {
+        cached = begin(replica, dir);
+    }
+    if (cached != NULL && !zk_cached_dir_is_complete(cached)) {
+        /* A client needs this list now, so load it first. */
+        TAILQ_REMOVE(&dir_cache->unread, cached, link);
+        TAILQ_INSERT_HEAD(&dir_cache->unread, cached, link);
+        if (dir->children <= ZK_LISTING_PAGE && !read_page(replica, cached, SIZE_MAX)) {
+            return NULL;
+        }
+    }
+    if (cached != NULL && zk_cached_dir_is_complete(cached)) {
+        CHECK_OP(cached->packed.count, ==, dir->children);
+        cached->used_ms = replica->now_ms;
+        TAILQ_REMOVE(&dir_cache->complete, cached, link);
+        TAILQ_INSERT_TAIL(&dir_cache->complete, cached, link);
+    }
+    return cached;
+}
+
+bool zk_dir_cache_is_loading(const struct zk_dir_cache *dir_cache, uint64_t ino)
+{
+    const struct zk_cached_dir *cached = find(dir_cache, ino);
+
+    return cached != NULL && !zk_cached_dir_is_complete(cached);
+}
+
+bool zk_dir_cache_turn(struct replica *replica)
+{
+    struct zk_dir_cache *dir_cache = &replica->zk->dir_cache;
+    struct zk_cached_dir *oldest = TAILQ_FIRST(&dir_cache->complete);
+
+    if (oldest != NULL && replica->now_ms - oldest->used_ms >= ZK_DIR_CACHE_IDLE_MS) {
+        drop(dir_cache, oldest);
+    }
+    if (!TAILQ_EMPTY(&dir_cache->unread)) {
+        (void)read_page(replica, TAILQ_FIRST(&dir_cache->unread), ZK_DIR_CACHE_PAGE);
+    }
+    while (dir_cache->memory > ZK_DIR_CACHE_BYTES_MAX && dir_cache->by_ino != NULL) {
+        oldest = TAILQ_FIRST(&dir_cache->complete);
+        drop(dir_cache, oldest != NULL ? oldest : TAILQ_FIRST(&dir_cache->unread));
+    }
+    return !TAILQ_EMPTY(&dir_cache->unread);
+}
+
+/* ---- changes ---- */
+
+static void follow(struct zk_dir_cache *dir_cache, const struct zk_name_step *step)
+{
+    struct zk_cached_dir *cached = find(dir_cache, step->dir);
+    uint64_t cookie = cached != NULL ? tree_cookie(step->name) : 0;
+    enum err err = ERR_OK;
+
+    if (cached == NULL || cookie > cached->cookie) {
+        return; /* Not cached, or loading will see the change. */
+    }
+    err = step->came ? zk_packed_add(&cached->packed, cookie, step->name.bytes, step->name.len)
+                     : zk_packed_remove(&cached->packed, cookie, step->name.bytes, step->name.len);
+    if (err != ERR_OK || (cached->packed.count == 0 && zk_cached_dir_is_complete(cached))) {
+        drop(dir_cache, cached);
+    }
+}
+
+void zk_names_apply_change(struct replica *replica, const struct tree_change *change)
+{
+    struct zk_dir_cache *dir_cache = &replica->zk->dir_cache;
+    struct zk_name_step steps[ZK_NAME_STEPS_MAX];
+    size_t count = dir_cache->by_ino != NULL ? zk_name_steps(change, steps) : 0;
+
+    for (size_t i = 0; i < count; i++) {
+        follow(dir_cache, &steps[i]);
+    }
+    if (change->kind == CHANGE_CREATED && change->parent_attr.children == ZK_DIR_CACHE_NAMES_MIN &&
+        !LIST_EMPTY(&replica->zk->clients) && dir_cache->memory < ZK_DIR_CACHE_BYTES_MAX &&
+        find(dir_cache, change->parent) == NULL) {
+        (void)begin(replica, &change->parent_attr);
+    }
+}
+
+/* ---- begin and end ---- */
+
+void zk_dir_cache_init(struct zk_dir_cache *dir_cache)
+{
+    *dir_cache = (struct zk_dir_cache){.by_ino = NULL};
+    TAILQ_INIT(&dir_cache->complete);
+    TAILQ_INIT(&dir_cache->unread);
+}
+
+void zk_dir_cache_done(struct zk_dir_cache *dir_cache)
+{
+    while (!TAILQ_EMPTY(&dir_cache->complete)) {
+        drop(dir_cache, TAILQ_FIRST(&dir_cache->complete));
+    }
+    while (!TAILQ_EMPTY(&dir_cache->unread)) {
+        drop(dir_cache, TAILQ_FIRST(&dir_cache->unread));
+    }
+    CHECK_OP(dir_cache->memory, ==, 0u);
+}

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Cache of the names in large directories, kept up to date and shared by all listings.
+ * Include it through zk_internal.h.
+ */
+#ifndef QUORUMFS_ZK_DIR_CACHE_H
+#define QUORUMFS_ZK_DIR_CACHE_H
+
+#include <sys/queue.h>
+
+#include "common/table.h"
+#include "server/zk/zk_names.h"
+#include "server/zk/zk_packed.h"
+
+struct replica;
+struct zk;
+
+struct zk_cached_dir {
+    UT_hash_handle hh;
+    TAILQ_ENTRY(zk_cached_dir) link;
+    uint64_t ino;            /* of the directory */
+    uint64_t cookie;         /* names up to this cookie are loaded; UINT64_MAX: all */
+    uint64_t expected;       /* number of names when loading began */
+    uint64_t used_ms;        /* time of the last listing, or when loading began */
+    struct zk_packed packed; /* the names in wire format */
+};
+
+TAILQ_HEAD(zk_cached_dir_list, zk_cached_dir);
+
+struct zk_dir_cache {
+    struct zk_cached_dir *by_ino;
+    struct zk_cached_dir_list complete; /* fully loaded; least recently used first */
+    struct zk_cached_dir_list unread;   /* incomplete; the first is being loaded */
+    size_t memory; /* bytes of all parts, including those that only views still use */
+};
+
+void zk_dir_cache_init(struct zk_dir_cache *dir_cache);
+void zk_dir_cache_done(struct zk_dir_cache *dir_cache);
+
+/* Returns the cached names of the directory whose current attributes are `dir`. NULL: it is not cached, and the caller must
+ * read the tree. An incomplete list is still loading. Starts loading only if `may_begin`. */
+struct zk_cached_dir *zk_dir_cache_find(struct replica *replica, const struct node_attr *dir,
+                                        bool may_begin);
+bool zk_cached_dir_is_complete(const struct zk_cached_dir *cached);
+/* True if the directory's names are being loaded. */
+bool zk_dir_cache_is_loading(const struct zk_dir_cache *dir_cache, uint64_t ino);
+
+/* Call once a turn: loads one page. Returns true if more work is ready. */
+bool zk_dir_cache_turn(struct replica *replica);
+
+#endif

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides whether a client may receive an event. ZooKeeper (since 3.8.4) sends no events for a node that the client may
+ * not read. File modes also hide everything below a directory that the client may not enter.
+ */
+#include "server/zk/zk_event_access.h"
+
+#include "common/check.h"
+
+/* A node on the path, as it is after the entry, or as it was when it was removed. */
+struct ancestor {
+    struct node_attr attr;
+    struct buffer acl;
+};
+
+static bool is_end(const struct tree_change *change, uint64_t ino)
+{
+    return (change->kind == CHANGE_REMOVED && change->ino == ino) ||
+           (change->replaced && change->replaced_attr.ino == ino);
+}
+
+/* Finds the change that removed a node; NULL: none. An entry may remove thousands of directories, level by level from
+ * the deepest. So the search runs both from the previous hit, which is near the next node, and from the end, which is
+ * near the ancestors. */
+static const struct tree_change *find_end(const struct zk_event_node *subject, uint64_t ino)
+{
+    const struct tree_change *changes = subject->result->changes;
+    size_t count = subject->result->change_count;
+
+    for (size_t i = 0; i < count; i++) {
+        size_t at = (*subject->gone_at + i) % count;
+        if (is_end(&changes[count - 1 - i], ino)) {
+            return &changes[count - 1 - i];
+        }
+        if (is_end(&changes[at], ino)) {
+            *subject->gone_at = at;
+            return &changes[at];
+        }
+    }
+    return NULL;
+}
+
+static bool load(const struct zk_event_node *subject, uint64_t ino, struct ancestor *out)
+{
+    const struct tree_identity trusted = {.trusted = true};
+    const struct tree_address at = {.ino = ino};
+    const struct tree_change *end = NULL;
+    bool is_of_mode = false;
+
+    if (tree_acl(subject->tree, &at, &trusted, &out->attr, &out->acl, &is_of_mode) == ERR_OK) {
+        return true;
+    }
+    end = find_end(subject, ino);
+    if (end == NULL) {
+        return false;
+    }
+    out->attr = end->kind == CHANGE_REMOVED ? end->attr : end->replaced_attr;
+    buffer_clear(&out->acl);
+    return end->acl_len == 0 ||
+           buffer_append(&out->acl, subject->result->acls + end->acl_at, end->acl_len) == ERR_OK;
+}
+
+static struct tree_guard guard_of(const struct ancestor *node)
+{
+    return (struct tree_guard){
+        .attr = &node->attr, .acl = node->acl.data, .acl_len = node->acl.len};
+}
+
+static bool may_know(const struct zk_event_node *subject, const struct tree_identity *who)
+{
+    struct ancestor node = {.attr = *subject->attr};
+    uint64_t ino = node.attr.ino;
+    bool may = !node.attr.has_acl || load(subject, ino, &node);
+    struct tree_guard guard = guard_of(&node);
+    bool is_native = node.attr.native;
+    bool is_placed = false;
+
+    may = may && tree_guard_grants(subject->tree, &guard, who, ACL_READ);
+    while (may && ino != ROOT_INO) {
+        /* Only once: after a transaction, `dir` may lie below `top`. */
+        bool is_top = ino == subject->top && !is_placed;
+        is_placed = is_placed || is_top;
+        ino = is_top ? subject->dir : node.attr.parent;
+        may = load(subject, ino, &node);
+        guard = guard_of(&node);
+        /* The root never blocks access to nodes that ZooKeeper clients created. */
+        may = may &&
+              (tree_guard_opens(subject->tree, &guard, who) || (ino == ROOT_INO && !is_native));
+        is_native = is_native || node.attr.native;
+    }
+    buffer_done(&node.acl);
+    return may;
+}
+
+bool zk_may_see_event(struct zk_event_node *subject, const struct zk_client *zk)
+{
+    /* world:anyone, encoded as an ACL: an unauthenticated client. */
+    static const uint8_t anyone[] = "\0\0\0\0\5world\0\6anyone";
+    const struct tree_identity others = {.zookeeper = anyone, .zookeeper_len = sizeof anyone - 1};
+    struct tree_identity who;
+
+    if (subject->who == VISIBILITY_UNKNOWN) {
+        subject->who = may_know(subject, &others) ? VISIBLE_TO_ALL : VISIBLE_TO_SOME;
+    }
+    if (subject->who == VISIBLE_TO_ALL) {
+        return true;
+    }
+    who = zk_identity(zk);
+    return may_know(subject, &who);
+}

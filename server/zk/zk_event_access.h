@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Access check for watch events: a client is notified only if it may read the node and traverse its path.
+ */
+#ifndef QUORUMFS_SERVER_ZK_EVENT_ACCESS_H
+#define QUORUMFS_SERVER_ZK_EVENT_ACCESS_H
+
+#include "server/zk/zk_internal.h"
+
+/* The node of an event. Its location is given explicitly, because the tree only knows the location after the entry. */
+struct zk_event_node {
+    struct tree *tree;
+    const struct tree_result *result; /* of the entry; describes the removed nodes */
+    /* Index in its changes where the last search ended; initially 0. */
+    size_t *gone_at;
+    const struct node_attr *attr; /* after the entry; for a removed node, before it */
+    uint64_t top;                 /* the node or one of its ancestors */
+    uint64_t dir;                 /* the directory that contains `top` */
+    enum {
+        VISIBILITY_UNKNOWN, /* initial value */
+        VISIBLE_TO_ALL,
+        VISIBLE_TO_SOME,
+    } who; /* cached, because thousands of clients may watch a node */
+};
+
+bool zk_may_see_event(struct zk_event_node *subject, const struct zk_client *zk);
+
+#endif
