@@ -106,7 +106,7 @@ SOURCES_net := $(call in_rooms,net)
 SOURCES_server := $(filter-out server/host/main.c,$(call in_rooms,server server/*))
 SOURCES_fsclient := $(call in_rooms,fs/client)
 SOURCES_mount := $(filter-out fs/mount/main.c,$(call in_rooms,fs/mount fs/mount/*))
-SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_rooms,fs/ctl fs/zookeeper))
+SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_rooms,fs/ctl fs/migrate fs/zookeeper))
 # The stand-ins take the place of functions of the programs: only for the tests that want them.
 SOURCES_standin := tests/lib/mount_fixture.c
 SOURCES_standin_locks := tests/lib/locks.c
@@ -387,7 +387,7 @@ $(BUILD)/tests/sim/sim_teeth: $(BUILD)/obj/tests/sim/sim_teeth.o $(LIB_sim) \
 
 $(SIMTESTS): $(LIB_sim)
 $(filter $(BUILD)/tests/unit/test_mount_%,$(TESTS)): $(call objects,$(SOURCES_standin))
-$(filter %/test_mount_lock %/test_mount_lease %/test_mount_settle,$(TESTS)): $(call objects,$(SOURCES_standin_locks))
+$(filter %/test_mount_lock %/test_mount_lease %/test_mount_unlock_flush,$(TESTS)): $(call objects,$(SOURCES_standin_locks))
 $(TESTS) $(SIMTESTS) $(TOOLS): $(BUILD)/%: $(BUILD)/obj/%.o $(LIBS_all)
 	$(call link,$(LIBS_test),$(more_flags))
 

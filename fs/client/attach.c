@@ -20,13 +20,14 @@
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/text.h"
-#include "fs/client/chance.h"
 #include "fs/client/client_internal.h"
+#include "fs/client/jitter.h"
 
-#define NONCE_BYTES  16u
-#define PATIENCE_MAX 3u /* doublings of a timeout */
-#define SLOW_PONGS   4u /* a pong may take this many times as long as recent pongs */
-#define DOUBTS       4u /* after this many pong limits a replica is left even if no other answers */
+#define NONCE_BYTES   16u
+#define DOUBLINGS_MAX 3u /* doublings of a timeout */
+#define SLOW_PONGS    4u /* a pong may take this many times as long as recent pongs */
+#define OVERDUE_PONGS_MAX \
+    4u /* after this many pong limits a replica is left even if no other answers */
 
 static bool phase_may_follow(enum phase from, enum phase to)
 {
@@ -67,10 +68,11 @@ static const char *server_text(const struct client *client)
 /* Stretches a timeout: it grows with the number of clients, as the replicas report it, and doubles with each failure
  * until a connection has been good for a while. A replica is slow when thousands connect at once. If all gave up early
  * and retried, none would get in, and the load would move from one replica to the next. */
-static uint64_t patient_ms(const struct client *client, uint64_t ms)
+static uint64_t stretched_ms(const struct client *client, uint64_t ms)
 {
     uint64_t crowded_ms = ms * client->asked_ping_ms / client->timers.ping_ms;
-    uint64_t failed_ms = ms << (client->failures < PATIENCE_MAX ? client->failures : PATIENCE_MAX);
+    uint64_t failed_ms =
+        ms << (client->failures < DOUBLINGS_MAX ? client->failures : DOUBLINGS_MAX);
 
     return crowded_ms > failed_ms ? crowded_ms : failed_ms;
 }
@@ -79,7 +81,7 @@ static uint64_t patient_ms(const struct client *client, uint64_t ms)
  * down the others. */
 static uint64_t pong_limit_ms(const struct client *client)
 {
-    uint64_t limit_ms = patient_ms(client, client->timers.pong_limit_ms);
+    uint64_t limit_ms = stretched_ms(client, client->timers.pong_limit_ms);
     uint64_t slow_ms = SLOW_PONGS * client->slow_ms;
 
     limit_ms = limit_ms > slow_ms ? limit_ms : slow_ms;
@@ -122,7 +124,7 @@ static void send_open(struct client *client)
              .marked_zxid = client->marked_zxid, .mark = client->mark);
     message_send(client->link, TO_REPLICA(OPEN, open, open));
     client->open_boot_ms = clock_boottime_ms();
-    client->deadline_ms = uv_now(client->loop) + patient_ms(client, client->timers.open_ms);
+    client->deadline_ms = uv_now(client->loop) + stretched_ms(client, client->timers.open_ms);
     phase_set(client, PHASE_OPENING);
 }
 
@@ -173,7 +175,7 @@ static uint64_t backoff_ms(const struct client *client)
     size_t round = (client->failures - (count > 1 ? count : 1)) / count;
     uint64_t wait = min << (round < 16 ? round : 16);
     wait = wait < max ? wait : max;
-    return wait - chance_below(wait / 2 + 1);
+    return wait - jitter_below(wait / 2 + 1);
 }
 
 static void stale_begins(struct client *client)
@@ -195,19 +197,19 @@ static void link_drop(struct client *client)
     client->last_ping = 0;
     client->confirmed_ping = 0;
     client->silent_since_ms = 0;
-    client->is_doubted = false;
+    client->is_pong_overdue = false;
     client->close_call = 0;
     stale_begins(client);
 }
 
 /* Notifies calls, events, watches and the owner that the link is gone. */
-static void tell_detached(struct client *client)
+static void notify_detached(struct client *client)
 {
     calls_detached(client);
     events_detached(client);
     watches_detached(client);
     if (client->state == CLIENT_READY) {
-        client_tell_state(client, CLIENT_CONNECTING);
+        client_notify_state(client, CLIENT_CONNECTING);
     }
 }
 
@@ -239,7 +241,7 @@ static void lose(struct client *client, const char *reason, bool same_server, bo
         CHECK(client->servers.count > 0);
         client->server = (client->server + 1) % client->servers.count;
     }
-    tell_detached(client);
+    notify_detached(client);
 }
 
 void attach_lost(struct client *client, const char *reason, bool same_server)
@@ -260,13 +262,13 @@ void attach_expired(struct client *client)
     client->lease_until_ms = 0;
     memset(client->password, 0, sizeof client->password);
     if (client->phase == PHASE_OPENED) {
-        client_tell_state(client, CLIENT_LOST);
+        client_notify_state(client, CLIENT_LOST);
         calls_expired(client);
         attach_lost(client, "the session has expired", true);
         return;
     }
     phase_set(client, PHASE_WELCOMED);
-    client_tell_state(client, CLIENT_LOST);
+    client_notify_state(client, CLIENT_LOST);
     calls_expired(client);
     if (client->leader != 0 && !client->closing) {
         send_open(client);
@@ -286,7 +288,7 @@ static void attach_try(struct client *client, uint64_t now_ms)
     client->handles++;
     phase_set(client, PHASE_CONNECTING);
     client->deadline_ms = now_ms + client->timers.connect_ms;
-    client->is_patient = false;
+    client->is_deadline_extended = false;
     client->good_ms = UINT64_MAX;
 }
 
@@ -314,7 +316,7 @@ static void set_leader(struct client *client, uint64_t leader)
         if (client->options.session && client->phase == PHASE_WELCOMED && !client->closing) {
             send_open(client);
         } else if (client->phase == PHASE_OPENING && !had_one) {
-            client->deadline_ms = now_ms + patient_ms(client, client->timers.open_ms);
+            client->deadline_ms = now_ms + stretched_ms(client, client->timers.open_ms);
         }
         return;
     }
@@ -323,13 +325,13 @@ static void set_leader(struct client *client, uint64_t leader)
     if (client->leaderless_ms == 0) {
         client->leaderless_ms = now_ms;
         /* An unattached client probes other replicas sooner, but not before an election can finish. */
-        client->probe_next_ms = now_ms + patient_ms(client, client->phase == PHASE_OPENED
-                                                                ? client->timers.probe_after_ms
-                                                                : client->timers.probe_ms);
+        client->probe_next_ms = now_ms + stretched_ms(client, client->phase == PHASE_OPENED
+                                                                  ? client->timers.probe_after_ms
+                                                                  : client->timers.probe_ms);
     }
     /* A session that was attached before can read here. Its writes wait. */
     if (client->session != 0 && client->phase != PHASE_OPENED && client->state != CLIENT_READY) {
-        client_tell_state(client, CLIENT_READY);
+        client_notify_state(client, CLIENT_READY);
     }
 }
 
@@ -345,11 +347,11 @@ bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *w
         return true;
     }
     server_note(&client->servers.list[server], "it belongs to another ensemble");
-    if (!client->stranger_told) {
+    if (!client->other_ensemble_logged) {
         log_error("client", "another_ensemble", "server=%s action=\"not used; mount anew\"",
                   client->servers.list[server].address);
     }
-    client->stranger_told = true;
+    client->other_ensemble_logged = true;
     return false;
 }
 
@@ -386,14 +388,14 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
     client->ping_last_ms = 0; /* ping at once */
     if (!client->options.session) {
         client->good_ms = uv_now(client->loop) + client->timers.good_ms;
-        client_tell_state(client, CLIENT_READY);
+        client_notify_state(client, CLIENT_READY);
     }
     if (client->phase == PHASE_WELCOMED) {
         set_leader(client, welcome->leader);
     }
 }
 
-static bool opened_is_sound(const struct client *client, const Wire__Opened *opened)
+static bool opened_is_valid(const struct client *client, const Wire__Opened *opened)
 {
     bool is_new = client->session == 0;
 
@@ -420,8 +422,8 @@ static void state_restored(struct client *client, const Wire__Opened *opened)
     client->restores++;
     client->zxid_seen = opened->zxid;
     client->marked_zxid = 0;
-    client->is_parted = client->options.promises;
-    if (client->is_parted) {
+    client->is_restored = client->options.promises;
+    if (client->is_restored) {
         calls_expired(client); /* including writes that waited for a session */
     }
     watches_restored(client);
@@ -450,7 +452,7 @@ static void session_attached(struct client *client, const Wire__Opened *opened)
              (unsigned long long)client->session, (unsigned long long)client->epoch,
              server_text(client), (unsigned long long)client->replica);
     learn_servers(client);
-    client_tell_state(client, CLIENT_READY);
+    client_notify_state(client, CLIENT_READY);
 }
 
 static void on_opened(struct client *client, const Wire__Opened *opened)
@@ -468,7 +470,7 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
         set_leader(client, 0);
     } else if (err != ERR_OK) {
         attach_lost(client, err_text(err), false);
-    } else if (!opened_is_sound(client, opened)) {
+    } else if (!opened_is_valid(client, opened)) {
         attach_lost(client, "malformed answer to an open", false);
     } else if (opened->restored && client->session != 0) {
         state_restored(client, opened);
@@ -516,7 +518,7 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
         client->slow_ms = client->slow_ms - client->slow_ms / 8;
         client->slow_ms = took_ms > client->slow_ms ? took_ms : client->slow_ms;
         client->silent_since_ms = 0;
-        client->is_doubted = false;
+        client->is_pong_overdue = false;
     }
     client->asked_ping_ms = pong->ping_ms;
     if (uv_now(client->loop) >= client->good_ms) {
@@ -542,14 +544,14 @@ void attach_adopt(struct client *client, struct link *link, size_t server,
 {
     log_info("client", "replica_left", "server=%s replica=%llu reason=\"%s\"", server_text(client),
              (unsigned long long)client->replica,
-             client->is_doubted ? "no answer to a ping" : "it knows no leader");
+             client->is_pong_overdue ? "no answer to a ping" : "it knows no leader");
     client->reconnects++;
     link_drop(client);
     client->link = link;
     client->server = server;
     phase_set(client, PHASE_CONNECTING);
     client->deadline_ms = uv_now(client->loop) + client->timers.connect_ms;
-    tell_detached(client);
+    notify_detached(client);
     on_welcome(client, welcome);
 }
 
@@ -667,27 +669,28 @@ static uint64_t silence_due_ms(const struct client *client)
 {
     uint64_t limit_ms = pong_limit_ms(client);
 
-    if (client->is_doubted) {
+    if (client->is_pong_overdue) {
         /* Half the session timeout is reserved for attaching elsewhere before the session expires. */
         uint64_t longest_ms = client->timeout_ms == 0 ? UINT64_MAX : client->timeout_ms / 2;
-        limit_ms = DOUBTS * limit_ms < longest_ms ? DOUBTS * limit_ms : longest_ms;
+        limit_ms =
+            OVERDUE_PONGS_MAX * limit_ms < longest_ms ? OVERDUE_PONGS_MAX * limit_ms : longest_ms;
     }
     return client->silent_since_ms + limit_ms;
 }
 
-/* Marks the replica as doubted after a late pong. All replicas may be overloaded, so the client stays until another one
+/* Marks the replica as suspect after a late pong. All replicas may be overloaded, so the client stays until another one
  * answers (probe.c) or a longer limit passes. False: the limit has passed or no probe is possible; leave now. */
-static bool doubt(struct client *client, uint64_t now_ms)
+static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
 {
     uint64_t spread_ms = pong_limit_ms(client);
 
-    if (client->is_doubted || !client->options.session || client->servers.count == 1) {
+    if (client->is_pong_overdue || !client->options.session || client->servers.count == 1) {
         return false;
     }
     spread_ms = client->asked_ping_ms < spread_ms ? client->asked_ping_ms : spread_ms;
-    client->is_doubted = true;
+    client->is_pong_overdue = true;
     if (client->probe == NULL) { /* A running probe keeps its deadline. */
-        client->probe_next_ms = now_ms + chance_below(spread_ms + 1);
+        client->probe_next_ms = now_ms + jitter_below(spread_ms + 1);
     }
     log_info("client", "replica_silent", "server=%s replica=%llu action=\"asks others\"",
              server_text(client), (unsigned long long)client->replica);
@@ -699,7 +702,7 @@ static bool doubt(struct client *client, uint64_t now_ms)
 static void welcomed_tick(struct client *client, uint64_t now_ms)
 {
     if (client->silent_since_ms != 0 && now_ms >= silence_due_ms(client) &&
-        !doubt(client, now_ms)) {
+        !mark_pong_overdue(client, now_ms)) {
         attach_lost(client, "no answer to a ping", false);
         return;
     }
@@ -716,10 +719,11 @@ static void welcomed_tick(struct client *client, uint64_t now_ms)
 static void connecting_tick(struct client *client, uint64_t now_ms)
 {
     /* Extend the deadline only if the host has answered. A dead host is not worth waiting for. */
-    if (now_ms >= client->deadline_ms && !client->is_patient && link_is_reached(client->link)) {
-        client->is_patient = true;
+    if (now_ms >= client->deadline_ms && !client->is_deadline_extended &&
+        link_is_reached(client->link)) {
+        client->is_deadline_extended = true;
         client->deadline_ms +=
-            patient_ms(client, client->timers.connect_ms) - client->timers.connect_ms;
+            stretched_ms(client, client->timers.connect_ms) - client->timers.connect_ms;
     }
     if (now_ms >= client->deadline_ms) {
         attach_lost(client, "no answer", false);

@@ -167,7 +167,7 @@ static enum err call_repack(struct client *client, struct call *call)
     }
     Wire__Request *request = ((Wire__ToReplica *)message)->request;
     if (call->write && client->is_older) {
-        err = older_take(request->op);
+        err = older_downgrade(request->op);
     }
     if (err != ERR_OK) {
         wire_free(message);
@@ -323,24 +323,25 @@ static enum err call_is_allowed(const struct client *client, const Wire__Request
 }
 
 /* Returns the error with which a new call fails at once, or ERR_OK. */
-static enum err call_is_vain(const struct client *client, bool write, uint32_t timeout_ms)
+static enum err call_early_error(const struct client *client, bool write, uint32_t timeout_ms)
 {
-    if (write && client->is_parted) {
+    if (write && client->is_restored) {
         return ERR_SESSION_EXPIRED; /* Its inode number may now belong to another node. */
     }
     return write && client->no_leader_failed && timeout_ms != 0 ? ERR_NO_LEADER : ERR_OK;
 }
 
-/* Sends or queues a packed call. If `vain` is an error, ends the call with it instead. */
-static void call_start(struct client *client, struct call *call, bool send_now, enum err vain)
+/* Sends or queues a packed call. If `early_error` is an error, ends the call with it instead. */
+static void call_start(struct client *client, struct call *call, bool send_now,
+                       enum err early_error)
 {
     client->calls++;
     call_enter(client, call);
     call->state = send_now ? CALL_SENT : CALL_WAITING;
     struct call **list = call_list(client, call);
     DL_APPEND(*list, call);
-    if (vain != ERR_OK) {
-        call_end(client, call, vain);
+    if (early_error != ERR_OK) {
+        call_end(client, call, early_error);
         return;
     }
     if (send_now) {
@@ -357,7 +358,7 @@ struct call *client_call(struct client *client, Wire__Request *request,
 
     *out_err = call_is_allowed(client, request);
     if (*out_err == ERR_OK && write && client->is_older) {
-        *out_err = older_take(request->op);
+        *out_err = older_downgrade(request->op);
     }
     if (*out_err != ERR_OK) {
         return NULL;
@@ -368,10 +369,10 @@ struct call *client_call(struct client *client, Wire__Request *request,
         return NULL;
     }
     call->write = write;
-    enum err vain = call_is_vain(client, write, options->timeout_ms);
-    bool send_now =
-        vain == ERR_OK && (write ? client->waiting_writes == NULL && calls_writes_flow(client)
-                                 : client->waiting_reads == NULL && calls_reads_flow(client));
+    enum err early_error = call_early_error(client, write, options->timeout_ms);
+    bool send_now = early_error == ERR_OK &&
+                    (write ? client->waiting_writes == NULL && calls_writes_flow(client)
+                           : client->waiting_reads == NULL && calls_reads_flow(client));
     if (write && send_now) {
         call->sequence = client->next_sequence;
     }
@@ -380,7 +381,7 @@ struct call *client_call(struct client *client, Wire__Request *request,
         call_free(call);
         return NULL;
     }
-    call_start(client, call, send_now, vain);
+    call_start(client, call, send_now, early_error);
     return call;
 }
 

@@ -36,7 +36,7 @@ enum err call_pack(struct client *client, struct call *call, Wire__Request *requ
 /* ---- older.c ---- */
 
 /* Downgrades an operation for replicas older than feature level 7. ERR_OLD_REPLICAS if that is impossible. */
-enum err older_take(Wire__Op *op);
+enum err older_downgrade(Wire__Op *op);
 
 /* ---- giveup.c ---- */
 

@@ -42,7 +42,7 @@ void client_set_timers(struct client *client, const struct client_timers *timers
     client->timers = *timers;
 }
 
-void client_tell_state(struct client *client, enum client_state state)
+void client_notify_state(struct client *client, enum client_state state)
 {
     client->state = state;
     if (client->options.state != NULL && !client->closing) {

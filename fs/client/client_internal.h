@@ -136,9 +136,9 @@ struct client {
     size_t failures;
     uint64_t retry_ms;
     uint64_t deadline_ms;
-    bool is_patient;    /* the connect deadline has been extended */
-    uint64_t good_ms;   /* when `failures` may be reset; UINT64_MAX: not attached */
-    struct link *probe; /* asks another server for a leader while our replica knows none */
+    bool is_deadline_extended; /* the connect deadline has been extended */
+    uint64_t good_ms;          /* when `failures` may be reset; UINT64_MAX: not attached */
+    struct link *probe;        /* asks another server for a leader while our replica knows none */
     size_t probe_server;
     uint64_t probe_next_ms;
     uint64_t leaderless_ms; /* when the leader was lost; 0: a leader is known */
@@ -150,7 +150,7 @@ struct client {
     bool quotas;                         /* the newest answer says that there are quotas */
     uint8_t ensemble[ENSEMBLE_ID_BYTES]; /* of the first replica; others are not used */
     bool has_ensemble;
-    bool stranger_told; /* a replica of another ensemble was met and logged */
+    bool other_ensemble_logged; /* a replica of another ensemble was met and logged */
     uint64_t reconnects;
     uint64_t stale_since_ms;
     bool trusted;
@@ -164,7 +164,7 @@ struct client {
     uint64_t confirmed_ping;
     uint64_t ping_last_ms;
     uint64_t silent_since_ms; /* start of the silence since a ping; 0: no ping is unanswered */
-    bool is_doubted;          /* the pong is overdue, so other servers are probed (probe.c) */
+    bool is_pong_overdue;     /* the pong is overdue, so other servers are probed (probe.c) */
     uint64_t slow_ms;         /* recent round-trip time of pings (decaying maximum) */
     uint32_t asked_ping_ms;   /* ping interval requested by the latest pong */
     uint64_t ping_boot_ms[PING_TIMES];
@@ -180,7 +180,7 @@ struct client {
     uint64_t marked_zxid; /* the newest entry whose mark is known; 0: none */
     uint64_t mark;
     uint64_t restores;
-    bool is_parted; /* restored and not yet reclaimed: inode numbers may be stale */
+    bool is_restored; /* restored and not yet reclaimed: inode numbers may be stale */
 
     /* Calls. */
     uint64_t calls; /* total number made */
@@ -227,7 +227,7 @@ void client_set_timers(struct client *client, const struct client_timers *timers
 void client_tear_down(struct client *client);
 
 /* Sets the state and notifies the owner, whose callback may call any function of client.h. */
-void client_tell_state(struct client *client, enum client_state state);
+void client_notify_state(struct client *client, enum client_state state);
 
 /* ---- attach.c ---- */
 extern const struct link_events attach_link_events;

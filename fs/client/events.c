@@ -97,7 +97,7 @@ static void reclaim_end(struct client *client, enum err err)
         return;
     }
     client->reclaim = (struct reclaim){0}; /* done may begin the next one. */
-    client->is_parted = client->is_parted && err != ERR_OK;
+    client->is_restored = client->is_restored && err != ERR_OK;
     free(ended.promises);
     if (ended.done != NULL) {
         ended.done(ended.arg, err);

@@ -25,7 +25,7 @@ static bool is_new(const ProtobufCMessage *message)
            ((const Wire__RenameOp *)(const void *)message)->whiteout;
 }
 
-enum err older_take(Wire__Op *op)
+enum err older_downgrade(Wire__Op *op)
 {
     if (op->body_case == WIRE__OP__BODY__NOT_SET) {
         return ERR_OK;

@@ -52,7 +52,7 @@ void probe_message(struct client *client, const Wire__ToClient *message)
 bool probe_is_wanted(const struct client *client)
 {
     return client->options.session && client->servers.count > 1 &&
-           client->phase >= PHASE_WELCOMED && (client->leader == 0 || client->is_doubted) &&
+           client->phase >= PHASE_WELCOMED && (client->leader == 0 || client->is_pong_overdue) &&
            !client->closing;
 }
 

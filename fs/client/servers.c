@@ -16,7 +16,7 @@
 #include <uv.h>
 
 #include "common/parse.h"
-#include "fs/client/chance.h"
+#include "fs/client/jitter.h"
 #include "fs/client/link.h"
 
 /* ERR_INVALID: not an address, with a message in `error`. ERR_MEMORY. */
@@ -117,7 +117,7 @@ void servers_spread(struct servers *servers)
         }
     }
     for (size_t left = servers->count - here; left > 1; left--) {
-        swap(&servers->list[here + left - 1], &servers->list[here + chance_below(left)]);
+        swap(&servers->list[here + left - 1], &servers->list[here + jitter_below(left)]);
     }
 }
 

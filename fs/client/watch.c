@@ -208,7 +208,7 @@ static void move(struct client_watch *watch, const Wire__WatchChanges *message)
     }
 }
 
-static bool is_sound(const struct client_watch *watch, const Wire__WatchChanges *message)
+static bool is_valid(const struct client_watch *watch, const Wire__WatchChanges *message)
 {
     bool is_batch = message->n_changes > 0 || message->gap;
 
@@ -221,8 +221,8 @@ static bool is_sound(const struct client_watch *watch, const Wire__WatchChanges 
            (!is_batch || watch->more_sent) && (message->n_changes == 0 || !message->gap);
 }
 
-/* Calls the owner. `told` is skipped if the first callback ends the watch. */
-static void hand_over(struct client *client, uint64_t number, const Wire__WatchChanges *message)
+/* Calls the owner. `progress` is skipped if the first callback ends the watch. */
+static void deliver(struct client *client, uint64_t number, const Wire__WatchChanges *message)
 {
     struct client_watch *watch = find(client, number);
     const struct client_watch_options *options = &watch->options;
@@ -233,8 +233,8 @@ static void hand_over(struct client *client, uint64_t number, const Wire__WatchC
         options->changes(options->arg, message->changes, message->n_changes);
     }
     watch = find(client, number);
-    if (watch != NULL && watch->options.told != NULL) {
-        watch->options.told(watch->options.arg, watch->zxid);
+    if (watch != NULL && watch->options.progress != NULL) {
+        watch->options.progress(watch->options.arg, watch->zxid);
     }
 }
 
@@ -250,7 +250,7 @@ void watches_changes(struct client *client, const Wire__WatchChanges *message)
         fail(watch, err);
         return;
     }
-    if (!is_sound(watch, message)) {
+    if (!is_valid(watch, message)) {
         attach_lost(client, "malformed changes", false);
         return;
     }
@@ -259,5 +259,5 @@ void watches_changes(struct client *client, const Wire__WatchChanges *message)
         watch->wants_more = false;
         watch->more_sent = false;
     }
-    hand_over(client, message->watch, message);
+    deliver(client, message->watch, message);
 }

@@ -18,19 +18,19 @@ struct client_watch_options {
     const char *path; /* absolute path in the tree (path_check), copied; need not exist */
     size_t path_len;
     bool recursive;      /* path itself and all below; false: path itself and its direct children */
-    bool has_since;      /* false: start at the first call of `told` */
+    bool has_since;      /* false: start at the first call of `progress` */
     uint64_t since_zxid; /* deliver all changes with a greater zxid */
     uint32_t since_skip; /* but skip this many changes of entry since_zxid + 1 */
     /* Delivers the next changes, at least one, in commit order; valid during the callback. A rename
      * is included if either of its paths matches, or if it moves an ancestor of the watched path.
-     * Only `told` and `failed` follow until client_watch_more. */
+     * Only `progress` and `failed` follow until client_watch_more. */
     void (*changes)(void *arg, Wire__Change *const *changes, size_t count);
     /* The replica lacks changes of the entries from..to: it was started later, or the client was too slow. The changes
      * of `to` that it still has may follow. Call client_watch_more, as after `changes`. */
     void (*gap)(void *arg, uint64_t from, uint64_t to);
     /* All changes up to `zxid` have been delivered. Called at the start, after each batch, and about once a second
      * while other paths change. A stream that starts at `zxid` misses nothing. May be NULL. */
-    void (*told)(void *arg, uint64_t zxid);
+    void (*progress)(void *arg, uint64_t zxid);
     /* The watch has ended; only client_watch_end may follow. ERR_LIMIT: too many on this
      * connection; ERR_UNSUPPORTED: an old replica; ERR_MEMORY. May be NULL. */
     void (*failed)(void *arg, enum err err);

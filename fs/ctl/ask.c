@@ -69,7 +69,7 @@ static void on_signal(uv_signal_t *handle, int number)
     struct ctl *ctl = handle->data;
     (void)number;
 
-    ctl->hurry = true;
+    ctl->interrupted = true;
 }
 
 void ctl_catch_signals(struct ctl *ctl)
@@ -131,7 +131,7 @@ enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
         return err;
     }
     while (!question.done) {
-        if (ctl->hurry && call != NULL) {
+        if (ctl->interrupted && call != NULL) {
             client_cancel(ctl->client, call);
             call = NULL; /* Cancel only once. */
         }

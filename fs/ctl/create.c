@@ -14,18 +14,18 @@
 static enum err create_parents(struct ctl *ctl, const struct buffer *path, uint32_t mask)
 {
     const struct node parent = {.kind = WIRE__KIND__KIND_DIR, .mode = 0777 & ~mask};
-    struct flight flight = {.ctl = ctl, .harmless = ERR_EXISTS};
+    struct pipeline pipeline = {.ctl = ctl, .harmless = ERR_EXISTS};
     const char *text = (const char *)path->data;
     const char *name = NULL;
     size_t name_len = 0;
     enum err err = ERR_OK;
 
-    for (size_t offset = 0; err == ERR_OK && flight.err == ERR_OK &&
+    for (size_t offset = 0; err == ERR_OK && pipeline.err == ERR_OK &&
                             path_next(text, path->len, &offset, &name, &name_len);) {
         size_t len = (size_t)(name - text) + name_len;
-        err = len < path->len ? node_start(&flight, AT_PATH(text, len), &parent) : ERR_OK;
+        err = len < path->len ? node_start(&pipeline, AT_PATH(text, len), &parent) : ERR_OK;
     }
-    enum err failed = flight_end(&flight);
+    enum err failed = pipeline_wait(&pipeline);
     return failed != ERR_OK ? failed : err;
 }
 
@@ -62,17 +62,17 @@ static void print_made(const struct ctl *ctl, const struct buffer *path, const W
 
 /* ---- an ephemeral node lives as long as this command ---- */
 
-static enum ctl_exit hold(struct ctl *ctl, const char *argument)
+static enum ctl_exit keep_until_signal(struct ctl *ctl, const char *argument)
 {
     struct client_status status;
 
     client_status(ctl->client, &status);
     uint64_t session = status.session;
-    while (!ctl->hurry && status.session == session) {
+    while (!ctl->interrupted && status.session == session) {
         (void)uv_run(&ctl->loop, UV_RUN_ONCE);
         client_status(ctl->client, &status);
     }
-    return ctl->hurry ? CTL_OK : ctl_fail(ctl, argument, ERR_SESSION_EXPIRED);
+    return ctl->interrupted ? CTL_OK : ctl_fail(ctl, argument, ERR_SESSION_EXPIRED);
 }
 
 /* ---- the command ---- */
@@ -143,7 +143,7 @@ static enum ctl_exit make(struct ctl *ctl, const char *argument, const struct no
     }
     print_made(ctl, path, answer);
     ctl_free(answer);
-    return node->ephemeral ? hold(ctl, argument) : CTL_OK;
+    return node->ephemeral ? keep_until_signal(ctl, argument) : CTL_OK;
 }
 
 static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)

@@ -25,12 +25,12 @@ enum ctl_exit {
     CTL_FAILED = 1, /* reported on stderr */
     CTL_USAGE = 2,
     /* For commands that run a program. They pass the program's own exit code on unchanged. */
-    CTL_NOT_GOT = 122,   /* the lock was not acquired in time */
-    CTL_LOST = 123,      /* the lock was lost, and the program was terminated */
-    CTL_BROKEN = 125,    /* quorumctl failed before the program ran, or while supervising it */
-    CTL_NOT_RUN = 126,   /* the program exists but cannot be run */
-    CTL_NOT_FOUND = 127, /* there is no such program */
-    CTL_SIGNAL = 128,    /* plus the number of the signal that ended the program or the wait */
+    CTL_NOT_ACQUIRED = 122, /* the lock was not acquired in time */
+    CTL_LOST = 123,         /* the lock was lost, and the program was terminated */
+    CTL_BROKEN = 125,       /* quorumctl failed before the program ran, or while supervising it */
+    CTL_NOT_RUN = 126,      /* the program exists but cannot be run */
+    CTL_NOT_FOUND = 127,    /* there is no such program */
+    CTL_SIGNAL = 128,       /* plus the number of the signal that ended the program or the wait */
 };
 
 #define CTL_OPTIONS_MAX   12u
@@ -61,7 +61,8 @@ struct ctl {
     size_t list_count;
     bool dashes;       /* -- preceded the remaining arguments */
     const char *mount; /* of --mount */
-    bool hurry; /* stop waiting: ctl_ask returns ERR_CANCELED, or ERR_OK if the answer came first */
+    bool
+        interrupted; /* stop waiting: ctl_ask returns ERR_CANCELED, or ERR_OK if the answer came first */
     uv_signal_t signals[CTL_SIGNALS]; /* of ctl_catch_signals */
     struct buffer servers_found;      /* servers of the mount that was named */
     struct buffer key_found;          /* key file of that mount */
@@ -155,7 +156,7 @@ bool ctl_connect_as(struct ctl *ctl, const struct client_options *options);
  * stderr. */
 bool ctl_open(struct ctl *ctl, const char *argument, bool session);
 
-/* From now on INT, TERM and HUP set ctl->hurry instead of ending the program. After ctl_connect. */
+/* From now on INT, TERM and HUP set ctl->interrupted instead of ending the program. After ctl_connect. */
 void ctl_catch_signals(struct ctl *ctl);
 
 /* Runs the loop for a moment; the pause between two polls. */

@@ -29,14 +29,14 @@ static enum err fill_leader(struct electing *electing, uint64_t fence)
     (void)gethostname(host, sizeof host - 1);
     buffer_clear(&electing->leader.data);
     return buffer_printf(&electing->leader.data, "%s %ld %llu\n", host,
-                         (long)electing->keeper.front.pid, (unsigned long long)fence);
+                         (long)electing->keeper.launcher.pid, (unsigned long long)fence);
 }
 
 /* ERR_SESSION_EXPIRED: the caller starts over. */
 static enum err campaign(struct electing *electing, struct queue_lock *lock)
 {
     struct keeper *keeper = &electing->keeper;
-    enum err err = queue_take(keeper, &electing->wanted, lock);
+    enum err err = queue_acquire(keeper, &electing->wanted, lock);
 
     err = err == ERR_OK ? fill_leader(electing, lock->fence) : err;
     err = err == ERR_OK ? register_make(keeper, &electing->leader) : err;
@@ -55,7 +55,7 @@ static enum ctl_exit campaign_and_run(struct keeper *keeper)
     while (err == ERR_SESSION_EXPIRED) {
         err = campaign(electing, &lock);
     }
-    enum ctl_exit code = keeper_stops(keeper);
+    enum ctl_exit code = keeper_stop_code(keeper);
     if (err != ERR_OK) {
         return code != CTL_OK ? code : ctl_fail(keeper->ctl, keeper->path, err);
     }
@@ -66,9 +66,9 @@ static enum ctl_exit campaign_and_run(struct keeper *keeper)
         (void)fprintf(stderr, "quorumctl: elect %s: a candidate again\n", keeper->path);
         return code;
     }
-    keeper_let_go(keeper);
+    keeper_begin_cleanup(keeper);
     register_remove(keeper, &electing->leader);
-    queue_give_back(keeper, &lock);
+    queue_release(keeper, &lock);
     return code;
 }
 
@@ -137,7 +137,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     } else if (argc == 1) {
         code = show(ctl, leader);
     } else {
-        code = front_run(ctl, keeper_main, &electing.keeper, /* again */ true);
+        code = launcher_run(ctl, keeper_main, &electing.keeper, /* again */ true);
     }
     register_done(&electing.leader);
     buffer_done(&path);

@@ -3,7 +3,7 @@
  * Holds the session and supervises the program: signals, terminal and lease. See keeper.h.
  *
  * Invariants:
- *   1. While the program runs and needs the session, the front has a deadline at which it considers
+ *   1. While the program runs and needs the session, the launcher has a deadline at which it considers
  *      the keeper frozen. That deadline is before the end of the session.
  *   2. Once `kills` is set, nothing is released until the family is empty.
  */
@@ -30,31 +30,31 @@
 static void kill_all(struct keeper *keeper)
 {
     keeper->kills = true;
-    keeper->ctl->hurry = true;
+    keeper->ctl->interrupted = true;
     family_kill(&keeper->family);
 }
 
-/* True if a shell can continue the front. The kernel ignores ^Z for the first group of a
+/* True if a shell can continue the launcher. The kernel ignores ^Z for the first group of a
  * session. */
-static bool is_job(const struct front *front)
+static bool is_job(const struct launcher *launcher)
 {
-    return getsid(front->pid) != front->group;
+    return getsid(launcher->pid) != launcher->group;
 }
 
-/* The program was stopped, by ^Z or by reading from the terminal in the background. The front
+/* The program was stopped, by ^Z or by reading from the terminal in the background. The launcher
  * stops too, because a shell waits for it. */
-static void stop_front(const struct keeper *keeper, int number)
+static void stop_launcher(const struct keeper *keeper, int number)
 {
-    const struct front *front = &keeper->front;
-    bool had_terminal = front->has_terminal;
+    const struct launcher *launcher = &keeper->launcher;
+    bool had_terminal = launcher->has_terminal;
 
-    if (number == SIGTSTP && !is_job(front)) {
+    if (number == SIGTSTP && !is_job(launcher)) {
         (void)kill(-keeper->family.head, SIGCONT);
         return;
     }
-    front_take_terminal(front, keeper->family.head);
+    launcher_take_terminal(launcher, keeper->family.head);
     /* ^Z stops the whole job, including a script that runs quorumctl. */
-    (void)kill(had_terminal ? -front->group : front->pid, SIGSTOP);
+    (void)kill(had_terminal ? -launcher->group : launcher->pid, SIGSTOP);
 }
 
 static void on_child(struct keeper *keeper)
@@ -70,11 +70,11 @@ static void on_child(struct keeper *keeper)
         family_reap(family);
     }
     if (family->stopped != 0) {
-        stop_front(keeper, family->stopped);
+        stop_launcher(keeper, family->stopped);
         family->stopped = 0;
     }
     if (family->ended) {
-        keeper->ctl->hurry = true;
+        keeper->ctl->interrupted = true;
     }
     if (family->ended && !keeper->kills && (WIFSIGNALED(family->status) || keeper->asked)) {
         kill_all(keeper); /* The processes that it left may be in the middle of something, or
@@ -91,23 +91,23 @@ static bool ends_a_wait(int number)
 
 static void before_program(struct keeper *keeper, int number)
 {
-    if (number == SIGTSTP && is_job(&keeper->front)) {
-        (void)kill(keeper->front.pid, SIGSTOP);
+    if (number == SIGTSTP && is_job(&keeper->launcher)) {
+        (void)kill(keeper->launcher.pid, SIGSTOP);
     } else if (ends_a_wait(number) && keeper->stop_signal == 0) {
         keeper->stop_signal = number;
-        keeper->ctl->hurry = true;
+        keeper->ctl->interrupted = true;
     }
 }
 
 static void to_program(struct keeper *keeper, int number)
 {
-    struct front *front = &keeper->front;
+    struct launcher *launcher = &keeper->launcher;
     pid_t program = keeper->family.head;
 
     if (number == SIGCONT) {
         pid_t foreground = tcgetpgrp(STDIN_FILENO);
-        front->has_terminal = foreground == front->group || foreground == program;
-        if (front->has_terminal) {
+        launcher->has_terminal = foreground == launcher->group || foreground == program;
+        if (launcher->has_terminal) {
             (void)tcsetpgrp(STDIN_FILENO, program);
         }
     }
@@ -130,7 +130,7 @@ static void on_signal(uv_signal_t *handle, int number)
     }
 }
 
-static void on_front_gone(uv_poll_t *handle, int status, int events)
+static void on_launcher_gone(uv_poll_t *handle, int status, int events)
 {
     struct keeper *keeper = handle->data;
     (void)status;
@@ -141,7 +141,7 @@ static void on_front_gone(uv_poll_t *handle, int status, int events)
     if (keeper->over) {
         return;
     }
-    keeper->ctl->hurry = true;
+    keeper->ctl->interrupted = true;
     if (keeper->running && !keeper->family.ended) {
         kill_all(keeper);
     }
@@ -149,17 +149,17 @@ static void on_front_gone(uv_poll_t *handle, int status, int events)
 
 /* ---- the lease ---- */
 
-static struct hold_seen see(const struct keeper *keeper)
+static struct lease_guard_input read_lease(const struct keeper *keeper)
 {
     struct client_status status;
 
     client_status(keeper->ctl->client, &status);
-    return (struct hold_seen){.lost = keeper->losses != keeper->held_losses,
-                              .lease_until_ms = status.lease_until_ms,
-                              .now_ms = clock_boottime_ms()};
+    return (struct lease_guard_input){.lost = keeper->losses != keeper->losses_at_start,
+                                      .lease_until_ms = status.lease_until_ms,
+                                      .now_ms = clock_boottime_ms()};
 }
 
-bool keeper_is_firm(const struct keeper *keeper)
+bool keeper_has_lease(const struct keeper *keeper)
 {
     struct client_status status;
 
@@ -167,16 +167,17 @@ bool keeper_is_firm(const struct keeper *keeper)
     return status.lease_valid;
 }
 
-static void tell_front(struct keeper *keeper, uint64_t kill_at_ms)
+static void notify_launcher(struct keeper *keeper, uint64_t kill_at_ms)
 {
-    uint64_t before = atomic_exchange(&keeper->front.told->kill_at_ms, kill_at_ms);
+    uint64_t before = atomic_exchange(&keeper->launcher.shared->kill_at_ms, kill_at_ms);
 
     if (before > kill_at_ms && !keeper->orphaned) {
-        (void)kill(keeper->front.pid, SIGCHLD); /* Wake it: it sleeps until the old, later time. */
+        (void)kill(keeper->launcher.pid,
+                   SIGCHLD); /* Wake it: it sleeps until the old, later time. */
     }
 }
 
-static void say_lost(struct keeper *keeper, const char *why)
+static void report_loss(struct keeper *keeper, const char *why)
 {
     keeper->asked = true;
     (void)fprintf(stderr, "quorumctl: %s %s: lost: %s; the program is ended\n",
@@ -184,30 +185,30 @@ static void say_lost(struct keeper *keeper, const char *why)
 }
 
 /* Checks the lease and terminates the program if it has ended. */
-static void look(struct keeper *keeper)
+static void check_lease(struct keeper *keeper)
 {
     if (!keeper->running || !keeper->needs_session || keeper->family.ended) {
         return;
     }
-    const struct hold_seen seen = see(keeper);
-    enum hold_state state = hold_look(&keeper->hold, &seen);
-    tell_front(keeper, hold_front_kills_ms(&keeper->hold));
-    if (state == HOLD_FIRM) {
+    const struct lease_guard_input seen = read_lease(keeper);
+    enum lease_guard_state state = lease_guard_update(&keeper->lease_guard, &seen);
+    notify_launcher(keeper, lease_guard_launcher_kills_ms(&keeper->lease_guard));
+    if (state == LEASE_VALID) {
         return;
     }
     if (!keeper->asked) {
-        say_lost(keeper, seen.lost ? "the session is gone" : "the ensemble does not answer");
+        report_loss(keeper, seen.lost ? "the session is gone" : "the ensemble does not answer");
         (void)kill(-keeper->family.head, SIGTERM);
         (void)kill(-keeper->family.head, SIGCONT);
     }
-    if (state == HOLD_GONE && !keeper->kills) {
+    if (state == LEASE_LOST && !keeper->kills) {
         kill_all(keeper);
     }
 }
 
-static void on_look(uv_timer_t *timer)
+static void on_check_lease(uv_timer_t *timer)
 {
-    look(timer->data);
+    check_lease(timer->data);
 }
 
 static void on_deadline(uv_timer_t *timer)
@@ -215,7 +216,7 @@ static void on_deadline(uv_timer_t *timer)
     struct keeper *keeper = timer->data;
 
     keeper->late = true;
-    keeper->ctl->hurry = true;
+    keeper->ctl->interrupted = true;
 }
 
 static void on_event(void *arg, const Wire__Event *event)
@@ -234,10 +235,10 @@ static void on_state(void *arg, enum client_state state)
 
     if (state == CLIENT_READY) {
         keeper->attached = true;
-        client_get_key(keeper->ctl->client, &keeper->front.told->key);
+        client_get_key(keeper->ctl->client, &keeper->launcher.shared->key);
     } else if (state == CLIENT_LOST) {
         keeper->losses++;
-        look(keeper);
+        check_lease(keeper);
     }
 }
 
@@ -251,11 +252,11 @@ static void own_handle(struct keeper *keeper, uv_handle_t *handle)
 /* These calls fail only if memory runs out. */
 static void handles_open(struct keeper *keeper)
 {
-    static const int numbers[] = FRONT_SIGNALS;
+    static const int numbers[] = LAUNCHER_SIGNALS;
     uv_loop_t *loop = &keeper->ctl->loop;
 
-    for (size_t i = 0; i < FRONT_SIGNALS_COUNT + 1; i++) {
-        int number = i < FRONT_SIGNALS_COUNT ? numbers[i] : SIGCHLD;
+    for (size_t i = 0; i < LAUNCHER_SIGNALS_COUNT + 1; i++) {
+        int number = i < LAUNCHER_SIGNALS_COUNT ? numbers[i] : SIGCHLD;
         struct sigaction action;
         (void)uv_signal_init(loop, &keeper->signals[i]);
         own_handle(keeper, (uv_handle_t *)&keeper->signals[i]);
@@ -263,13 +264,13 @@ static void handles_open(struct keeper *keeper)
             (void)uv_signal_start(&keeper->signals[i], on_signal, number);
         }
     }
-    (void)uv_poll_init(loop, &keeper->alive, keeper->front.alive);
-    (void)uv_timer_init(loop, &keeper->look);
+    (void)uv_poll_init(loop, &keeper->alive, keeper->launcher.alive);
+    (void)uv_timer_init(loop, &keeper->check_lease);
     (void)uv_timer_init(loop, &keeper->deadline);
     own_handle(keeper, (uv_handle_t *)&keeper->alive);
-    own_handle(keeper, (uv_handle_t *)&keeper->look);
+    own_handle(keeper, (uv_handle_t *)&keeper->check_lease);
     own_handle(keeper, (uv_handle_t *)&keeper->deadline);
-    (void)uv_poll_start(&keeper->alive, UV_READABLE | UV_DISCONNECT, on_front_gone);
+    (void)uv_poll_start(&keeper->alive, UV_READABLE | UV_DISCONNECT, on_launcher_gone);
 }
 
 enum ctl_exit keeper_take_options(struct keeper *keeper, struct ctl *ctl, char session_timeout)
@@ -291,27 +292,27 @@ void keeper_wait(struct keeper *keeper)
     (void)uv_run(&keeper->ctl->loop, UV_RUN_ONCE);
 }
 
-enum ctl_exit keeper_stops(const struct keeper *keeper)
+enum ctl_exit keeper_stop_code(const struct keeper *keeper)
 {
     if (keeper->orphaned) {
-        return CTL_BROKEN; /* The front is gone, so nobody sees the code. */
+        return CTL_BROKEN; /* The launcher is gone, so nobody sees the code. */
     }
     if (keeper->stop_signal != 0) {
         return (enum ctl_exit)(CTL_SIGNAL + keeper->stop_signal);
     }
-    return keeper->late ? CTL_NOT_GOT : CTL_OK;
+    return keeper->late ? CTL_NOT_ACQUIRED : CTL_OK;
 }
 
-void keeper_limit(struct keeper *keeper, uint64_t wait_ms)
+void keeper_limit_wait(struct keeper *keeper, uint64_t wait_ms)
 {
     (void)uv_timer_start(&keeper->deadline, on_deadline, wait_ms, /* repeat */ 0);
 }
 
-void keeper_got_it(struct keeper *keeper)
+void keeper_end_wait(struct keeper *keeper)
 {
     (void)uv_timer_stop(&keeper->deadline);
     keeper->late = false;
-    keeper->ctl->hurry = keeper->orphaned || keeper->stop_signal != 0;
+    keeper->ctl->interrupted = keeper->orphaned || keeper->stop_signal != 0;
 }
 
 /* ---- the program ---- */
@@ -321,16 +322,16 @@ static bool watch_lease(struct keeper *keeper)
 {
     struct client_status status;
 
-    keeper->held_losses = keeper->losses;
+    keeper->losses_at_start = keeper->losses;
     client_status(keeper->ctl->client, &status);
-    const struct hold_seen seen = see(keeper);
-    hold_begin(&keeper->hold, status.timeout_ms, &seen);
-    if (keeper->hold.state != HOLD_FIRM) {
+    const struct lease_guard_input seen = read_lease(keeper);
+    lease_guard_begin(&keeper->lease_guard, status.timeout_ms, &seen);
+    if (keeper->lease_guard.state != LEASE_VALID) {
         return false;
     }
     uint64_t every_ms = status.timeout_ms / LOOKS_PER_TIMEOUT;
-    (void)uv_timer_start(&keeper->look, on_look, every_ms, every_ms);
-    tell_front(keeper, hold_front_kills_ms(&keeper->hold));
+    (void)uv_timer_start(&keeper->check_lease, on_check_lease, every_ms, every_ms);
+    notify_launcher(keeper, lease_guard_launcher_kills_ms(&keeper->lease_guard));
     return true;
 }
 
@@ -340,54 +341,54 @@ static enum ctl_exit code_of(struct keeper *keeper)
         return CTL_BROKEN;
     }
     if (keeper->asked) {
-        atomic_store(&keeper->front.told->lost, true);
+        atomic_store(&keeper->launcher.shared->lost, true);
         return CTL_LOST;
     }
     return (enum ctl_exit)family_code(&keeper->family);
 }
 
 /* Waits until the program has ended and, if the family is being killed, until it is empty. */
-static void attend(struct keeper *keeper)
+static void supervise_program(struct keeper *keeper)
 {
     const struct family *family = &keeper->family;
 
     keeper->running = true;
-    atomic_store(&keeper->front.told->program, family->head);
-    look(keeper); /* Starting the program may have taken long. */
+    atomic_store(&keeper->launcher.shared->program, family->head);
+    check_lease(keeper); /* Starting the program may have taken long. */
     while (!family->ended || (keeper->kills && !family->is_empty)) {
         keeper_wait(keeper);
         if (keeper->turn != NULL && !family->ended) {
             keeper->turn(keeper);
         }
     }
-    front_take_terminal(&keeper->front, family->head);
+    launcher_take_terminal(&keeper->launcher, family->head);
 }
 
 enum ctl_exit keeper_run(struct keeper *keeper)
 {
     if (keeper->needs_session && !watch_lease(keeper)) {
-        say_lost(keeper, "the ensemble does not answer");
+        report_loss(keeper, "the ensemble does not answer");
         return code_of(keeper);
     }
     enum ctl_exit code =
-        program_start(keeper->ctl, &keeper->front, keeper->program, &keeper->family.head);
+        program_start(keeper->ctl, &keeper->launcher, keeper->program, &keeper->family.head);
     if (code == CTL_OK) {
-        attend(keeper);
+        supervise_program(keeper);
         code = code_of(keeper);
     }
-    (void)uv_timer_stop(&keeper->look);
-    tell_front(keeper, UINT64_MAX);
+    (void)uv_timer_stop(&keeper->check_lease);
+    notify_launcher(keeper, UINT64_MAX);
     return code;
 }
 
-void keeper_let_go(struct keeper *keeper)
+void keeper_begin_cleanup(struct keeper *keeper)
 {
     keeper->over = true;
-    keeper->ctl->hurry = false;
+    keeper->ctl->interrupted = false;
     keeper->ctl->timeout_ms = keeper->session_ms;
 }
 
-/* `pkill quorumctl` must kill only the front: if both processes die at once, nobody ends the
+/* `pkill quorumctl` must kill only the launcher: if both processes die at once, nobody ends the
  * program. */
 static void take_name(const struct keeper *keeper)
 {
@@ -406,7 +407,7 @@ static bool begin(struct keeper *keeper)
                                            .event = on_event,
                                            .state = on_state,
                                            .arg = keeper};
-    const sigset_t signals = front_signals();
+    const sigset_t signals = launcher_signals();
 
     take_name(keeper);
     family_begin(&keeper->family);
@@ -414,7 +415,7 @@ static bool begin(struct keeper *keeper)
         return false;
     }
     handles_open(keeper);
-    /* Signals that the front had blocked are delivered now. */
+    /* Signals that the launcher had blocked are delivered now. */
     (void)sigprocmask(SIG_UNBLOCK, &signals, NULL);
     return true;
 }
@@ -434,22 +435,22 @@ static void close_handle(struct keeper *keeper, uv_handle_t *handle)
 /* Closes all handles except the connection. */
 static void end(struct keeper *keeper)
 {
-    for (size_t i = 0; i < FRONT_SIGNALS_COUNT + 1; i++) {
+    for (size_t i = 0; i < LAUNCHER_SIGNALS_COUNT + 1; i++) {
         close_handle(keeper, (uv_handle_t *)&keeper->signals[i]);
     }
     close_handle(keeper, (uv_handle_t *)&keeper->alive);
-    close_handle(keeper, (uv_handle_t *)&keeper->look);
+    close_handle(keeper, (uv_handle_t *)&keeper->check_lease);
     close_handle(keeper, (uv_handle_t *)&keeper->deadline);
     while (keeper->handles > 0) {
         (void)uv_run(&keeper->ctl->loop, UV_RUN_NOWAIT);
     }
 }
 
-enum ctl_exit keeper_main(const struct front *front, void *arg)
+enum ctl_exit keeper_main(const struct launcher *launcher, void *arg)
 {
     struct keeper *keeper = arg;
 
-    keeper->front = *front;
+    keeper->launcher = *launcher;
     if (!begin(keeper)) {
         return CTL_BROKEN;
     }

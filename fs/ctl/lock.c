@@ -19,16 +19,16 @@ struct locking {
     uint64_t wait_s; /* with -w */
 };
 
-static enum ctl_exit not_got(const struct locking *locking, enum err err)
+static enum ctl_exit not_acquired(const struct locking *locking, enum err err)
 {
     const struct keeper *keeper = &locking->keeper;
-    enum ctl_exit stops = keeper_stops(keeper);
+    enum ctl_exit stops = keeper_stop_code(keeper);
 
     if (err == ERR_LOCKED) {
         (void)ctl_fail(keeper->ctl, keeper->path, err);
-        return CTL_NOT_GOT;
+        return CTL_NOT_ACQUIRED;
     }
-    if (stops == CTL_NOT_GOT) {
+    if (stops == CTL_NOT_ACQUIRED) {
         (void)fprintf(stderr, "quorumctl: lock %s: not got in %llu s\n", keeper->path,
                       (unsigned long long)locking->wait_s);
     }
@@ -41,20 +41,20 @@ static enum ctl_exit take_and_run(struct keeper *keeper)
     struct queue_lock lock;
 
     if (locking->wait_s != 0) {
-        keeper_limit(keeper, locking->wait_s * 1000u);
+        keeper_limit_wait(keeper, locking->wait_s * 1000u);
     }
-    enum err err = queue_take(keeper, &locking->wanted, &lock);
+    enum err err = queue_acquire(keeper, &locking->wanted, &lock);
 
     if (err != ERR_OK) {
-        return not_got(locking, err);
+        return not_acquired(locking, err);
     }
-    enum ctl_exit code = keeper_stops(keeper);
+    enum ctl_exit code = keeper_stop_code(keeper);
     if (code == CTL_OK) {
         code = keeper_run(keeper);
     }
     if (code != CTL_LOST) {
-        keeper_let_go(keeper);
-        queue_give_back(keeper, &lock);
+        keeper_begin_cleanup(keeper);
+        queue_release(keeper, &lock);
     }
     return code;
 }
@@ -103,7 +103,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     enum err err = ctl_path(ctl, argv[0], &path);
     locking.keeper.path = (const char *)path.data;
     code = err != ERR_OK ? ctl_fail(ctl, argv[0], err)
-                         : front_run(ctl, keeper_main, &locking.keeper, /* again */ false);
+                         : launcher_run(ctl, keeper_main, &locking.keeper, /* again */ false);
     buffer_done(&path);
     return code;
 }

@@ -12,7 +12,7 @@
 
 #define WAIT_S_DEFAULT 60u
 #define WAIT_S_MAX     86400u
-#define AWAY_MS        2000u /* a member that has just started is reached within this time */
+#define OFFLINE_MS     2000u /* a member that has just started is reached within this time */
 #define TRANSFER_MS    3000u /* the leader has given up a transfer by then */
 #define TRANSFERS_MAX  3u
 #define ID_MAX         65535u
@@ -103,7 +103,7 @@ static const struct change changes[] = {
 };
 
 /* A requested change and its deadline. */
-struct wish {
+struct wanted {
     const struct change *change;
     Wire__MembersChange message;
     uint64_t replica; /* the replica that the client is connected to */
@@ -132,16 +132,16 @@ static enum err ask_leader(struct ctl *ctl, uint64_t *out_replica, uint64_t *out
 }
 
 /* Requests the change, retrying after transient errors. */
-static enum err begin(struct ctl *ctl, struct wish *wish)
+static enum err begin(struct ctl *ctl, struct wanted *wanted)
 {
-    uint64_t away_until_ms = clock_monotonic_ms() + AWAY_MS;
+    uint64_t offline_until_ms = clock_monotonic_ms() + OFFLINE_MS;
 
     for (;;) {
-        enum err err = ctl_ask(ctl, REQUEST_MEMBERS_CHANGE(&wish->message), NULL);
+        enum err err = ctl_ask(ctl, REQUEST_MEMBERS_CHANGE(&wanted->message), NULL);
         uint64_t now_ms = clock_monotonic_ms();
-        bool may_pass = is_transient(err) || (err == ERR_MEMBER_AWAY && now_ms < away_until_ms);
+        bool may_pass = is_transient(err) || (err == ERR_MEMBER_AWAY && now_ms < offline_until_ms);
 
-        if (!may_pass || now_ms >= wish->until_ms) {
+        if (!may_pass || now_ms >= wanted->until_ms) {
             return err;
         }
         ctl_pause(ctl);
@@ -158,72 +158,73 @@ static const Wire__Member *find(const Wire__Answer *answer, uint64_t id)
     return NULL;
 }
 
-static bool members_have_it(const struct wish *wish, const Wire__Answer *answer)
+static bool is_applied(const struct wanted *wanted, const Wire__Answer *answer)
 {
-    const Wire__Member *member = find(answer, wish->message.id);
+    const Wire__Member *member = find(answer, wanted->message.id);
 
-    if (wish->message.action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE) {
+    if (wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE) {
         return member == NULL;
     }
-    if (wish->message.action == WIRE__MEMBERS_ACTION__MEMBERS_MOVE) {
-        const ProtobufCBinaryData *address = &wish->message.address;
+    if (wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_MOVE) {
+        const ProtobufCBinaryData *address = &wanted->message.address;
         return member != NULL && member->connected && address->data != NULL &&
                member->address.len == address->len &&
                memcmp(member->address.data, address->data, address->len) == 0;
     }
     return member != NULL && !member->changing &&
-           member->voter == (wish->message.action != WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE);
+           member->voter == (wanted->message.action != WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE);
 }
 
 /* True if the change removes the connected replica, which then stops answering. */
-static bool asked_itself_away(const struct wish *wish)
+static bool removes_connected_replica(const struct wanted *wanted)
 {
-    return wish->message.action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE &&
-           wish->replica == wish->message.id;
+    return wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_REMOVE &&
+           wanted->replica == wanted->message.id;
 }
 
-static bool has_ended(struct ctl *ctl, const struct wish *wish)
+static bool has_ended(struct ctl *ctl, const struct wanted *wanted)
 {
     Wire__Answer *answer = NULL;
     uint64_t replica = 0;
     uint64_t leader = 0;
     bool ended = false;
 
-    if (wish->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER) {
+    if (wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER) {
         return ask_leader(ctl, &replica, &leader) == ERR_OK && leader != 0 &&
-               (wish->message.id != 0 ? leader == wish->message.id : leader != wish->leader_before);
+               (wanted->message.id != 0 ? leader == wanted->message.id
+                                        : leader != wanted->leader_before);
     }
     if (ctl_ask(ctl, REQUEST_MEMBERS(), &answer) == ERR_OK) {
         /* Confirm with a sync: this replica may show an uncommitted change that never reaches the others. */
-        ended = members_have_it(wish, answer) &&
-                (ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK || asked_itself_away(wish));
+        ended = is_applied(wanted, answer) &&
+                (ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK || removes_connected_replica(wanted));
         ctl_free(answer);
     } else {
-        ended = asked_itself_away(wish);
+        ended = removes_connected_replica(wanted);
     }
     return ended;
 }
 
 /* The leader refuses every impossible transfer with ERR_INVALID. Returns ERR_MEMBER_NONE instead if
  * the member does not exist. */
-static enum err explain(struct ctl *ctl, const struct wish *wish, enum err err)
+static enum err explain(struct ctl *ctl, const struct wanted *wanted, enum err err)
 {
     Wire__Answer *answer = NULL;
 
-    if (err == ERR_INVALID && wish->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER &&
+    if (err == ERR_INVALID && wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER &&
         ctl_ask(ctl, REQUEST_MEMBERS(), &answer) == ERR_OK) {
-        err = find(answer, wish->message.id) == NULL ? ERR_MEMBER_NONE : err;
+        err = find(answer, wanted->message.id) == NULL ? ERR_MEMBER_NONE : err;
         ctl_free(answer);
     }
     return err;
 }
 
 /* Returns false if the change is not complete by `until_ms` or within --wait. */
-static bool await_end(struct ctl *ctl, const struct wish *wish, uint64_t until_ms)
+static bool await_end(struct ctl *ctl, const struct wanted *wanted, uint64_t until_ms)
 {
-    while (!has_ended(ctl, wish)) {
+    while (!has_ended(ctl, wanted)) {
         uint64_t now_ms = clock_monotonic_ms();
-        if (now_ms >= until_ms || now_ms >= wish->until_ms) {
+        if (now_ms >= until_ms || now_ms >= wanted->until_ms) {
             return false;
         }
         ctl_pause(ctl);
@@ -232,24 +233,24 @@ static bool await_end(struct ctl *ctl, const struct wish *wish, uint64_t until_m
 }
 
 /* Unlike other changes, a transfer does not continue by itself, so it is retried. */
-static enum ctl_exit carry_out(struct ctl *ctl, struct wish *wish)
+static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
 {
-    bool is_transfer = wish->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER;
-    enum err err = ask_leader(ctl, &wish->replica, &wish->leader_before);
+    bool is_transfer = wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER;
+    enum err err = ask_leader(ctl, &wanted->replica, &wanted->leader_before);
 
     for (unsigned tries = 1;; tries++) {
-        err = err == ERR_OK ? begin(ctl, wish) : err;
+        err = err == ERR_OK ? begin(ctl, wanted) : err;
         if (err != ERR_OK) {
-            return ctl_fail(ctl, wish->change->name, explain(ctl, wish, err));
+            return ctl_fail(ctl, wanted->change->name, explain(ctl, wanted, err));
         }
-        if (await_end(ctl, wish, is_transfer ? clock_monotonic_ms() + TRANSFER_MS : UINT64_MAX)) {
+        if (await_end(ctl, wanted, is_transfer ? clock_monotonic_ms() + TRANSFER_MS : UINT64_MAX)) {
             break;
         }
-        if (clock_monotonic_ms() >= wish->until_ms) {
+        if (clock_monotonic_ms() >= wanted->until_ms) {
             (void)fprintf(stderr,
                           "quorumctl: members %s: it has begun, but has not ended in the time of "
                           "--wait; it goes on\n",
-                          wish->change->name);
+                          wanted->change->name);
             return CTL_FAILED;
         }
         if (tries == TRANSFERS_MAX) {
@@ -259,9 +260,9 @@ static enum ctl_exit carry_out(struct ctl *ctl, struct wish *wish)
             return CTL_FAILED;
         }
     }
-    if (asked_itself_away(wish)) {
+    if (removes_connected_replica(wanted)) {
         (void)fprintf(stderr, "quorumctl: members %s: replica %llu serves no clients any more\n",
-                      wish->change->name, (unsigned long long)wish->replica);
+                      wanted->change->name, (unsigned long long)wanted->replica);
         return CTL_OK;
     }
     return show(ctl);
@@ -269,8 +270,9 @@ static enum ctl_exit carry_out(struct ctl *ctl, struct wish *wish)
 
 static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, int argc, char **argv)
 {
-    struct wish wish = {.change = change,
-                        .message = *WIRE(MembersChange, members_change, .action = change->action)};
+    struct wanted wanted = {.change = change,
+                            .message =
+                                *WIRE(MembersChange, members_change, .action = change->action)};
     uint64_t wait_s = WAIT_S_DEFAULT;
     char host[256];
     uint16_t port = 0;
@@ -279,20 +281,20 @@ static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, in
         return ctl_usage(ctl, "%s: %s arguments", change->name,
                          argc - 1 < change->arguments_min ? "too few" : "too many");
     }
-    if (argc > 1 && parse_u64(argv[1], 1, ID_MAX, &wish.message.id) != ERR_OK) {
+    if (argc > 1 && parse_u64(argv[1], 1, ID_MAX, &wanted.message.id) != ERR_OK) {
         return ctl_usage(ctl, "'%s' is not the number of a replica", argv[1]);
     }
     if (argc > 2) {
         if (parse_address(argv[2], 0, host, sizeof host, &port) != ERR_OK || port == 0) {
             return ctl_usage(ctl, "'%s' is not HOST:PORT", argv[2]);
         }
-        wish.message.address = wire_bytes(argv[2], strlen(argv[2]));
+        wanted.message.address = wire_bytes(argv[2], strlen(argv[2]));
     }
     if (ctl->given['w'] && parse_u64(ctl->value['w'], 0, WAIT_S_MAX, &wait_s) != ERR_OK) {
         return ctl_usage(ctl, "'%s' is not a number of seconds", ctl->value['w']);
     }
-    wish.until_ms = clock_monotonic_ms() + wait_s * 1000u;
-    return ctl_connect(ctl, /* session */ false) ? carry_out(ctl, &wish) : CTL_FAILED;
+    wanted.until_ms = clock_monotonic_ms() + wait_s * 1000u;
+    return ctl_connect(ctl, /* session */ false) ? apply_change(ctl, &wanted) : CTL_FAILED;
 }
 
 static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)

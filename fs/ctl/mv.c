@@ -8,7 +8,8 @@
 
 /* Returns the argument to name in the error message. EXISTS and NOT_EMPTY concern the target.
  * NO_NODE concerns the source or, if that exists, the target's directory. */
-static const char *blame(struct ctl *ctl, enum err err, const struct buffer *from, char **argv)
+static const char *failed_argument(struct ctl *ctl, enum err err, const struct buffer *from,
+                                   char **argv)
 {
     Wire__Answer *answer = NULL;
     bool is_target = err == ERR_EXISTS || err == ERR_NOT_EMPTY ||
@@ -24,16 +25,16 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     struct buffer to = {0};
     Wire__Answer *answer = NULL;
     enum ctl_exit code = CTL_FAILED;
-    const char *blamed = argv[0];
+    const char *failed = argv[0];
     enum err err = ctl_path(ctl, argv[0], &from);
     (void)argc;
 
     if (err == ERR_OK) {
-        blamed = argv[1];
+        failed = argv[1];
         err = ctl_path(ctl, argv[1], &to);
     }
     if (err != ERR_OK) {
-        code = ctl_fail(ctl, blamed, err);
+        code = ctl_fail(ctl, failed, err);
         goto out;
     }
     if (!ctl_connect(ctl, /* session */ true)) {
@@ -44,7 +45,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
                                  .no_replace = ctl->given['n']),
                   &answer);
     if (err != ERR_OK) {
-        code = ctl_fail(ctl, blame(ctl, err, &from, argv), err);
+        code = ctl_fail(ctl, failed_argument(ctl, err, &from, argv), err);
         goto out;
     }
     if (ctl->json) {

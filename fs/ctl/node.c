@@ -44,11 +44,11 @@ enum err node_create(struct ctl *ctl, Wire__Address *at, const struct node *node
     return ctl_ask(ctl, REQUEST_MAKE(at, node, holder(text)), out);
 }
 
-enum err node_start(struct flight *flight, Wire__Address *at, const struct node *node)
+enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct node *node)
 {
     char text[HOLDER_TEXT_BYTES];
 
-    return flight_start(flight, REQUEST_MAKE(at, node, holder(text)));
+    return pipeline_send(pipeline, REQUEST_MAKE(at, node, holder(text)));
 }
 
 enum err node_lookup(struct ctl *ctl, const struct buffer *path, Wire__Answer **out)

@@ -5,7 +5,7 @@
 #ifndef QUORUMFS_CTL_NODE_H
 #define QUORUMFS_CTL_NODE_H
 
-#include "fs/ctl/flight.h"
+#include "fs/ctl/pipeline.h"
 
 /* The properties of a new node. */
 struct node {
@@ -26,7 +26,7 @@ enum err node_create(struct ctl *ctl, Wire__Address *at, const struct node *node
                      Wire__Answer **out);
 
 /* Like node_create, but pipelined with other changes. */
-enum err node_start(struct flight *flight, Wire__Address *at, const struct node *node);
+enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct node *node);
 
 /* Looks up a node. With ERR_OK *out is an answer with its attr, for ctl_free; else NULL. */
 enum err node_lookup(struct ctl *ctl, const struct buffer *path, Wire__Answer **out);

@@ -13,35 +13,36 @@
 #include <unistd.h>
 
 /* Resets our handlers. Signals that were ignored at the start stay ignored. */
-static void reset_signals(const struct front *front)
+static void reset_signals(const struct launcher *launcher)
 {
-    static const int numbers[] = FRONT_SIGNALS;
+    static const int numbers[] = LAUNCHER_SIGNALS;
 
-    for (size_t i = 0; i < FRONT_SIGNALS_COUNT; i++) {
+    for (size_t i = 0; i < LAUNCHER_SIGNALS_COUNT; i++) {
         struct sigaction action;
         if (sigaction(numbers[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN) {
             (void)signal(numbers[i], SIG_DFL);
         }
     }
     (void)signal(SIGCHLD, SIG_DFL);
-    if (!front->ignores_pipe) {
+    if (!launcher->ignores_pipe) {
         (void)signal(SIGPIPE, SIG_DFL); /* fs/client ignores it. */
     }
-    (void)sigprocmask(SIG_SETMASK, &front->mask, NULL);
+    (void)sigprocmask(SIG_SETMASK, &launcher->mask, NULL);
 }
 
 /* Runs in the child. May call only functions that are safe between fork and exec. */
-static void become(const struct front *front, char *const *arguments, pid_t keeper, int error_pipe)
+static void exec_program(const struct launcher *launcher, char *const *arguments, pid_t keeper,
+                         int error_pipe)
 {
     (void)setpgid(0, 0);
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != keeper) {
         _exit(CTL_BROKEN); /* The keeper died before the prctl. */
     }
-    if (front->has_terminal) {
+    if (launcher->has_terminal) {
         (void)tcsetpgrp(STDIN_FILENO, getpid());
     }
-    reset_signals(front);
+    reset_signals(launcher);
     (void)execvp(arguments[0], arguments);
     int error = errno;
     (void)!write(error_pipe, &error, sizeof error);
@@ -60,7 +61,7 @@ static int read_error(int error_pipe)
     return len == (ssize_t)sizeof error ? error : 0;
 }
 
-enum ctl_exit program_start(const struct ctl *ctl, const struct front *front,
+enum ctl_exit program_start(const struct ctl *ctl, const struct launcher *launcher,
                             char *const *arguments, pid_t *out)
 {
     int ends[2] = {-1, -1};
@@ -77,7 +78,7 @@ enum ctl_exit program_start(const struct ctl *ctl, const struct front *front,
     (void)sigprocmask(SIG_SETMASK, &all, &before);
     pid_t program = fork();
     if (program == 0) {
-        become(front, arguments, keeper, ends[1]);
+        exec_program(launcher, arguments, keeper, ends[1]);
     }
     error = program < 0 ? errno : 0;
     (void)sigprocmask(SIG_SETMASK, &before, NULL);
@@ -93,7 +94,7 @@ enum ctl_exit program_start(const struct ctl *ctl, const struct front *front,
     }
     if (forked) {
         (void)waitpid(program, NULL, 0);
-        front_take_terminal(front, program);
+        launcher_take_terminal(launcher, program);
     }
     (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name, arguments[0],
                   strerror(error));

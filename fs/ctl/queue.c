@@ -51,7 +51,7 @@ static enum err look_again(struct keeper *keeper, const struct queue_lock *lock,
 static enum err await_grant(struct keeper *keeper, struct queue_lock *lock, uint64_t ticket)
 {
     for (;;) {
-        if (keeper->ctl->hurry) {
+        if (keeper->ctl->interrupted) {
             return ERR_CANCELED;
         }
         if (keeper->losses != lock->losses) {
@@ -74,7 +74,7 @@ static enum err await_grant(struct keeper *keeper, struct queue_lock *lock, uint
 
 bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock)
 {
-    return keeper->losses == lock->losses && keeper_is_firm(keeper);
+    return keeper->losses == lock->losses && keeper_has_lease(keeper);
 }
 
 /* A replica also answers that nothing waits when the session has ended. Only a valid lease
@@ -85,7 +85,7 @@ static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock
         if (keeper->losses != lock->losses) {
             return ERR_SESSION_EXPIRED;
         }
-        if (keeper->ctl->hurry) {
+        if (keeper->ctl->interrupted) {
             return ERR_CANCELED;
         }
         keeper_wait(keeper);
@@ -141,7 +141,7 @@ static enum err take_once(struct keeper *keeper, const struct queue_wanted *want
     keeper->ctl->timeout_ms = 0;
     lock->fence = answer->zxid;
     if (old->ino != 0 && old->losses == keeper->losses) {
-        queue_give_back(keeper, old);
+        queue_release(keeper, old);
     }
     old->ino = 0;
     if (answer->queued) {
@@ -157,7 +157,7 @@ static enum err take_once(struct keeper *keeper, const struct queue_wanted *want
 }
 
 /* The program inherits this environment. */
-static void tell_program(const struct keeper *keeper, const struct queue_lock *lock)
+static void set_environment(const struct keeper *keeper, const struct queue_lock *lock)
 {
     char fence[24];
 
@@ -166,8 +166,8 @@ static void tell_program(const struct keeper *keeper, const struct queue_lock *l
     CHECK(setenv("QUORUMFS_FENCE", fence, /* overwrite */ 1) == 0);
 }
 
-enum err queue_take(struct keeper *keeper, const struct queue_wanted *wanted,
-                    struct queue_lock *out)
+enum err queue_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
+                       struct queue_lock *out)
 {
     struct queue_lock old = {0};
     enum err err = ERR_STALE;
@@ -175,16 +175,16 @@ enum err queue_take(struct keeper *keeper, const struct queue_wanted *wanted,
     *out = (struct queue_lock){.space = wanted->space};
     while (err == ERR_STALE || err == ERR_SESSION_EXPIRED) {
         out->owner++;
-        err = keeper->ctl->hurry ? ERR_CANCELED : take_once(keeper, wanted, &old, out);
+        err = keeper->ctl->interrupted ? ERR_CANCELED : take_once(keeper, wanted, &old, out);
     }
     if (err == ERR_OK) {
-        keeper_got_it(keeper);
-        tell_program(keeper, out);
+        keeper_end_wait(keeper);
+        set_environment(keeper, out);
     }
     return err;
 }
 
-void queue_give_back(struct keeper *keeper, const struct queue_lock *lock)
+void queue_release(struct keeper *keeper, const struct queue_lock *lock)
 {
     enum err err = lock_change(keeper->ctl, lock, NULL, NULL);
 

@@ -27,16 +27,16 @@ struct queue_lock {
 };
 
 /* Acquires the lock. ERR_OK: a session with a valid lease holds it, and the path still names the
- * node. The timeout of keeper_limit is then canceled, and QUORUMFS_LOCK and QUORUMFS_FENCE are set
- * for the program. ERR_LOCKED: nowait. ERR_CANCELED: keeper_stops has the reason; closing the
+ * node. The timeout of keeper_limit_wait is then canceled, and QUORUMFS_LOCK and QUORUMFS_FENCE are set
+ * for the program. ERR_LOCKED: nowait. ERR_CANCELED: keeper_stop_code has the reason; closing the
  * session withdraws the request. Other errors are passed on. */
-enum err queue_take(struct keeper *keeper, const struct queue_wanted *wanted,
-                    struct queue_lock *out);
+enum err queue_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
+                       struct queue_lock *out);
 
 /* True if the same session still holds the lock and its lease is valid. */
 bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock);
 
-/* Releases the lock; call after keeper_let_go. If that fails, the end of the session releases it. */
-void queue_give_back(struct keeper *keeper, const struct queue_lock *lock);
+/* Releases the lock; call after keeper_begin_cleanup. If that fails, the end of the session releases it. */
+void queue_release(struct keeper *keeper, const struct queue_lock *lock);
 
 #endif

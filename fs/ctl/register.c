@@ -31,7 +31,7 @@ static void on_gap(void *arg, uint64_t from, uint64_t to)
 }
 
 /* The stream has started. The caller must check for changes before that point. */
-static void on_told(void *arg, uint64_t zxid)
+static void on_progress(void *arg, uint64_t zxid)
 {
     struct waiting *waiting = arg;
     (void)zxid;
@@ -51,7 +51,7 @@ static enum err wait_for_change(struct keeper *keeper, struct waiting *waiting,
                                                  .path_len = path->len,
                                                  .changes = on_changes,
                                                  .gap = on_gap,
-                                                 .told = on_told,
+                                                 .progress = on_progress,
                                                  .failed = on_failed,
                                                  .arg = waiting};
     uint64_t losses = keeper->losses;
@@ -64,7 +64,7 @@ static enum err wait_for_change(struct keeper *keeper, struct waiting *waiting,
         client_watch_more(waiting->watch);
     }
     while (waiting->err == ERR_OK && !waiting->changed) {
-        if (keeper->ctl->hurry) {
+        if (keeper->ctl->interrupted) {
             return ERR_CANCELED;
         }
         if (keeper->losses != losses) {
@@ -76,7 +76,7 @@ static enum err wait_for_change(struct keeper *keeper, struct waiting *waiting,
 }
 
 /* ERR_OK if the node is ephemeral or already gone; ERR_EXISTS if it will stay. */
-static enum err will_go(struct keeper *keeper, const struct buffer *path)
+static enum err check_ephemeral(struct keeper *keeper, const struct buffer *path)
 {
     Wire__Answer *answer = NULL;
     enum err err = node_lookup(keeper->ctl, path, &answer);
@@ -119,9 +119,9 @@ enum err register_make(struct keeper *keeper, struct registration *registration)
         if (err != ERR_EXISTS) {
             break;
         }
-        err = will_go(keeper, &registration->path);
-        if (waiting.watch == NULL && registration->patience_ms != 0 && !keeper->running) {
-            keeper_limit(keeper, registration->patience_ms);
+        err = check_ephemeral(keeper, &registration->path);
+        if (waiting.watch == NULL && registration->wait_ms_max != 0 && !keeper->running) {
+            keeper_limit_wait(keeper, registration->wait_ms_max);
         }
         err = err == ERR_OK ? wait_for_change(keeper, &waiting, &registration->path) : err;
         if (err != ERR_OK) {

@@ -38,7 +38,7 @@ struct reload {
     struct watching *watching;
     const struct reload_options *options;
     uint64_t refused_mzxid; /* of data that the check refused; 0: none */
-    bool missing_told;
+    bool missing_reported;
     int status; /* of the last --exec */
 };
 
@@ -186,16 +186,17 @@ static bool make_file(const struct buffer *data, struct buffer *out_name)
 /* ---- a round ---- */
 
 /* One line on stderr about this version. */
-static void say(const struct reload *reload, const Wire__Answer *answer, const char *what,
-                int status, const char *then)
+static void report_status(const struct reload *reload, const Wire__Answer *answer, const char *what,
+                          int status, const char *then)
 {
     (void)fprintf(stderr,
-                  "quorumctl: watch %s: version %u (zxid %" PRIu64 "): %s ended with %d; %s\n",
+                  "quorumctl: watch %s: version %u (zxid %" PRIu64
+                  "): %s exited with status %d; %s\n",
                   (const char *)reload->watching->path->data, answer->attr->version, answer->zxid,
                   what, status, then);
 }
 
-static enum round carry_over(struct reload *reload, const Wire__Answer *answer)
+static enum round run_commands(struct reload *reload, const Wire__Answer *answer)
 {
     struct watching *watching = reload->watching;
     const struct reload_options *options = reload->options;
@@ -203,7 +204,7 @@ static enum round carry_over(struct reload *reload, const Wire__Answer *answer)
     if (options->check != NULL) {
         int status = run_command(watching, options->check);
         if (status != 0) {
-            say(reload, answer, "the check", status, "the state before stays");
+            report_status(reload, answer, "the check", status, "this version is skipped");
             return ROUND_REFUSED;
         }
     }
@@ -212,13 +213,14 @@ static enum round carry_over(struct reload *reload, const Wire__Answer *answer)
     }
     reload->status = run_command(watching, options->exec);
     if (reload->status != 0) {
-        say(reload, answer, "the command", reload->status, "not run again until the next change");
+        report_status(reload, answer, "the command", reload->status,
+                      "it runs again at the next change");
     }
     return ROUND_DONE;
 }
 
-static enum round carry_over_data(struct reload *reload, const Wire__Answer *answer,
-                                  const struct buffer *data)
+static enum round run_commands_with_file(struct reload *reload, const Wire__Answer *answer,
+                                         const struct buffer *data)
 {
     struct buffer name = {0};
     enum round round = ROUND_FAILED;
@@ -228,7 +230,7 @@ static enum round carry_over_data(struct reload *reload, const Wire__Answer *ans
     }
     if (make_file(data, &name)) {
         set_environment(reload->watching, answer, (const char *)name.data);
-        round = carry_over(reload, answer);
+        round = run_commands(reload, answer);
         (void)unlink((const char *)name.data);
     }
     if (round == ROUND_REFUSED) {
@@ -242,11 +244,11 @@ static enum round carry_over_data(struct reload *reload, const Wire__Answer *ans
 static enum round not_read(struct reload *reload, enum err err)
 {
     if (err == ERR_NO_NODE || err == ERR_NOT_DIR) {
-        if (!reload->missing_told) {
-            (void)fprintf(stderr, "quorumctl: watch %s: there is no such node; waiting for it\n",
+        if (!reload->missing_reported) {
+            (void)fprintf(stderr, "quorumctl: watch %s: the node does not exist; waiting for it\n",
                           (const char *)reload->watching->path->data);
         }
-        reload->missing_told = true;
+        reload->missing_reported = true;
         return ROUND_MISSING;
     }
     (void)ctl_fail(reload->watching->ctl, (const char *)reload->watching->path->data, err);
@@ -274,13 +276,13 @@ static enum round one_round(struct reload *reload)
         round = watching->stopped ? ROUND_FAILED : not_read(reload, err);
         goto out;
     }
-    reload->missing_told = false;
+    reload->missing_reported = false;
     note_state(watching, answer->zxid);
     if (answer->attr->kind == WIRE__KIND__KIND_DIR) {
         set_environment(watching, answer, NULL);
-        round = carry_over(reload, answer);
+        round = run_commands(reload, answer);
     } else {
-        round = carry_over_data(reload, answer, &data);
+        round = run_commands_with_file(reload, answer, &data);
     }
 
 out:
@@ -290,7 +292,7 @@ out:
 }
 
 /* Waits for a change, then debounces: until changes pause, at most WAIT_FACTOR times debounce_ms. */
-static void settle(struct watching *watching, uint64_t debounce_ms)
+static void debounce(struct watching *watching, uint64_t debounce_ms)
 {
     while (!watching->pending && !watching_is_over(watching)) {
         watching_wait(watching, UINT64_MAX);
@@ -331,7 +333,7 @@ enum ctl_exit reload_run(struct watching *watching, const struct reload_options 
         changed(watching, 0);
     }
     for (;;) {
-        settle(watching, options->debounce_ms);
+        debounce(watching, options->debounce_ms);
         if (watching_is_over(watching)) {
             return CTL_OK;
         }

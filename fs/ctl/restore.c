@@ -14,8 +14,8 @@
 #include "common/limits.h"
 #include "common/path.h"
 #include "common/version.h"
-#include "fs/ctl/graft.h"
 #include "fs/ctl/node.h"
+#include "fs/ctl/restore_copy.h"
 
 #define NEW_NAME    "new" /* in the staging directory */
 #define PROGRESS_MS 200u
@@ -39,13 +39,13 @@ static enum ctl_exit complain(const char *path, const char *why)
 
 static bool is_due(void)
 {
-    static uint64_t said_ms;
+    static uint64_t progress_ms;
     uint64_t now_ms = clock_monotonic_ms();
 
-    if (isatty(STDERR_FILENO) == 0 || now_ms < said_ms + PROGRESS_MS) {
+    if (isatty(STDERR_FILENO) == 0 || now_ms < progress_ms + PROGRESS_MS) {
         return false;
     }
-    said_ms = now_ms;
+    progress_ms = now_ms;
     return true;
 }
 
@@ -62,7 +62,7 @@ static void on_read(void *arg)
     }
 }
 
-static void on_made(const struct graft_counts *counts)
+static void on_made(const struct restore_copy_counts *counts)
 {
     if (is_due()) {
         (void)fprintf(stderr, "\rrestoring: %" PRIu64 " nodes, %" PRIu64 " MiB      ",
@@ -194,7 +194,7 @@ static enum err put_in_place(const struct restore *restore)
                : err;
 }
 
-static void print_counts(const struct ctl *ctl, const struct graft_counts *counts)
+static void print_counts(const struct ctl *ctl, const struct restore_copy_counts *counts)
 {
     if (ctl->json) {
         json_t *object = json_object();
@@ -215,11 +215,11 @@ static void print_counts(const struct ctl *ctl, const struct graft_counts *count
     }
 }
 
-static enum ctl_exit graft(const struct restore *restore, struct tree *tree)
+static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tree)
 {
     const struct tree_identity everything = {.trusted = true};
     const struct tree_address from = {.path = restore->from.data, .path_len = restore->from.len};
-    struct graft graft = {.ctl = restore->ctl, .tree = tree, .progress = on_made};
+    struct restore_copy copy = {.ctl = restore->ctl, .tree = tree, .progress = on_made};
     const char *path = (const char *)restore->from.data;
     struct node_attr attr;
     enum err err = tree_lookup(tree, &from, &everything, &attr, /* parent */ NULL);
@@ -230,11 +230,11 @@ static enum ctl_exit graft(const struct restore *restore, struct tree *tree)
     if (attr.owner != 0 || attr.within != 0) {
         return complain(path, "is ephemeral: its session is gone");
     }
-    err = graft_run(&graft, &attr, restore->place, NEW_NAME);
+    err = restore_copy_run(&copy, &attr, restore->place, NEW_NAME);
     err = err == ERR_OK ? put_in_place(restore) : err;
     end_progress();
     if (err == ERR_OK) {
-        print_counts(restore->ctl, &graft.counts);
+        print_counts(restore->ctl, &copy.counts);
     }
     return ctl_end(restore->ctl, restore->to, err);
 }
@@ -263,7 +263,7 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
         return ctl_fail(ctl, restore->to, err);
     }
     if (saved_open(file, on_read, ctl, &saved, &error) == ERR_OK) {
-        code = graft(restore, saved_tree(saved));
+        code = copy_subtree(restore, saved_tree(saved));
     } else {
         end_progress();
         (void)fprintf(stderr, "quorumctl: restore: %s\n", (const char *)error.data);

@@ -7,13 +7,13 @@
 #include <stdio.h>
 
 #include "common/limits.h"
-#include "fs/ctl/flight.h"
 #include "fs/ctl/list.h"
+#include "fs/ctl/pipeline.h"
 
 #define DEPTH_MAX (PATH_BYTES_MAX / 2) /* names in a path */
 
 struct removal {
-    struct flight flight;
+    struct pipeline pipeline;
     struct buffer where; /* the path of the first failure, as a C string */
 };
 
@@ -31,7 +31,7 @@ static enum err remove_child(struct removal *removal, struct buffer *path,
         err = depth < DEPTH_MAX ? remove_children(removal, path, depth + 1) : ERR_LOOP;
     }
     if (err == ERR_OK) {
-        err = flight_start(&removal->flight, REQUEST_REMOVE(AT_PATH(path->data, path->len)));
+        err = pipeline_send(&removal->pipeline, REQUEST_REMOVE(AT_PATH(path->data, path->len)));
     }
     if (err != ERR_OK && removal->where.len == 0) {
         (void)buffer_printf(&removal->where, "%.*s", (int)path->len, (const char *)path->data);
@@ -44,15 +44,15 @@ static enum err remove_child(struct removal *removal, struct buffer *path,
 static enum err remove_children(struct removal *removal, struct buffer *path, unsigned depth)
 {
     struct list list = {0};
-    enum err err = list_read(removal->flight.ctl, path, &list);
+    enum err err = list_read(removal->pipeline.ctl, path, &list);
 
     if (err == ERR_NOT_DIR || err == ERR_NO_NODE) {
         err = ERR_OK; /* It is a file, or others have removed it: there are no children. */
     }
-    for (size_t i = 0; err == ERR_OK && removal->flight.err == ERR_OK && i < list.count; i++) {
+    for (size_t i = 0; err == ERR_OK && removal->pipeline.err == ERR_OK && i < list.count; i++) {
         err = remove_child(removal, path, &list.entries[i], depth);
     }
-    enum err failed = flight_end(&removal->flight);
+    enum err failed = pipeline_wait(&removal->pipeline);
     list_done(&list);
     if (failed != ERR_OK && removal->where.len == 0) {
         (void)buffer_printf(&removal->where, "%.*s", (int)path->len, (const char *)path->data);
@@ -64,14 +64,14 @@ static enum err remove_children(struct removal *removal, struct buffer *path, un
 static enum ctl_exit remove_all(struct ctl *ctl, const char *argument, Wire__Request *remove)
 {
     struct buffer *path = &ctl->path;
-    struct removal removal = {.flight = {.ctl = ctl, .harmless = ERR_NO_NODE}};
+    struct removal removal = {.pipeline = {.ctl = ctl, .harmless = ERR_NO_NODE}};
     bool is_root = path->len == 1;
     enum err err = ctl->given['r'] ? remove_children(&removal, path, 0) : ERR_OK;
 
     if (err == ERR_OK && !(is_root && ctl->given['r'])) { /* The root itself stays. */
         remove->op->remove->at = AT_PATH(path->data, path->len);
         err = ctl_ask(ctl, remove, NULL);
-        removal.flight.done += err == ERR_OK ? 1 : 0;
+        removal.pipeline.done += err == ERR_OK ? 1 : 0;
     }
     if (err != ERR_OK) {
         const char *where = removal.where.len > 0 ? (const char *)removal.where.data : argument;
@@ -79,7 +79,7 @@ static enum ctl_exit remove_all(struct ctl *ctl, const char *argument, Wire__Req
     } else if (ctl->json) {
         json_t *object = json_object();
         ctl_json_bytes(object, "path", path->data, path->len);
-        ctl_json_number(object, "removed", removal.flight.done);
+        ctl_json_number(object, "removed", removal.pipeline.done);
         ctl_json_print(object);
     }
     buffer_done(&removal.where);

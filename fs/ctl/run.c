@@ -12,7 +12,7 @@ enum {
     SESSION_TIMEOUT = 1, /* an option without a letter */
 };
 
-#define PATIENCE_MS 1000u /* extra time for the ensemble to expire a session */
+#define WAIT_MS_MAX 1000u /* extra time for the ensemble to expire a session */
 
 struct running {
     struct keeper keeper; /* must be first: register_and_run and turn cast it back */
@@ -65,9 +65,9 @@ static enum ctl_exit not_registered(struct running *running, const struct regist
                                     enum err err)
 {
     struct keeper *keeper = &running->keeper;
-    enum ctl_exit stops = keeper_stops(keeper);
+    enum ctl_exit stops = keeper_stop_code(keeper);
 
-    if (stops == CTL_NOT_GOT) {
+    if (stops == CTL_NOT_ACQUIRED) {
         stops = CTL_OK;
         err = ERR_EXISTS; /* Another session still owns the node. */
     }
@@ -86,13 +86,13 @@ static enum ctl_exit register_and_run(struct keeper *keeper)
     if (err != ERR_OK) {
         return not_registered(running, failed, err);
     }
-    keeper_got_it(keeper);
-    enum ctl_exit code = keeper_stops(keeper);
+    keeper_end_wait(keeper);
+    enum ctl_exit code = keeper_stop_code(keeper);
     if (code == CTL_OK) {
         keeper->ctl->timeout_ms = 0; /* There is no time limit for registering again. */
         code = keeper_run(keeper);
     }
-    keeper_let_go(keeper);
+    keeper_begin_cleanup(keeper);
     for (size_t i = 0; i < running->count; i++) {
         register_remove(keeper, &running->list[i]);
     }
@@ -127,7 +127,7 @@ static enum ctl_exit take_all(struct ctl *ctl, struct running *running)
             return ctl_fail(ctl, ctl->list[i], err);
         }
         /* The node of a host that has died stays until its session times out. */
-        running->list[i].patience_ms = running->keeper.session_ms + PATIENCE_MS;
+        running->list[i].wait_ms_max = running->keeper.session_ms + WAIT_MS_MAX;
         running->count++;
     }
     return CTL_OK;
@@ -150,7 +150,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     code = take_all(ctl, &running);
     if (code == CTL_OK) {
         running.keeper.path = (const char *)running.list[0].path.data;
-        code = front_run(ctl, keeper_main, &running.keeper, /* again */ false);
+        code = launcher_run(ctl, keeper_main, &running.keeper, /* again */ false);
     }
     for (size_t i = 0; i < CTL_LIST_MAX; i++) {
         register_done(&running.list[i]);

@@ -25,14 +25,14 @@
 
 /* 80 bits: too many to guess while the command runs, and useless afterwards. 0, 1, I and O are
  * omitted as easily confused. */
-#define CODE_LETTERS   "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
-#define CODE_BYTES     16u
-#define CODE_GROUP     4u
-#define KEY_NAME       "setup-" /* followed by the id of the requesting host */
-#define WAIT_MS        3600000u
-#define LOOK_MS        1000u
-#define TALK_MS        10000u /* idle timeout of a connection */
-#define TALK_BYTES_MAX 8192u
+#define CODE_LETTERS       "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
+#define CODE_BYTES         16u
+#define CODE_GROUP         4u
+#define KEY_NAME           "setup-" /* followed by the id of the requesting host */
+#define WAIT_MS            3600000u
+#define LOOK_MS            1000u
+#define EXCHANGE_MS        10000u /* idle timeout of a connection */
+#define EXCHANGE_BYTES_MAX 8192u
 
 struct code {
     char text[CODE_BYTES + 1];
@@ -111,7 +111,7 @@ static struct tls_psk key_of_code(const struct code *code, size_t id)
 
 /* ---- a connection ---- */
 
-struct talk {
+struct exchange {
     int fd;
     struct tls *tls;
     enum tls_state state;
@@ -119,12 +119,12 @@ struct talk {
     size_t at;
 };
 
-static void talk_done(struct talk *talk)
+static void exchange_done(struct exchange *exchange)
 {
-    tls_free(talk->tls);
-    buffer_done(&talk->plain);
-    if (talk->fd >= 0) {
-        (void)close(talk->fd);
+    tls_free(exchange->tls);
+    buffer_done(&exchange->plain);
+    if (exchange->fd >= 0) {
+        (void)close(exchange->fd);
     }
 }
 
@@ -143,60 +143,61 @@ static bool send_all(int fd, const struct buffer *bytes)
 }
 
 /* Feeds received bytes to TLS and sends its reply. */
-static bool take_bytes(struct talk *talk, const void *bytes, size_t len)
+static bool take_bytes(struct exchange *exchange, const void *bytes, size_t len)
 {
     struct buffer out = {0};
 
-    talk->state = tls_take(talk->tls, bytes, len, &talk->plain, &out);
-    bool is_sent = send_all(talk->fd, &out);
+    exchange->state = tls_take(exchange->tls, bytes, len, &exchange->plain, &out);
+    bool is_sent = send_all(exchange->fd, &out);
     buffer_done(&out);
-    return is_sent && talk->state != TLS_FAILED;
+    return is_sent && exchange->state != TLS_FAILED;
 }
 
-static bool receive(struct talk *talk)
+static bool receive(struct exchange *exchange)
 {
     uint8_t bytes[4096];
-    ssize_t count = recv(talk->fd, bytes, sizeof bytes, 0);
+    ssize_t count = recv(exchange->fd, bytes, sizeof bytes, 0);
 
-    return count > 0 && talk->plain.len < TALK_BYTES_MAX && take_bytes(talk, bytes, (size_t)count);
+    return count > 0 && exchange->plain.len < EXCHANGE_BYTES_MAX &&
+           take_bytes(exchange, bytes, (size_t)count);
 }
 
 /* Runs the handshake, in which both sides prove that they know the code. */
-static bool shake_hands(struct talk *talk)
+static bool handshake(struct exchange *exchange)
 {
-    while (talk->state == TLS_HANDSHAKE) {
-        if (!receive(talk)) {
+    while (exchange->state == TLS_HANDSHAKE) {
+        if (!receive(exchange)) {
             return false;
         }
     }
-    return talk->state == TLS_SECURED;
+    return exchange->state == TLS_SECURED;
 }
 
 /* Returns the next line without its newline, valid until the next call; NULL: none came. */
-static char *read_line(struct talk *talk)
+static char *read_line(struct exchange *exchange)
 {
     for (;;) {
-        char *from = (char *)talk->plain.data + talk->at;
-        size_t len = talk->plain.len - talk->at;
+        char *from = (char *)exchange->plain.data + exchange->at;
+        size_t len = exchange->plain.len - exchange->at;
         char *end = len != 0 ? memchr(from, '\n', len) : NULL;
         if (end != NULL) {
             *end = '\0';
-            talk->at += (size_t)(end - from) + 1;
+            exchange->at += (size_t)(end - from) + 1;
             return from;
         }
-        if (talk->state != TLS_SECURED || !receive(talk)) {
+        if (exchange->state != TLS_SECURED || !receive(exchange)) {
             return NULL;
         }
     }
 }
 
-static bool write_line(struct talk *talk, const char *word, const char *rest)
+static bool write_line(struct exchange *exchange, const char *word, const char *rest)
 {
     struct buffer line = {0};
     struct buffer out = {0};
     bool is_sent = buffer_printf(&line, "%s%s\n", word, rest) == ERR_OK &&
-                   tls_send(talk->tls, line.data, line.len, &out) == ERR_OK &&
-                   send_all(talk->fd, &out);
+                   tls_send(exchange->tls, line.data, line.len, &out) == ERR_OK &&
+                   send_all(exchange->fd, &out);
 
     buffer_done(&line);
     buffer_done(&out);
@@ -240,7 +241,7 @@ static int connect_to(const struct setup_host *host, uint32_t timeout_ms, const 
 
 /* ---- the first host ---- */
 
-struct giver {
+struct key_server {
     struct setup *setup;
     struct code code;
     size_t asks; /* index of the requesting host */
@@ -248,15 +249,15 @@ struct giver {
 
 static bool find_code(void *arg, const char *name, struct tls_psk *out)
 {
-    struct giver *giver = arg;
+    struct key_server *key_server = arg;
     uint64_t id = 0;
 
     if (strncmp(name, KEY_NAME, sizeof KEY_NAME - 1) != 0 ||
-        parse_u64(name + sizeof KEY_NAME - 1, 2, giver->setup->count, &id) != ERR_OK) {
+        parse_u64(name + sizeof KEY_NAME - 1, 2, key_server->setup->count, &id) != ERR_OK) {
         return false;
     }
-    giver->asks = (size_t)id - 1;
-    *out = key_of_code(&giver->code, (size_t)id);
+    key_server->asks = (size_t)id - 1;
+    *out = key_of_code(&key_server->code, (size_t)id);
     return true;
 }
 
@@ -271,31 +272,31 @@ static bool members_line(const struct setup *setup, struct buffer *out)
     return err == ERR_OK || setup_complain("out of memory");
 }
 
-static void hand_over(struct giver *giver, struct talk *talk, const char *members)
+static void hand_over(struct key_server *key_server, struct exchange *exchange, const char *members)
 {
-    struct setup *setup = giver->setup;
+    struct setup *setup = key_server->setup;
     struct setup_host *host = NULL;
 
-    if (!shake_hands(talk)) {
-        if (talk->state == TLS_FAILED) {
+    if (!handshake(exchange)) {
+        if (exchange->state == TLS_FAILED) {
             (void)printf("Somebody asked with a wrong code.\n");
         }
         return;
     }
-    host = &setup->hosts[giver->asks];
-    const char *theirs = read_line(talk);
+    host = &setup->hosts[key_server->asks];
+    const char *theirs = read_line(exchange);
     if (theirs == NULL) {
         return;
     }
     if (strcmp(theirs, members) != 0) {
-        (void)write_line(talk, "other", members);
+        (void)write_line(exchange, "other", members);
         (void)printf("%s was given other hosts:%s\n", host->argument, theirs);
         return;
     }
-    if (!write_line(talk, "key ", setup->key)) {
+    if (!write_line(exchange, "key ", setup->key)) {
         return;
     }
-    const char *answer = read_line(talk);
+    const char *answer = read_line(exchange);
     if (answer != NULL && strcmp(answer, "done") == 0) {
         host->is_done = true;
         (void)printf("%s has the key.\n", host->argument);
@@ -329,22 +330,23 @@ static void look_for_replicas(struct setup *setup)
     }
 }
 
-static void serve(struct giver *giver, int listener, const char *members)
+static void serve(struct key_server *key_server, int listener, const char *members)
 {
-    const struct tls_server server = {.find = find_code, .arg = giver};
-    struct talk talk = {.fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC)};
+    const struct tls_server server = {.find = find_code, .arg = key_server};
+    struct exchange exchange = {.fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC)};
     uint8_t first = 0;
 
-    if (talk.fd < 0) {
+    if (exchange.fd < 0) {
         return;
     }
-    limit_silence(talk.fd, TALK_MS);
-    if (recv(talk.fd, &first, 1, MSG_PEEK) == 1 && first != TLS_FIRST_BYTE) {
-        look_for_replicas(giver->setup); /* A replica is trying to reach this host's replica. */
-    } else if (first != 0 && (talk.tls = tls_new_server(&server)) != NULL) {
-        hand_over(giver, &talk, members);
+    limit_silence(exchange.fd, EXCHANGE_MS);
+    if (recv(exchange.fd, &first, 1, MSG_PEEK) == 1 && first != TLS_FIRST_BYTE) {
+        look_for_replicas(
+            key_server->setup); /* A replica is trying to reach this host's replica. */
+    } else if (first != 0 && (exchange.tls = tls_new_server(&server)) != NULL) {
+        hand_over(key_server, &exchange, members);
     }
-    talk_done(&talk);
+    exchange_done(&exchange);
     (void)fflush(stdout);
 }
 
@@ -381,7 +383,7 @@ static int listen_on(uint16_t port)
     return fd;
 }
 
-static void invite(const struct setup *setup, const struct code *code)
+static void print_instructions(const struct setup *setup, const struct code *code)
 {
     (void)printf("Run the same command on the other hosts, and enter this code there:\n");
     print_code(code);
@@ -397,7 +399,7 @@ static void invite(const struct setup *setup, const struct code *code)
 
 bool setup_give_key(struct setup *setup)
 {
-    struct giver giver = {.setup = setup};
+    struct key_server key_server = {.setup = setup};
     struct buffer members = {0};
     uint16_t port = setup->hosts[0].port;
     uint64_t until_ms = clock_monotonic_ms() + WAIT_MS;
@@ -414,14 +416,14 @@ bool setup_give_key(struct setup *setup)
         return setup_complain("port %u: %s", (unsigned)port, strerror(errno));
     }
     look_for_replicas(setup);
-    bool is_fine = make_code(&giver.code) && members_line(setup, &members);
+    bool is_fine = make_code(&key_server.code) && members_line(setup, &members);
     if (is_fine && !all_are_done(setup)) {
-        invite(setup, &giver.code);
+        print_instructions(setup, &key_server.code);
     }
     while (is_fine && !all_are_done(setup)) {
         struct pollfd poll_fd = {.fd = listener, .events = POLLIN};
         if (poll(&poll_fd, 1, (int)LOOK_MS) > 0) {
-            serve(&giver, listener, (const char *)members.data);
+            serve(&key_server, listener, (const char *)members.data);
         } else if (clock_monotonic_ms() > until_ms) {
             is_fine = setup_complain("not all hosts came within an hour: run it again");
         } else {
@@ -443,20 +445,21 @@ static bool complain_of_first(const struct setup_host *first, const char *reason
         first->host, (unsigned)first->port, reason);
 }
 
-static bool take_over(struct setup *setup, struct talk *talk, bool (*write)(struct setup *setup))
+static bool take_over(struct setup *setup, struct exchange *exchange,
+                      bool (*write)(struct setup *setup))
 {
     const struct setup_host *first = &setup->hosts[0];
     struct buffer members = {0};
 
-    if (!take_bytes(talk, NULL, 0) || !shake_hands(talk)) {
-        return talk->state == TLS_FAILED
+    if (!take_bytes(exchange, NULL, 0) || !handshake(exchange)) {
+        return exchange->state == TLS_FAILED
                    ? setup_complain("the code is not the one that %s shows now", first->argument)
                    : complain_of_first(first, "the connection has ended");
     }
     bool is_asked =
-        members_line(setup, &members) && write_line(talk, "", (const char *)members.data);
+        members_line(setup, &members) && write_line(exchange, "", (const char *)members.data);
     buffer_done(&members);
-    const char *answer = is_asked ? read_line(talk) : NULL;
+    const char *answer = is_asked ? read_line(exchange) : NULL;
     if (answer == NULL) {
         return complain_of_first(first, "no answer");
     }
@@ -467,7 +470,7 @@ static bool take_over(struct setup *setup, struct talk *talk, bool (*write)(stru
     }
     (void)snprintf(setup->key, sizeof setup->key, "%s", answer + 4);
     return write(setup) &&
-           (write_line(talk, "done", "") || complain_of_first(first, "it has gone"));
+           (write_line(exchange, "done", "") || complain_of_first(first, "it has gone"));
 }
 
 bool setup_take_key(struct setup *setup, bool (*write)(struct setup *setup))
@@ -480,10 +483,10 @@ bool setup_take_key(struct setup *setup, bool (*write)(struct setup *setup))
         return false;
     }
     const struct tls_psk psk = key_of_code(&code, setup->own + 1);
-    struct talk talk = {.fd = connect_to(first, setup->ctl->timeout_ms, &error)};
-    talk.tls = talk.fd >= 0 ? tls_new_client(&psk) : NULL;
+    struct exchange exchange = {.fd = connect_to(first, setup->ctl->timeout_ms, &error)};
+    exchange.tls = exchange.fd >= 0 ? tls_new_client(&psk) : NULL;
     bool is_taken =
-        talk.tls != NULL ? take_over(setup, &talk, write) : complain_of_first(first, error);
-    talk_done(&talk);
+        exchange.tls != NULL ? take_over(setup, &exchange, write) : complain_of_first(first, error);
+    exchange_done(&exchange);
     return is_taken;
 }

@@ -60,7 +60,7 @@ static bool copy(struct ctl *ctl, int from, int to)
             return false;
         }
         (void)uv_run(&ctl->loop, UV_RUN_NOWAIT);
-        if (ctl->hurry) {
+        if (ctl->interrupted) {
             errno = EINTR;
             return false;
         }
@@ -164,7 +164,7 @@ static enum ctl_exit take_to_special(struct ctl *ctl, int from, const char *path
 }
 
 /* True if the file has the reported size. Another replica on this host may be saving to the same path. */
-static bool is_that_of(int file, const Wire__Saved *saved)
+static bool has_saved_size(int file, const Wire__Saved *saved)
 {
     struct stat attr;
 
@@ -180,7 +180,7 @@ static enum ctl_exit take(struct ctl *ctl, uint64_t id, const Wire__Saved *saved
     (void)snprintf(source, sizeof source, "%.*s", (int)saved->path.len,
                    (const char *)saved->path.data);
     from = open(source, O_RDONLY | O_CLOEXEC);
-    if (from < 0 || !is_that_of(from, saved)) {
+    if (from < 0 || !has_saved_size(from, saved)) {
         (void)complain("read", source, from < 0 ? strerror(errno) : "it is of another replica");
         (void)fputs("Run this as root on the host of the replica that answers.\n", stderr);
         if (from >= 0) {

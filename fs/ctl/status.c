@@ -91,11 +91,12 @@ static void print_json(const Wire__Status *status)
 
 static void keep_health(void *arg, const Wire__Health *health)
 {
-    Wire__Answer **kept = arg;
+    Wire__Answer **out_answer = arg;
     Wire__Health copy = *health; /* protobuf-c takes no const */
 
-    ctl_free(*kept);
-    (void)ctl_copy(WIRE(Answer, answer, .status = WIRE(Status, status, .health = &copy)), kept);
+    ctl_free(*out_answer);
+    (void)ctl_copy(WIRE(Answer, answer, .status = WIRE(Status, status, .health = &copy)),
+                   out_answer);
 }
 
 /* No replica is serving, but one has reported why. */

@@ -25,7 +25,7 @@ struct load {
 };
 
 /* All sessions at one moment, ascending by id until they are sorted. */
-struct look {
+struct sample {
     Wire__Answer **pages;
     size_t page_count;
     struct load *loads;
@@ -102,51 +102,52 @@ static int compare(const void *a, const void *b, void *arg)
 
 /* ---- looking ---- */
 
-static void look_done(struct look *look)
+static void sample_done(struct sample *sample)
 {
-    for (size_t i = 0; i < look->page_count; i++) {
-        ctl_free(look->pages[i]);
+    for (size_t i = 0; i < sample->page_count; i++) {
+        ctl_free(sample->pages[i]);
     }
-    free(look->pages);
-    free(look->loads);
-    *look = (struct look){.count = 0};
+    free(sample->pages);
+    free(sample->loads);
+    *sample = (struct sample){.count = 0};
 }
 
 /* Takes ownership of the page. */
-static enum err add_page(struct look *look, Wire__Answer *page)
+static enum err add_page(struct sample *sample, Wire__Answer *page)
 {
-    Wire__Answer **pages = realloc(look->pages, (look->page_count + 1) * sizeof *pages);
+    Wire__Answer **pages = realloc(sample->pages, (sample->page_count + 1) * sizeof *pages);
 
     if (pages == NULL) {
         ctl_free(page);
         return ERR_MEMORY;
     }
-    look->pages = pages;
-    look->pages[look->page_count++] = page;
-    struct load *loads = realloc(look->loads, (look->count + page->n_sessions + 1) * sizeof *loads);
+    sample->pages = pages;
+    sample->pages[sample->page_count++] = page;
+    struct load *loads =
+        realloc(sample->loads, (sample->count + page->n_sessions + 1) * sizeof *loads);
     if (loads == NULL) {
         return ERR_MEMORY;
     }
-    look->loads = loads;
+    sample->loads = loads;
     for (size_t i = 0; i < page->n_sessions; i++) {
-        look->loads[look->count++] = (struct load){.session = page->sessions[i]};
+        sample->loads[sample->count++] = (struct load){.session = page->sessions[i]};
     }
     return ERR_OK;
 }
 
-static enum err take_look(struct ctl *ctl, struct look *look)
+static enum err take_sample(struct ctl *ctl, struct sample *sample)
 {
     enum err err = ERR_OK;
     bool end = false;
 
-    *look = (struct look){.count = 0};
+    *sample = (struct sample){.count = 0};
     while (err == ERR_OK && !end) {
         Wire__Answer *page = NULL;
-        uint64_t after = look->count != 0 ? look->loads[look->count - 1].session->id : 0;
+        uint64_t after = sample->count != 0 ? sample->loads[sample->count - 1].session->id : 0;
         err = session_page(ctl, after, &page);
         if (err == ERR_OK) {
             end = page->end;
-            err = add_page(look, page);
+            err = add_page(sample, page);
         }
     }
     return err;
@@ -159,18 +160,18 @@ static double rate(uint64_t now, uint64_t before, double seconds)
 }
 
 /* Computes the rates since the previous poll and saves the new counters. */
-static enum err set_rates(struct top *top, const struct look *look)
+static enum err set_rates(struct top *top, const struct sample *sample)
 {
     uint64_t now_ms = clock_monotonic_ms();
     double seconds = now_ms > top->past_ms ? (double)(now_ms - top->past_ms) / 1000 : 1;
-    struct past *past = calloc(look->count + 1, sizeof *past);
+    struct past *past = calloc(sample->count + 1, sizeof *past);
     size_t at = 0;
 
     if (past == NULL) {
         return ERR_MEMORY;
     }
-    for (size_t i = 0; i < look->count; i++) {
-        struct load *load = &look->loads[i];
+    for (size_t i = 0; i < sample->count; i++) {
+        struct load *load = &sample->loads[i];
         const Wire__Session *session = load->session;
         const struct past *before = &(struct past){.id = 0}; /* a new session */
         while (at < top->past_count && top->past[at].id < session->id) {
@@ -186,19 +187,19 @@ static enum err set_rates(struct top *top, const struct look *look)
     }
     free(top->past);
     top->past = past;
-    top->past_count = look->count;
+    top->past_count = sample->count;
     top->past_ms = now_ms;
     return ERR_OK;
 }
 
 /* ---- showing ---- */
 
-static void print_json(const struct look *look)
+static void print_json(const struct sample *sample)
 {
     json_t *list = json_array();
 
-    for (size_t i = 0; i < look->count; i++) {
-        const struct load *load = &look->loads[i];
+    for (size_t i = 0; i < sample->count; i++) {
+        const struct load *load = &sample->loads[i];
         json_t *object = json_object();
         ctl_json_number(object, "session", load->session->id);
         ctl_json_bytes(object, "host", load->session->host.data, load->session->host.len);
@@ -214,29 +215,29 @@ static void print_json(const struct look *look)
 }
 
 /* The number of sessions to show: as many as fit in a terminal, else all. */
-static size_t line_count(const struct top *top, const struct look *look)
+static size_t line_count(const struct top *top, const struct sample *sample)
 {
     struct winsize size = {.ws_row = 0};
 
     if (top->is_terminal && ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 &&
-        size.ws_row > HEAD_LINES && look->count > (size_t)size.ws_row - HEAD_LINES) {
+        size.ws_row > HEAD_LINES && sample->count > (size_t)size.ws_row - HEAD_LINES) {
         return (size_t)size.ws_row - HEAD_LINES;
     }
-    return look->count;
+    return sample->count;
 }
 
-static void print_text(const struct top *top, const struct look *look)
+static void print_text(const struct top *top, const struct sample *sample)
 {
     double changes = 0;
     double reads = 0;
 
-    for (size_t i = 0; i < look->count; i++) {
-        changes += look->loads[i].changes;
-        reads += look->loads[i].reads;
+    for (size_t i = 0; i < sample->count; i++) {
+        changes += sample->loads[i].changes;
+        reads += sample->loads[i].reads;
     }
     if (top->is_terminal) {
         (void)printf("\033[H\033[J%zu sessions, %.0f changes/s, %.0f reads/s. By %s; keys:",
-                     look->count, changes, reads, top->order->name);
+                     sample->count, changes, reads, top->order->name);
         for (size_t i = 0; i < ORDERS; i++) {
             (void)printf(" %c=%s", orders[i].key, orders[i].name);
         }
@@ -244,8 +245,8 @@ static void print_text(const struct top *top, const struct look *look)
     }
     (void)printf("%10s %10s %6s %10s  %s\n", "CHANGES/S", "READS/S", "LOCKS", "EPHEMERALS",
                  "CLIENT");
-    for (size_t i = 0; i < line_count(top, look); i++) {
-        const struct load *load = &look->loads[i];
+    for (size_t i = 0; i < line_count(top, sample); i++) {
+        const struct load *load = &sample->loads[i];
         (void)printf("%10.1f ", load->changes);
         if (load->session->is_here) {
             (void)printf("%10.1f", load->reads);
@@ -282,7 +283,7 @@ static bool take_key(struct top *top)
     if (!top->is_terminal || poll(&keys, 1, 0) <= 0 || read(STDIN_FILENO, &key, 1) != 1) {
         return false;
     }
-    top->ctl->hurry = top->ctl->hurry || key == 'q';
+    top->ctl->interrupted = top->ctl->interrupted || key == 'q';
     for (size_t i = 0; i < ORDERS; i++) {
         if (orders[i].key == key) {
             top->order = &orders[i];
@@ -296,7 +297,7 @@ static void wait_for_time(struct top *top)
 {
     uint64_t until_ms = clock_monotonic_ms() + top->delay_s * 1000;
 
-    while (!top->ctl->hurry && clock_monotonic_ms() < until_ms && !take_key(top)) {
+    while (!top->ctl->interrupted && clock_monotonic_ms() < until_ms && !take_key(top)) {
         ctl_pause(top->ctl);
     }
 }
@@ -306,19 +307,20 @@ static void wait_for_time(struct top *top)
 /* The first round only counts: rates are known from the second one on. */
 static enum err show_round(struct top *top, bool is_first)
 {
-    struct look look;
-    enum err err = take_look(top->ctl, &look);
+    struct sample sample;
+    enum err err = take_sample(top->ctl, &sample);
 
-    err = err == ERR_OK ? set_rates(top, &look) : err;
+    err = err == ERR_OK ? set_rates(top, &sample) : err;
     if (err == ERR_OK && !is_first) {
-        qsort_r(look.loads, look.count, sizeof *look.loads, compare, (void *)(uintptr_t)top->order);
+        qsort_r(sample.loads, sample.count, sizeof *sample.loads, compare,
+                (void *)(uintptr_t)top->order);
         if (top->ctl->json) {
-            print_json(&look);
+            print_json(&sample);
         } else {
-            print_text(top, &look);
+            print_text(top, &sample);
         }
     }
-    look_done(&look);
+    sample_done(&sample);
     return err;
 }
 
@@ -361,13 +363,13 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     enum err err = show_round(&top, /* is_first */ true);
     for (uint64_t round = 0; err == ERR_OK && (top.rounds == 0 || round < top.rounds); round++) {
         wait_for_time(&top);
-        err = ctl->hurry ? ERR_CANCELED : show_round(&top, /* is_first */ false);
+        err = ctl->interrupted ? ERR_CANCELED : show_round(&top, /* is_first */ false);
     }
     if (top.is_terminal) {
         (void)tcsetattr(STDIN_FILENO, TCSANOW, &top.terminal);
     }
     free(top.past);
-    return ctl->hurry ? CTL_OK : ctl_end(ctl, NULL, err);
+    return ctl->interrupted ? CTL_OK : ctl_end(ctl, NULL, err);
 }
 
 const struct command command_top = {

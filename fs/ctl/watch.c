@@ -53,7 +53,7 @@ static void on_signal(uv_signal_t *handle, int number)
     watching->stopped = true;
 }
 
-static void on_told(void *arg, uint64_t zxid)
+static void on_progress(void *arg, uint64_t zxid)
 {
     struct watching *watching = arg;
     (void)zxid;
@@ -264,7 +264,7 @@ static enum ctl_exit watch_path(struct watching *watching, uint64_t since_zxid,
         .since_zxid = since_zxid,
         .changes = reloads ? reload_changes : print_changes,
         .gap = reloads ? reload_gap : print_gap,
-        .told = on_told,
+        .progress = on_progress,
         .failed = on_failed,
         .arg = watching,
     };
@@ -307,7 +307,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
         return ctl_usage(ctl, "'%s' is not a number of milliseconds", ctl->value['d']);
     }
     if (reload.exec == NULL && (reload.check != NULL || ctl->given['d'])) {
-        return ctl_usage(ctl, "--check and --debounce go with --exec only");
+        return ctl_usage(ctl, "--check and --debounce require --exec");
     }
     return ctl_open(ctl, argv[0], /* session */ false) ? watch_path(&watching, since_zxid, &reload)
                                                        : ctl_failed(ctl);

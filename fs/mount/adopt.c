@@ -208,9 +208,9 @@ void adopt_files(struct mount *mount)
     size_t lost = 0;
     for (uint64_t i = 0; i < handover->head->file_count; i++) {
         struct handover_file *record = &handover->files[i];
-        if (record->nodeid != 0 && record->thing != 0) {
+        if (record->nodeid != 0 && record->handle_address != 0) {
             struct handle *handle = open_file(mount, record);
-            record->thing = (uint64_t)(uintptr_t)handle;
+            record->handle_address = (uint64_t)(uintptr_t)handle;
             files++;
             lost += handle == NULL || handle->dead || handle->lost != ERR_OK;
         } else if (record->nodeid != 0) {

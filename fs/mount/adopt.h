@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Takes over the FUSE connection of a killed mount process, with the nodes that the kernel holds and the files that
- * programs have open. Unpublished changes and locks are lost.
+ * Takes over the FUSE connection of a killed mount process, with the nodes that the kernel references and the files
+ * that programs have open. Unpublished changes and locks are lost.
  */
 #ifndef QUORUMFS_ADOPT_H
 #define QUORUMFS_ADOPT_H

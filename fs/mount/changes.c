@@ -130,7 +130,7 @@ static void node_renamed(struct mount *mount, const Wire__Event *event)
 
 /* Cuts off the open files of an inode. Its history is gone, so its ino belongs, or may come to belong, to another node,
  * which these files must neither read nor write. */
-static void part(struct inode *inode)
+static void cut_off(struct inode *inode)
 {
     struct handle *handle = NULL;
     DL_FOREACH2(inode->handles, handle, next)
@@ -153,12 +153,12 @@ static void node_unknown(struct mount *mount, const Wire__Event *event)
         inode->promised = false;
     } else if (event->attr != NULL) {
         if (event->attr->birth_ns != inode->attr.birth_ns) {
-            part(inode);
+            cut_off(inode);
         }
         (void)inode_take(mount, event->attr, 0, false /* make */);
     } else {
         if (inode->attr.azxid == 0) { /* reset by changes_restored */
-            part(inode);
+            cut_off(inode);
         }
         removed_note(mount, inode);
         moved_note(mount, inode);
@@ -277,7 +277,7 @@ void changes_restored(struct mount *mount)
         listing_drop(mount, inode);
         names_forget_all(inode);
         if (inode->gone || !inode->promised) {
-            part(inode); /* changes_attached asks the replica about the others. */
+            cut_off(inode); /* changes_attached asks the replica about the others. */
         }
         next = inode->hh.next;
         inode_unref(mount, inode);

@@ -248,7 +248,7 @@ static bool pause_before(unsigned failures)
 }
 
 /* Execs the program. Returns only on failure. */
-static void start_anew(unsigned failures)
+static void restart(unsigned failures)
 {
     char text[48];
     (void)snprintf(text, sizeof text, "%u %d %d", failures, holder.memory, holder.device);
@@ -302,13 +302,13 @@ int holder_wait(pid_t pid, const char *mountpoint)
     }
     if (is_renewed) {
         log_info("holder", "renewed", "mountpoint=%s", mountpoint);
-        start_anew(0);
+        restart(0);
         return code;
     }
     log_warn("holder", "mount_again", "mountpoint=%s %s=%d", mountpoint,
              is_killed ? "signal" : "status", is_killed ? WTERMSIG(status) : code);
     if (pause_before(holder.failures)) {
-        start_anew(holder.failures + 1);
+        restart(holder.failures + 1);
     } else {
         take_device(-1);
         mountpoint_detach_dead(mountpoint);

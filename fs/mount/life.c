@@ -31,11 +31,11 @@
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lock.h"
+#include "fs/mount/modules.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/ops/dispatch.h"
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/own/stream.h"
-#include "fs/mount/parts.h"
 #include "fs/mount/replay/replay.h"
 
 #define START_DEADLINE_MS 10000u
@@ -45,23 +45,23 @@
 #define RENEW_TICK_MS     100u
 #define ROOT_TICK_MS      1000u
 
-enum stage {
-    STAGE_CONNECT,
-    STAGE_ROOT,
-    STAGE_MOUNT,
-    STAGE_SERVING,
-    STAGE_DETACHING,
-    STAGE_DRAINING,
-    STAGE_CLOSING,
+enum phase {
+    LIFE_CONNECT,
+    LIFE_ROOT,
+    LIFE_MOUNT,
+    LIFE_SERVING,
+    LIFE_DETACHING,
+    LIFE_DRAINING,
+    LIFE_CLOSING,
 };
 
 struct life {
     struct mount mount;
     struct mount_options *options;
     uv_loop_t loop;
-    enum stage stage;
-    life_told_fn *told; /* NULL: already called */
-    void *told_arg;
+    enum phase phase;
+    life_started_fn *started; /* NULL: already called */
+    void *started_arg;
     int exit_code;
     uint64_t former;   /* session of the killed previous process; 0: none */
     uint64_t restores; /* restores of the ensemble that the mount has handled */
@@ -85,7 +85,7 @@ static void close_handle(void *handle)
 static void close_rest(void *arg)
 {
     struct life *life = arg;
-    parts_free(&life->mount);
+    modules_free(&life->mount);
     close_handle(&life->timer);
     close_handle(&life->root_timer);
     for (size_t i = 0; i < sizeof life->signals / sizeof life->signals[0]; i++) {
@@ -120,14 +120,14 @@ static void on_client_closed(void *arg)
     struct life *life = arg;
     struct mount *mount = &life->mount;
     mount->client = NULL;
-    parts_end(mount);
+    modules_end(mount);
     replay_close(mount, close_inval, life);
 }
 
 static void begin_close(struct life *life)
 {
-    if (life->stage != STAGE_CLOSING) {
-        life->stage = STAGE_CLOSING;
+    if (life->phase != LIFE_CLOSING) {
+        life->phase = LIFE_CLOSING;
         client_close(life->mount.client, on_client_closed, life);
         stream_end_all(&life->mount);
     }
@@ -146,11 +146,11 @@ static void on_drain(uv_timer_t *timer)
 static void on_ended(void *arg)
 {
     struct life *life = arg;
-    if (life->stage == STAGE_CLOSING) {
+    if (life->phase == LIFE_CLOSING) {
         return; /* The start has failed, and the kernel is releasing the mount. */
     }
     log_info("life", "unmounted", "mountpoint=%s", life->options->mountpoint);
-    life->stage = STAGE_DRAINING;
+    life->phase = LIFE_DRAINING;
     life->drain_until_ms = uv_now(&life->loop) + life->options->timeo_ms;
     CHECK(uv_timer_start(&life->timer, on_drain, 0, DRAIN_TICK_MS) == 0);
 }
@@ -174,7 +174,7 @@ static void on_renew(uv_timer_t *timer)
 /* Schedules a restart. The delay is needed because the exit of a holder that was just killed is not visible yet. */
 static void renew(struct life *life)
 {
-    if (life->stage == STAGE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
+    if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
         if (version_is_any_old(&life->mount)) {
             log_warn("life", "reload_waits", "%s",
                      "action=\"close the files that have changed since they were opened\"");
@@ -210,7 +210,7 @@ static void look_for_root(uv_timer_t *timer)
         .timeout_ms = life->options->timeo_ms, .done = on_root_seen, .arg = life};
     enum err err = ERR_OK;
     bool is_there = root != NULL && root->promised && !root->gone;
-    if (life->stage == STAGE_SERVING && !is_there && !life->looks_for_root) {
+    if (life->phase == LIFE_SERVING && !is_there && !life->looks_for_root) {
         life->looks_for_root =
             client_call(mount->client, REQUEST_LOOKUP(AT_PATH(path, strlen(path))), &options,
                         &err) != NULL;
@@ -229,18 +229,18 @@ static void follow_root(struct life *life)
 /* ---- start ---- */
 
 /* Reports the result of the start, once: an empty text is success, else why there is no mount. */
-static void tell(struct life *life, const char *text)
+static void report_start(struct life *life, const char *text)
 {
-    if (life->told != NULL) {
-        life->told(life->told_arg, text);
-        life->told = NULL;
+    if (life->started != NULL) {
+        life->started(life->started_arg, text);
+        life->started = NULL;
     }
 }
 
 static void fail_start(struct life *life)
 {
     const char *text = life->error.len > 0 ? (const char *)life->error.data : "out of memory";
-    tell(life, text);
+    report_start(life, text);
     life->exit_code = 1;
     begin_close(life);
 }
@@ -269,15 +269,15 @@ static void end_former(struct life *life)
 static void on_serving(void *arg)
 {
     struct life *life = arg;
-    if (life->stage != STAGE_MOUNT) {
+    if (life->phase != LIFE_MOUNT) {
         return; /* A signal or an error came first. */
     }
-    life->stage = STAGE_SERVING;
+    life->phase = LIFE_SERVING;
     CHECK(uv_timer_stop(&life->timer) == 0);
     log_info("life", "mounted", "mountpoint=%s servers=%s", life->options->mountpoint,
              life->options->servers);
     holder_serving(device_descriptor(life->mount.device));
-    tell(life, "");
+    report_start(life, "");
     end_former(life);
     follow_root(life);
 }
@@ -291,7 +291,7 @@ static void on_invalidated(void *arg)
 static enum err mount_now(struct life *life)
 {
     struct mount *mount = &life->mount;
-    life->stage = STAGE_MOUNT;
+    life->phase = LIFE_MOUNT;
     const struct device_users users = {.operations = &dispatch_table,
                                        .birth_ns = dispatch_birth_ns,
                                        .serving = on_serving,
@@ -307,12 +307,12 @@ static enum err mount_now(struct life *life)
     return err;
 }
 
-/* Continues the takeover once the nodes that the kernel holds from the previous process are known. */
+/* Continues the takeover once the nodes that the kernel references from the previous process are known. */
 static void on_adopted(void *arg, enum err err)
 {
     struct life *life = arg;
     struct mount *mount = &life->mount;
-    if (life->stage != STAGE_ROOT) {
+    if (life->phase != LIFE_ROOT) {
         return;
     }
     err = err == ERR_OK ? mount_now(life) : err;
@@ -332,7 +332,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct life *life = arg;
     struct mount *mount = &life->mount;
-    if (life->stage != STAGE_ROOT) {
+    if (life->phase != LIFE_ROOT) {
         return;
     }
     if (err == ERR_OK && (answer->attr == NULL || inode_face(answer->attr) != FACE_DIR)) {
@@ -350,7 +350,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
         fail_start(life);
         return;
     }
-    inode_hold(root, inode_nodeid(mount, root->ino, FACE_DIR));
+    inode_add_lookup(root, inode_nodeid(mount, root->ino, FACE_DIR));
     ops_refresh_statfs(mount);
     (void)ops_has_level(mount, FEATURE_LEVEL_MAX);
     bool adopts = holder_device() >= 0;
@@ -378,7 +378,7 @@ static void find_root(struct life *life)
     const char *path = life->options->subtree;
     struct call_options options = {.timeout_ms = START_DEADLINE_MS, .done = on_root, .arg = life};
     enum err err = ERR_OK;
-    life->stage = STAGE_ROOT;
+    life->phase = LIFE_ROOT;
     if (client_call(life->mount.client, REQUEST_LOOKUP(AT_PATH(path, strlen(path))), &options,
                     &err) == NULL) {
         fail_start(life);
@@ -409,9 +409,9 @@ static void on_state(void *arg, enum client_state state)
     switch (state) {
     case CLIENT_READY:
         note_session(life);
-        if (life->stage == STAGE_CONNECT) {
+        if (life->phase == LIFE_CONNECT) {
             find_root(life);
-        } else if (life->stage < STAGE_CLOSING) {
+        } else if (life->phase < LIFE_CLOSING) {
             follow_restores(life);
             changes_attached(&life->mount);
             lease_attached(&life->mount);
@@ -472,22 +472,22 @@ static void on_signal(uv_signal_t *signal, int number)
         renew(life);
         return;
     }
-    switch (life->stage) {
-    case STAGE_CONNECT:
-    case STAGE_ROOT:
+    switch (life->phase) {
+    case LIFE_CONNECT:
+    case LIFE_ROOT:
         (void)buffer_printf(&life->error, "%s", "interrupted");
         fail_start(life);
         return;
-    case STAGE_MOUNT:
-    case STAGE_SERVING:
-        life->stage = STAGE_DETACHING;
+    case LIFE_MOUNT:
+    case LIFE_SERVING:
+        life->phase = LIFE_DETACHING;
         (void)publish_all(&life->mount);
         device_detach(life->mount.device, false /* force */);
         CHECK(uv_timer_start(&life->timer, on_detach_deadline, DETACH_MS, 0) == 0);
         return;
-    case STAGE_DETACHING:
-    case STAGE_DRAINING:
-    case STAGE_CLOSING:
+    case LIFE_DETACHING:
+    case LIFE_DRAINING:
+    case LIFE_CLOSING:
         return;
     }
 }
@@ -549,7 +549,7 @@ static enum err start(struct life *life, int replay_fd)
                                      .arg = life};
     enum err err =
         key_file != NULL ? key_file_read(key_file, key.name, key.secret, &life->error) : ERR_OK;
-    err = err == ERR_OK ? parts_new(mount) : err;
+    err = err == ERR_OK ? modules_new(mount) : err;
     if (err == ERR_OK && replay_fd >= 0) {
         err = replay_open(mount, replay_fd);
     }
@@ -568,18 +568,18 @@ static enum err start(struct life *life, int replay_fd)
     return ERR_OK;
 }
 
-int life_run(struct mount_options *options, int replay_fd, life_told_fn *told, void *arg)
+int life_run(struct mount_options *options, int replay_fd, life_started_fn *started, void *arg)
 {
     static struct life life;
     life.options = options;
-    life.told = told;
-    life.told_arg = arg;
+    life.started = started;
+    life.started_arg = arg;
     raise_descriptor_limit();
     if (start(&life, replay_fd) == ERR_OK) {
         (void)uv_run(&life.loop, UV_RUN_DEFAULT);
         CHECK(uv_loop_close(&life.loop) == 0);
     } else {
-        tell(&life, life.error.len > 0 ? (const char *)life.error.data : "out of memory");
+        report_start(&life, life.error.len > 0 ? (const char *)life.error.data : "out of memory");
         life.exit_code = 1;
     }
     buffer_done(&life.error);

@@ -23,7 +23,7 @@
 #include "fs/mount/remount.h"
 #include "fs/mount/replay/replayer.h"
 
-#define PARENT_TOLD "=" /* first byte to the parent; distinguishes a report from a crash */
+#define PARENT_NOTIFIED "=" /* first byte to the parent; distinguishes a report from a crash */
 
 struct program {
     struct mount_options options;
@@ -32,11 +32,11 @@ struct program {
 };
 
 /* Sends the parent its message: empty is success, else why there is no mount. */
-static void tell_parent(void *arg, const char *text)
+static void notify_parent(void *arg, const char *text)
 {
     struct program *program = arg;
     if (program->ready_fd >= 0) {
-        (void)!write(program->ready_fd, PARENT_TOLD, 1);
+        (void)!write(program->ready_fd, PARENT_NOTIFIED, 1);
         (void)!write(program->ready_fd, text, strlen(text));
         (void)close(program->ready_fd);
         program->ready_fd = -1;
@@ -47,7 +47,7 @@ static void tell_parent(void *arg, const char *text)
 
 /* Redirects the standard descriptors of the daemon. Log lines go to the log file, or to standard error if that is a
  * regular file. In the background, a terminal or pipe is replaced by /dev/null. */
-static bool settle_descriptors(struct program *program)
+static bool redirect_descriptors(struct program *program)
 {
     struct stat stat_buffer;
     const char *log = program->options.log;
@@ -57,7 +57,7 @@ static bool settle_descriptors(struct program *program)
         if (log_fd < 0) {
             (void)buffer_printf(&program->error, "cannot open log file '%s': %s", log,
                                 strerror(errno));
-            tell_parent(program, (const char *)program->error.data);
+            notify_parent(program, (const char *)program->error.data);
             return false;
         }
         (void)dup2(log_fd, STDERR_FILENO);
@@ -146,7 +146,7 @@ static int serve(struct program *program)
         bool map_root = geteuid() != 0 && options->default_permissions;
         replay_fd = replayer_start(options->mountpoint, map_root);
     }
-    return life_run(&program->options, replay_fd, tell_parent, program);
+    return life_run(&program->options, replay_fd, notify_parent, program);
 }
 
 /* The absolute mount point; NULL: it cannot be used. */
@@ -172,7 +172,7 @@ static int start_and_run(struct program *program)
     }
     if (program->options.remount) {
         enum err err = remount(&program->options, &program->error);
-        tell_parent(program, err == ERR_OK ? "" : (const char *)program->error.data);
+        notify_parent(program, err == ERR_OK ? "" : (const char *)program->error.data);
         return err == ERR_OK ? 0 : 1;
     }
     char *absolute = find_mountpoint(program);
@@ -187,7 +187,7 @@ static int start_and_run(struct program *program)
             return code;
         }
     }
-    if (!settle_descriptors(program) || chdir("/") != 0) {
+    if (!redirect_descriptors(program) || chdir("/") != 0) {
         return 1;
     }
     pid_t pid = holder_fork();

@@ -18,7 +18,7 @@
 #include "fs/mount/nodes/inode.h"
 
 /* Tells the mount process to refuse or accept changes from now on. False: see errno. */
-static bool tell_process(const char *mountpoint, bool read_only)
+static bool notify_process(const char *mountpoint, bool read_only)
 {
     const char *line = read_only ? "read-only" : "read-write";
     char *path = NULL;
@@ -26,14 +26,14 @@ static bool tell_process(const char *mountpoint, bool read_only)
         return false;
     }
     int fd = open(path, O_WRONLY | O_CLOEXEC);
-    bool told = fd >= 0 && write(fd, line, strlen(line)) == (ssize_t)strlen(line);
+    bool written = fd >= 0 && write(fd, line, strlen(line)) == (ssize_t)strlen(line);
     int error = errno;
     if (fd >= 0) {
         (void)close(fd);
     }
     free(path);
     errno = error;
-    return told;
+    return written;
 }
 
 static bool set_flags(const char *mountpoint, unsigned long flags)
@@ -45,14 +45,14 @@ static bool set_flags(const char *mountpoint, unsigned long flags)
 static bool change(const char *mountpoint, const struct mount_options *options)
 {
     unsigned long flags = options->kernel_flags;
-    if (!set_flags(mountpoint, flags) || !tell_process(mountpoint, options->read_only)) {
+    if (!set_flags(mountpoint, flags) || !notify_process(mountpoint, options->read_only)) {
         return false;
     }
     if (!options->read_only || set_flags(mountpoint, flags | MS_BIND | MS_RDONLY)) {
         return true;
     }
     int error = errno; /* EBUSY: files are open for writing. */
-    (void)tell_process(mountpoint, false);
+    (void)notify_process(mountpoint, false);
     errno = error;
     return false;
 }

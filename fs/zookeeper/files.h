@@ -13,11 +13,11 @@
 
 /* Loads the newest complete snapshot and replays the log after it. `folder` is the dataDir, its
  * version-2, or a single snapshot. `log_folder` holds the log; NULL: the same as `folder`. The
- * server may be running. ERR_NO_NODE, ERR_MALFORMED, disk errors: `said` gets a message. With
- * ERR_OK, `said` gets a warning if no log follows the snapshot, as in most backups, or if the last
+ * server may be running. ERR_NO_NODE, ERR_MALFORMED, disk errors: `message` gets a message. With
+ * ERR_OK, `message` gets a warning if no log follows the snapshot, as in most backups, or if the last
  * log of an epoch is incomplete. The caller must call image_done on `out`, even after an error. */
 enum err files_read(const char *folder, const char *log_folder, struct image *out,
-                    struct buffer *said);
+                    struct buffer *message);
 
 /* ---- writing a snapshot from which a server can start ---- */
 

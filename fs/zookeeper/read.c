@@ -92,14 +92,14 @@ static enum err read_file(const char *folder, const struct found *file, struct s
 /* ---- the snapshot ---- */
 
 /* Reads a single snapshot file of any name, such as a download from the admin server. */
-static enum err read_one(const char *path, struct image *out, struct buffer *said)
+static enum err read_one(const char *path, struct image *out, struct buffer *message)
 {
     struct jute_bytes bytes = {0};
     enum err err = unpack_file(path, &out->scratch, &bytes);
 
     err = err == ERR_OK ? files_take_snapshot(bytes.data, bytes.len, out) : err;
     if (err != ERR_OK) {
-        (void)buffer_printf(said, "%s: %s", path,
+        (void)buffer_printf(message, "%s: %s", path,
                             err == ERR_MALFORMED ? "no whole snapshot" : err_text(err));
     }
     return err;
@@ -107,17 +107,17 @@ static enum err read_one(const char *path, struct image *out, struct buffer *sai
 
 /* Reads the newest complete snapshot: a server may have crashed while writing one. `path` gets its path. */
 static enum err read_snapshot(const char *folder, struct image *out, struct buffer *path,
-                              struct buffer *said)
+                              struct buffer *message)
 {
     struct list list;
     struct jute_bytes bytes = {0};
     enum err err = list_files(folder, "snapshot", &list);
 
     if (err == ERR_IO) {
-        (void)buffer_printf(said, "%s: %s", folder, strerror(errno));
+        (void)buffer_printf(message, "%s: %s", folder, strerror(errno));
     } else if (err == ERR_OK && list.count == 0) {
         err = ERR_NO_NODE;
-        (void)buffer_printf(said, "%s: there is no snapshot of ZooKeeper", folder);
+        (void)buffer_printf(message, "%s: there is no snapshot of ZooKeeper", folder);
     }
     for (size_t i = list.count; i > 0 && err == ERR_OK; i--) {
         err = read_file(folder, &list.files[i - 1], &out->scratch, &bytes, path);
@@ -130,7 +130,7 @@ static enum err read_snapshot(const char *folder, struct image *out, struct buff
         if (err == ERR_MALFORMED && i > 1) {
             err = ERR_OK; /* try the previous snapshot */
         } else {
-            (void)buffer_printf(said, "%s: %s", (const char *)path->data,
+            (void)buffer_printf(message, "%s: %s", (const char *)path->data,
                                 err == ERR_MALFORMED ? "no whole snapshot" : err_text(err));
         }
     }
@@ -148,7 +148,7 @@ static bool is_later_epoch(uint64_t zxid, uint64_t than)
 /* Refuses a log unless it continues the image: replaying it would give a tree that never existed. A
  * log is named after its first transaction, and each epoch counts from 1. */
 static enum err refuse_gap(const char *folder, const struct found *log, const struct image *image,
-                           struct buffer *said)
+                           struct buffer *message)
 {
     uint64_t epoch_start = log->zxid >> EPOCH_SHIFT << EPOCH_SHIFT;
     uint64_t next = (is_later_epoch(log->zxid, image->zxid) ? epoch_start : image->zxid) + 1;
@@ -156,8 +156,8 @@ static enum err refuse_gap(const char *folder, const struct found *log, const st
     if (log->zxid <= next) {
         return ERR_OK;
     }
-    buffer_clear(said);
-    (void)buffer_printf(said,
+    buffer_clear(message);
+    (void)buffer_printf(message,
                         "%s: the transactions from 0x%llx to 0x%llx are missing: copy their "
                         "whole log, too, or the snapshot alone",
                         folder, (unsigned long long)next, (unsigned long long)log->zxid - 1);
@@ -167,10 +167,10 @@ static enum err refuse_gap(const char *folder, const struct found *log, const st
 /* Only warns: zxids do not show where an epoch ended, and a crash also leaves an incomplete
  * entry. */
 static void warn_of_cut(const char *folder, const struct found *log, const struct image *image,
-                        struct buffer *said)
+                        struct buffer *message)
 {
-    if (image->log_is_cut && is_later_epoch(log->zxid, image->zxid) && said->len == 0) {
-        (void)buffer_printf(said,
+    if (image->log_is_cut && is_later_epoch(log->zxid, image->zxid) && message->len == 0) {
+        (void)buffer_printf(message,
                             "%s: the log before %s has an incomplete entry behind zxid 0x%llx. "
                             "Unless the server crashed there, changes are missing",
                             folder, log->name, (unsigned long long)image->zxid);
@@ -178,7 +178,7 @@ static void warn_of_cut(const char *folder, const struct found *log, const struc
 }
 
 static enum err read_log(const char *folder, const struct found *log, struct image *image,
-                         struct buffer *said)
+                         struct buffer *message)
 {
     struct jute_bytes bytes = {0};
     struct buffer path = {0};
@@ -187,34 +187,34 @@ static enum err read_log(const char *folder, const struct found *log, struct ima
     /* A newly created log is empty. */
     err = err == ERR_OK && bytes.len != 0 ? files_take_log(bytes.data, bytes.len, image) : err;
     if (err != ERR_OK) {
-        buffer_clear(said);
+        buffer_clear(message);
     }
     if (err == ERR_MALFORMED) {
-        (void)buffer_printf(said, "%s: the log is damaged behind zxid 0x%llx",
+        (void)buffer_printf(message, "%s: the log is damaged behind zxid 0x%llx",
                             (const char *)path.data, (unsigned long long)image->zxid);
     } else if (err != ERR_OK) {
-        (void)buffer_printf(said, "%s: %s", (const char *)path.data, err_text(err));
+        (void)buffer_printf(message, "%s: %s", (const char *)path.data, err_text(err));
     }
     buffer_done(&path);
     return err;
 }
 
-static enum err read_logs(const char *folder, struct image *image, struct buffer *said)
+static enum err read_logs(const char *folder, struct image *image, struct buffer *message)
 {
     struct list list;
     const uint64_t first = image->zxid;
     enum err err = list_files(folder, "log", &list);
 
     if (err == ERR_IO) {
-        (void)buffer_printf(said, "%s: %s", folder, strerror(errno));
+        (void)buffer_printf(message, "%s: %s", folder, strerror(errno));
     }
     for (size_t i = 0; i < list.count && err == ERR_OK; i++) {
         if (i + 1 < list.count && list.files[i + 1].zxid <= first) {
             continue; /* the snapshot covers this whole log */
         }
-        warn_of_cut(folder, &list.files[i], image, said);
-        err = refuse_gap(folder, &list.files[i], image, said);
-        err = err == ERR_OK ? read_log(folder, &list.files[i], image, said) : err;
+        warn_of_cut(folder, &list.files[i], image, message);
+        err = refuse_gap(folder, &list.files[i], image, message);
+        err = err == ERR_OK ? read_log(folder, &list.files[i], image, message) : err;
     }
     free(list.files);
     return err;
@@ -246,22 +246,22 @@ static enum err version_folder(const char *folder, char out[PATH_MAX], bool *out
 }
 
 static enum err read_folder(const char *folder, const char *log_folder, struct image *out,
-                            struct buffer *said)
+                            struct buffer *message)
 {
     char logs[PATH_MAX];
     struct buffer path = {0};
     bool is_file = false;
     uint64_t zxid = 0;
-    enum err err = read_snapshot(folder, out, &path, said);
+    enum err err = read_snapshot(folder, out, &path, message);
 
     if (err == ERR_OK) {
         zxid = out->zxid;
         err = log_folder != NULL ? version_folder(log_folder, logs, &is_file) : ERR_OK;
     }
-    err = err == ERR_OK ? read_logs(log_folder != NULL ? logs : folder, out, said) : err;
+    err = err == ERR_OK ? read_logs(log_folder != NULL ? logs : folder, out, message) : err;
     if (err == ERR_OK && !is_followed(out, zxid)) {
-        buffer_clear(said);
-        (void)buffer_printf(said,
+        buffer_clear(message);
+        (void)buffer_printf(message,
                             "%s: its log is not here, so later changes are missing. If the server "
                             "has a dataLogDir, name it by --logs",
                             (const char *)path.data);
@@ -271,7 +271,7 @@ static enum err read_folder(const char *folder, const char *log_folder, struct i
 }
 
 enum err files_read(const char *folder, const char *log_folder, struct image *out,
-                    struct buffer *said)
+                    struct buffer *message)
 {
     char path[PATH_MAX];
     bool is_file = false;
@@ -281,5 +281,5 @@ enum err files_read(const char *folder, const char *log_folder, struct image *ou
     if (err != ERR_OK) {
         return err;
     }
-    return is_file ? read_one(path, out, said) : read_folder(path, log_folder, out, said);
+    return is_file ? read_one(path, out, message) : read_folder(path, log_folder, out, message);
 }

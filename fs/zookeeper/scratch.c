@@ -91,7 +91,7 @@ void scratch_return(struct scratch *scratch, size_t len)
     scratch->len -= len;
 }
 
-size_t scratch_held(const struct scratch *scratch)
+size_t scratch_resident_bytes(const struct scratch *scratch)
 {
     char text[128];
     char *at = text;
@@ -114,7 +114,7 @@ void scratch_use(struct scratch *scratch)
         return;
     }
     scratch->uses = 0;
-    if (scratch->statm < 0 || scratch_held(scratch) > SCRATCH_HELD_BYTES_MAX) {
+    if (scratch->statm < 0 || scratch_resident_bytes(scratch) > SCRATCH_RESIDENT_BYTES_MAX) {
         (void)madvise(scratch->bytes, scratch->room, MADV_DONTNEED);
     }
 }

@@ -11,7 +11,7 @@
 
 #include "common/err.h"
 
-#define SCRATCH_HELD_BYTES_MAX (32u * 1024 * 1024) /* approximate limit of resident pages */
+#define SCRATCH_RESIDENT_BYTES_MAX (32u * 1024 * 1024) /* approximate limit of resident pages */
 
 struct scratch {
     uint8_t *bytes; /* NULL: nothing was allocated yet */
@@ -29,11 +29,11 @@ enum err scratch_take(struct scratch *scratch, size_t len, void **out);
 /* Frees the last `len` bytes, a multiple of 16. */
 void scratch_return(struct scratch *scratch, size_t len);
 
-/* Call for each item accessed: keeps resident memory below SCRATCH_HELD_BYTES_MAX. Pointers stay valid. */
+/* Call for each item accessed: keeps resident memory below SCRATCH_RESIDENT_BYTES_MAX. Pointers stay valid. */
 void scratch_use(struct scratch *scratch);
 
 /* Resident file-backed bytes of this process; 0: unknown. */
-size_t scratch_held(const struct scratch *scratch);
+size_t scratch_resident_bytes(const struct scratch *scratch);
 
 void scratch_done(struct scratch *scratch);
 

@@ -7,7 +7,7 @@
 load ../lib/shared
 load ../lib/programs
 
-# candidate N OPTION...: leads until it is killed; writes `FENCE N` into $T/leaders. $! is the front.
+# candidate N OPTION...: leads until it is killed; writes `FENCE N` into $T/leaders. $! is the launcher.
 candidate()
 {
     local n=$1
@@ -41,19 +41,19 @@ nobody_leads()
 }
 
 @test "elect: candidates lead in their order; exit status of the program" {
-    local fronts=() i
+    local launchers=() i
     candidate 0
     local first=$!
     wait_for 10 leads 0
     for i in 1 2 3 4; do
         under elect /e -- sh -c 'echo "$QUORUMFS_FENCE $0" >>"$1"; exit "$0"' "$i" "$T/leaders"
-        fronts+=($!)
+        launchers+=($!)
         wait_for 10 waiters $((i + 1))
     done
     kill "$first"
     ends_with 143 "$first"
     for i in 1 2 3 4; do
-        ends_with "$i" "${fronts[i - 1]}"
+        ends_with "$i" "${launchers[i - 1]}"
     done
     [ "$(awk '{ print $2 }' "$T/leaders" | tr '\n' ' ')" = "0 1 2 3 4 " ]
     grows "$T/leaders"
@@ -61,32 +61,32 @@ nobody_leads()
 }
 
 @test "elect: whoever of the leader is killed, the next one leads at once" {
-    local victim n=0 front next killed
+    local victim n=0 launcher next killed
     candidate 0
-    front=$!
+    launcher=$!
     wait_for 10 leads 0
-    for victim in front keeper program; do
+    for victim in launcher keeper program; do
         n=$((n + 1))
         candidate "$n"
         next=$!
         wait_for 10 waiters 2
         killed=$(now)
         case $victim in
-        front) kill -9 "$front" ;;
-        keeper) kill -9 "$(keeper_of "$front")" ;;
-        program) kill -9 "$(program_of "$front")" ;;
+        launcher) kill -9 "$launcher" ;;
+        keeper) kill -9 "$(keeper_of "$launcher")" ;;
+        program) kill -9 "$(program_of "$launcher")" ;;
         esac
         wait_for 5 leads "$n"
         is_within "$AT_ONCE_MS" "$killed" "$(now)"
         is_leader "$next"
-        front=$next
+        launcher=$next
     done
     grows "$T/leaders"
 }
 
 @test "elect: who lost the leadership is a candidate again" {
     candidate 1
-    local front=$!
+    local launcher=$!
     wait_for 10 leads 1
     candidate 2
     local other=$!
@@ -98,17 +98,17 @@ nobody_leads()
     kill "$other"
     ends_with 143 "$other"
     wait_for 5 leads 1
-    is_leader "$front"
+    is_leader "$launcher"
     grows "$T/leaders"
 }
 
 @test "elect: a frozen keeper: its program is dead before another one leads" {
     under elect --session-timeout 4 /e -- "${BEATS[@]}" "$T/beats"
-    local front=$! keeper
+    local launcher=$! keeper
     wait_for 10 test -s "$T/beats"
     candidate 2
     wait_for 10 waiters 2
-    keeper=$(keeper_of "$front")
+    keeper=$(keeper_of "$launcher")
     kill -STOP "$keeper"
     wait_for 20 test -s "$T/leaders"
     cp "$T/beats" "$T/beats.then"
@@ -120,14 +120,14 @@ nobody_leads()
 
 @test "elect: the leader of the ensemble is killed: who leads goes on" {
     candidate 1
-    local front=$! old
+    local launcher=$! old
     wait_for 10 leads 1
     old=$(leader)
     kill_replica "$old"
     wait_for 10 has_leader_but "$old"
-    is_leader "$front"
-    kill "$front"
-    ends_with 143 "$front"
+    is_leader "$launcher"
+    kill "$launcher"
+    ends_with 143 "$launcher"
     wait_for 5 nobody_leads
 }
 

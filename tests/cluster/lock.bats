@@ -57,9 +57,9 @@ fails_with()
 
 @test "lock: 123 when the lock was lost" {
     hold "$T/in" lock /l --
-    local front=$!
+    local launcher=$!
     ctl_any session kill "$(ctl_any --json session ls | jq '.[0].id')"
-    ends_with 123 "$front"
+    ends_with 123 "$launcher"
     is_gone "$(cat "$T/in")"
 }
 
@@ -98,16 +98,16 @@ fails_with()
 # ---- who gets it ----
 
 @test "lock: one after the other, in the order in which they came" {
-    local fronts=() i
+    local launchers=() i
     hold "$T/in" lock /l --
     local holder=$!
     for ((i = 1; i <= 6; i++)); do
         under lock /l -- sh -c 'echo "$QUORUMFS_FENCE $0" >>"$1"' "$i" "$T/order"
-        fronts+=($!)
+        launchers+=($!)
         wait_for 5 waiters $((i + 1))
     done
     kill "$holder"
-    wait "${fronts[@]}"
+    wait "${launchers[@]}"
     [ "$(awk '{ print $2 }' "$T/order" | tr '\n' ' ')" = "1 2 3 4 5 6 " ]
     grows "$T/order"
 }
@@ -126,13 +126,13 @@ fails_with()
 }
 
 @test "lock --slots: never more than N at once, and N when there are enough" {
-    local fronts=() i turn='echo "in $QUORUMFS_FENCE" >>"$0"
+    local launchers=() i turn='echo "in $QUORUMFS_FENCE" >>"$0"
         until [ "$(grep -c ^in "$0")" -ge 3 ]; do sleep 0.02; done; sleep 0.3; echo out >>"$0"'
     for i in 1 2 3 4 5 6 7 8; do
         under lock -n 3 /sem -- sh -c "$turn" "$T/turns"
-        fronts+=($!)
+        launchers+=($!)
     done
-    wait "${fronts[@]}"
+    wait "${launchers[@]}"
     [ "$(max_inside "$T/turns")" -eq 3 ]
     [ "$(grep -c ^in "$T/turns")" -eq 8 ]
     # One of other slots and the flock of the node do not meet.
@@ -158,10 +158,10 @@ fails_with()
 
 @test "lock: those that wait for a node that has lost its name keep their places" {
     hold "$T/in" lock /l --
-    local old=$! i turn='echo "$0" >>"$1"; until [ -e "$2" ]; do sleep 0.02; done' fronts=()
+    local old=$! i turn='echo "$0" >>"$1"; until [ -e "$2" ]; do sleep 0.02; done' launchers=()
     for i in 1 2 3; do
         under lock /l -- sh -c "$turn" "$i" "$T/order" "$T/end"
-        fronts+=($!)
+        launchers+=($!)
         wait_for 5 waiters $((i + 1))
     done
     ctl_any mv /l /old
@@ -171,10 +171,10 @@ fails_with()
     # It comes last in the old queue: when it runs, all before it are in the new one.
     wait_for 10 test -e "$T/passed"
     under lock /l -- sh -c "$turn" 4 "$T/order" "$T/end"
-    fronts+=($!)
+    launchers+=($!)
     wait_for 5 waiters 4
     : >"$T/end"
-    wait "${fronts[@]}"
+    wait "${launchers[@]}"
     [ "$(tr '\n' ' ' <"$T/order")" = "1 2 3 4 " ]
 }
 
@@ -183,23 +183,23 @@ fails_with()
 @test "lock: signals reach the program, which decides" {
     under lock /l -- bash -c 'trap "echo usr1 >>\"\$0\"" USR1; trap "exit 9" TERM
         echo ready >"$0"; while :; do sleep 1 & wait $!; done' "$T/said"
-    local front=$!
+    local launcher=$!
     wait_for 5 test -s "$T/said"
-    kill -USR1 "$front"
+    kill -USR1 "$launcher"
     wait_for 5 grep -q usr1 "$T/said"
-    kill "$front"
-    ends_with 9 "$front"
+    kill "$launcher"
+    ends_with 9 "$launcher"
 }
 
 @test "lock: a signal that was ignored stays ignored" {
     in_background nohup "$QUORUMFS_BIN/quorumctl" --server "$(servers)" lock /l -- \
         sh -c 'echo $$ >"$0"; exec sleep 1000' "$T/in"
-    local front=$!
+    local launcher=$!
     wait_for 5 test -s "$T/in"
-    kill -HUP "$front"
+    kill -HUP "$launcher"
     kill -HUP "$(cat "$T/in")"
-    kill "$front"
-    ends_with 143 "$front"
+    kill "$launcher"
+    ends_with 143 "$launcher"
 }
 
 @test "lock: the program has the terminal: input, ^C, ^Z and fg" {
@@ -273,7 +273,7 @@ PYTHON
 # ---- somebody is killed ----
 
 # begin_family FILE: a holder whose program has a child in its group and one that has left it; their
-# numbers are in FILE, that of the program last. $! is the front.
+# numbers are in FILE, that of the program last. $! is the launcher.
 begin_family()
 {
     : >"$1"
@@ -297,7 +297,7 @@ check_next()
     [ "$(wc -l <"$T/next")" -eq 1 ]
 }
 
-@test "lock: the front is killed: others get it at once, when all of the program is gone" {
+@test "lock: the launcher is killed: others get it at once, when all of the program is gone" {
     begin_family "$T/family"
     local killed pids
     # Whom pkill would find, but for those of other tests: not the keeper.
@@ -310,23 +310,23 @@ check_next()
 
 @test "lock: the keeper is killed: others get it at once, when all of the program is gone" {
     begin_family "$T/family"
-    local front=$! killed
+    local launcher=$! killed
     killed=$(now)
-    kill -9 "$(keeper_of "$front")"
+    kill -9 "$(keeper_of "$launcher")"
     check_next "$T/family" "$killed"
-    ends_with 125 "$front"
+    ends_with 125 "$launcher"
 }
 
 @test "lock: the program is killed: others get it at once, when its children are gone" {
     begin_family "$T/family"
-    local front=$! killed
+    local launcher=$! killed
     killed=$(now)
     kill -9 "$(tail -n 1 "$T/family")"
     check_next "$T/family" "$killed"
-    ends_with 137 "$front"
+    ends_with 137 "$launcher"
 }
 
-@test "lock: front or keeper is killed while it waits: the queue goes on" {
+@test "lock: launcher or keeper is killed while it waits: the queue goes on" {
     hold "$T/in" lock /l --
     local holder=$!
     under lock /l -- touch "$T/ran"
@@ -334,10 +334,10 @@ check_next()
     kill -9 $!
     wait_for 1 waiters 1
     under lock /l -- touch "$T/ran"
-    local front=$!
+    local launcher=$!
     wait_for 5 waiters 2
-    kill -9 "$(keeper_of "$front")"
-    ends_with 125 "$front"
+    kill -9 "$(keeper_of "$launcher")"
+    ends_with 125 "$launcher"
     wait_for 1 waiters 1
     kill "$holder"
     lock -w 8 /l -- true
@@ -365,7 +365,7 @@ check_next()
 
 @test "lock: no leader when the program ends: the lock is given back when there is one" {
     under lock /l -- sh -c 'echo $$ >"$0"; until [ -e "$1" ]; do sleep 0.02; done' "$T/in" "$T/end"
-    local front=$! old i killed
+    local launcher=$! old i killed
     wait_for 5 test -s "$T/in"
     old=$(leader)
     kill_replica "$old"
@@ -373,20 +373,20 @@ check_next()
     killed=$(now)
     lock -w 8 /l -- date +%s%N >"$T/next"
     is_within $((5000 + BUSY_MS)) "$killed" "$(cat "$T/next")"
-    ends_with 0 "$front"
+    ends_with 0 "$launcher"
 }
 
 # ---- the lease ----
 
 @test "lock: the keeper is frozen beyond the timeout: the program is dead before the next begins" {
     under lock --session-timeout 4 /l -- "${BEATS[@]}" "$T/beats"
-    local front=$! keeper
+    local launcher=$! keeper
     wait_for 5 test -s "$T/beats"
-    keeper=$(keeper_of "$front")
+    keeper=$(keeper_of "$launcher")
     kill -STOP "$keeper"
     lock -w 20 /l -- date +%s%N >"$T/next"
     kill -CONT "$keeper" 2>/dev/null || true
-    ends_with 123 "$front"
+    ends_with 123 "$launcher"
     [ "$(tail -n 1 "$T/beats")" -lt "$(cat "$T/next")" ]
 }
 
@@ -395,29 +395,29 @@ check_next()
     # has started does not.
     in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" lock --session-timeout 4 /l -- \
         sh -c 'trap "exit 0" TERM; setsid sh -c "echo \$\$ >\"\$0\"; exec sleep 1000" "$0" & wait' "$T/child"
-    local front=$!
+    local launcher=$!
     wait_for 5 test -s "$T/child"
     kill -STOP "${PIDS[1]}"
     "$QUORUMFS_BIN/quorumctl" --server "$(servers 2)" lock -w 20 /l -- \
         sh -c 'if kill -0 "$(cat "$0")" 2>/dev/null; then echo lives; else echo gone; fi' \
         "$T/child" >"$T/next"
-    ends_with 123 "$front"
+    ends_with 123 "$launcher"
     kill -CONT "${PIDS[1]}"
     [ "$(cat "$T/next")" = gone ]
 }
 
-@test "lock: front and keeper are frozen, then woken: the program is dead before the next begins" {
+@test "lock: launcher and keeper are frozen, then woken: the program is dead before the next begins" {
     # Nobody is awake to kill it in time: what the fence is for. It is killed when they wake up.
     under lock --session-timeout 3 /l -- sh -c 'echo "$QUORUMFS_FENCE" >"$0"; exec sleep 1000' "$T/in"
-    local front=$! keeper program
+    local launcher=$! keeper program
     wait_for 5 test -s "$T/in"
-    keeper=$(keeper_of "$front")
-    program=$(program_of "$front")
-    kill -STOP "$front" "$keeper"
+    keeper=$(keeper_of "$launcher")
+    program=$(program_of "$launcher")
+    kill -STOP "$launcher" "$keeper"
     lock -w 20 /l -- sh -c 'echo "$QUORUMFS_FENCE"' >"$T/next"
     [ "$(cat "$T/next")" -gt "$(cat "$T/in")" ]
-    kill -CONT "$keeper" "$front"
-    ends_with 123 "$front"
+    kill -CONT "$keeper" "$launcher"
+    ends_with 123 "$launcher"
     is_gone "$program"
 }
 
@@ -425,13 +425,13 @@ check_next()
     under lock --session-timeout 8 /l -- bash -c \
         'trap "date +%s%N >\"\$1\"" TERM; echo $$ >"$0"; while :; do : >"$2"; sleep 0.01; done' \
         "$T/in" "$T/term" "$T/alive"
-    local front=$! i begun
+    local launcher=$! i begun
     wait_for 5 test -s "$T/in"
     for i in 1 2 3; do
         kill -STOP "${PIDS[i]}"
     done
     begun=$(now)
-    ends_with 123 "$front"
+    ends_with 123 "$launcher"
     for i in 1 2 3; do
         kill -CONT "${PIDS[i]}"
     done
@@ -443,34 +443,34 @@ check_next()
 
 @test "lock: a replica alone is silent: the holder moves to another one and keeps the lock" {
     hold "$T/in" lock /l --
-    local front=$!
+    local launcher=$!
     kill -STOP "${PIDS[1]}"
     wait_for 10 waiters 1 2
     kill -0 "$(cat "$T/in")"
     kill -CONT "${PIDS[1]}"
-    kill "$front"
-    ends_with 143 "$front"
+    kill "$launcher"
+    ends_with 143 "$launcher"
 }
 
 # ---- all at once ----
 
-@test "lock: a counter is exact while fronts, keepers, programs and the leader are killed" {
+@test "lock: a counter is exact while launchers, keepers, programs and the leader are killed" {
     echo 0 >"$T/counter"
     : >"$T/log"
     local turn='n=$(($(cat "$0") + 1)); echo "$n" >"$0.new"; mv "$0.new" "$0"
         echo "$QUORUMFS_FENCE $n" >>"$1"'
-    local round front victim i fronts
+    local round launcher victim i launchers
     for round in 1 2 3 4; do
-        fronts=()
+        launchers=()
         for i in 1 2 3 4; do
             under lock /l -- sh -c "$turn" "$T/counter" "$T/log"
-            fronts+=($!)
+            launchers+=($!)
         done
-        front=${fronts[RANDOM % 4]}
+        launcher=${launchers[RANDOM % 4]}
         case $((round % 4)) in
-        0) victim=$front ;;
-        1) victim=$(keeper_of "$front") || true ;;
-        2) victim=$(program_of "$front") || true ;;
+        0) victim=$launcher ;;
+        1) victim=$(keeper_of "$launcher") || true ;;
+        2) victim=$(program_of "$launcher") || true ;;
         3)
             victim=
             i=$(leader)
@@ -479,8 +479,8 @@ check_next()
             ;;
         esac
         [ -z "$victim" ] || kill -9 "$victim" 2>/dev/null || true
-        for front in "${fronts[@]}"; do
-            wait "$front" || true
+        for launcher in "${launchers[@]}"; do
+            wait "$launcher" || true
         done
     done
     # Every number was written once, in the order of the fences; a killed one may not have said so.

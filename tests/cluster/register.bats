@@ -21,7 +21,7 @@ is_there()
 
 is_not_there() { ! ctl_any stat "$1"; }
 
-# serve PATH=DATA OPTION...: a program that is registered and runs until it is killed; $! is the front.
+# serve PATH=DATA OPTION...: a program that is registered and runs until it is killed; $! is the launcher.
 serve()
 {
     local registration=$1
@@ -42,62 +42,62 @@ serve()
 }
 
 @test "run: whoever is killed, the node goes at once and the program with it" {
-    local victim front killed
-    for victim in front keeper program; do
+    local victim launcher killed
+    for victim in launcher keeper program; do
         serve /svc/a=x
-        front=$!
+        launcher=$!
         is_there /svc/a x
         killed=$(now)
         case $victim in
-        front) kill -9 "$front" ;;
-        keeper) kill -9 "$(keeper_of "$front")" ;;
+        launcher) kill -9 "$launcher" ;;
+        keeper) kill -9 "$(keeper_of "$launcher")" ;;
         program) kill -9 "$(cat "$T/in")" ;;
         esac
         wait_for 5 is_not_there /svc/a
         is_within "$AT_ONCE_MS" "$killed" "$(now)"
         is_gone "$(cat "$T/in")"
         case $victim in
-        front | program) ends_with 137 "$front" ;;
-        keeper) ends_with 125 "$front" ;;
+        launcher | program) ends_with 137 "$launcher" ;;
+        keeper) ends_with 125 "$launcher" ;;
         esac
     done
 }
 
 @test "run: a session that was lost is followed by another one while the program runs on" {
     serve /svc/a=x
-    local front=$! session
+    local launcher=$! session
     session=$(ctl_any --json session ls | jq '.[0].id')
     ctl_any session kill "$session"
     wait_for 5 is_there /svc/a x
     [ "$(ctl_any --json stat /svc/a | jq .owner)" -ne "$session" ]
     kill -0 "$(cat "$T/in")"
-    kill "$front"
-    ends_with 143 "$front"
+    kill "$launcher"
+    ends_with 143 "$launcher"
     wait_for 5 is_not_there /svc/a
 }
 
 @test "run: a keeper that was frozen beyond the timeout registers again" {
     serve /svc/a=x --session-timeout 1
-    local front=$! keeper
-    keeper=$(keeper_of "$front")
+    local launcher=$! keeper
+    keeper=$(keeper_of "$launcher")
     kill -STOP "$keeper"
     wait_for 10 is_not_there /svc/a
     kill -CONT "$keeper"
     wait_for 5 is_there /svc/a x
     kill -0 "$(cat "$T/in")"
-    kill "$front"
-    ends_with 143 "$front"
+    kill "$launcher"
+    ends_with 143 "$launcher"
 }
 
 @test "run: the leader is killed: the node stays, and goes with the program" {
     serve /svc/a=x
-    local front=$! old
+    local launcher=$! old
     old=$(leader)
     kill_replica "$old"
     wait_for 10 has_leader_but "$old"
     is_there /svc/a x
-    kill "$front"
-    ends_with 143 "$front"
+    kill "$launcher"
+    ends_with 143 "$launcher"
     wait_for 5 is_not_there /svc/a
 }
 

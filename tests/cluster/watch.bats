@@ -258,7 +258,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
         "$(ctl 1 stat /conf | awk '$1 == "mzxid" { print $2 }')" ]
     # Gone and there again, through another name.
     ctl 1 rm /conf
-    wait_for 5 grep -q "no such node" "$T/exec.err"
+    wait_for 5 grep -q "the node does not exist" "$T/exec.err"
     ctl 1 create /new third
     ctl 1 mv /new /conf
     wait_for 5 loaded third
@@ -273,7 +273,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     watch exec 1 --exec "$LOADER" --debounce 20 --check 'echo x >>"$CHECKED"; grep -q good "$QUORUMFS_FILE"' /conf
     wait_for 5 loaded "good 1"
     ctl 1 set /conf "bad 2"
-    wait_for 5 grep -q "version 1 .*the check ended with 1; the state before stays" "$T/exec.err"
+    wait_for 5 grep -q "version 1 .*the check exited with status 1; this version is skipped" "$T/exec.err"
     # Another change of the node, but the same data.
     mount_tree a 1
     chmod 600 "$T/a/conf"
@@ -333,7 +333,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     [ "$status" -eq 143 ]
     run ctl 1 watch --since "$(($(now) - 2))" --once --exec 'exit 0' --check 'exit 3' --debounce 1 /conf
     [ "$status" -eq 1 ]
-    [[ "$output" == *"the check ended with 3"* ]]
+    [[ "$output" == *"the check exited with status 3"* ]]
     run "$QUORUMFS_BIN/quorumctl" --server "unix:$T/nobody" --timeout 1 watch /conf
     [ "$status" -eq 1 ]
     [[ "$output" == *"no replica answers"* ]]
@@ -416,6 +416,6 @@ PYTHON
     [ "$(wc -l <"$T/seen")" -ge 3 ]
     # The running one was never given what it could not load.
     [ "$(grep -cE '\[(emerg|alert)\]' "$T/nginx/error.log")" -eq 0 ]
-    grep -q "the check ended with 1; the state before stays" "$T/exec.err"
+    grep -q "the check exited with status 1; this version is skipped" "$T/exec.err"
     end_watch
 }

@@ -16,7 +16,7 @@
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
-#include "fs/mount/parts.h"
+#include "fs/mount/modules.h"
 
 static struct mount_fixture *current;
 
@@ -41,15 +41,15 @@ void mount_fixture_open(struct mount_fixture *fixture)
     mount->handover = handover_open(memory);
     assert_non_null(mount->handover);
     (void)close(memory);
-    assert_int_equal(parts_new(mount), ERR_OK);
+    assert_int_equal(modules_new(mount), ERR_OK);
 }
 
 void mount_fixture_close(struct mount_fixture *fixture)
 {
     struct mount *mount = &fixture->mount;
-    parts_end(mount);
+    modules_end(mount);
     assert_int_equal(mount->publishes->patch_bytes, 0);
-    parts_free(mount);
+    modules_free(mount);
     handover_close(mount->handover);
     assert_int_equal(uv_run(&fixture->loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&fixture->loop), 0);
@@ -79,7 +79,7 @@ struct inode *fixture_held(struct mount_fixture *fixture, uint64_t ino, Wire__Ki
     const Wire__Attr attr = fixture_attr(ino, kind, zxid);
     struct inode *inode = inode_take(&fixture->mount, &attr, 1 /* grant */, true /* make */);
     assert_non_null(inode);
-    inode_hold(inode, inode_nodeid(&fixture->mount, ino, inode_face(&attr)));
+    inode_add_lookup(inode, inode_nodeid(&fixture->mount, ino, inode_face(&attr)));
     return inode;
 }
 
@@ -276,7 +276,7 @@ void inval_inode_forget(struct inval *inval, uint64_t nodeid)
     (void)nodeid;
 }
 
-uint64_t inval_inodes_given(const struct inval *inval)
+uint64_t inval_inodes_queued(const struct inval *inval)
 {
     (void)inval;
     return current->inodes_given;
@@ -294,7 +294,7 @@ bool inval_inode_waits(struct inval *inval, uint64_t nodeid)
     return current->inodes_done < current->inodes_given && fixture_count(current, nodeid, NULL) > 0;
 }
 
-uint64_t inval_lasts_ms(struct inval *inval, uint64_t *out_nodeid)
+uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid)
 {
     (void)inval;
     *out_nodeid = 4;
@@ -328,7 +328,7 @@ uint64_t inval_names_dir(struct inval *inval)
     return 0;
 }
 
-void inval_names_hold(struct inval *inval, uint64_t until_ms)
+void inval_names_pause(struct inval *inval, uint64_t until_ms)
 {
     (void)inval, (void)until_ms;
 }

@@ -4,24 +4,24 @@
 # Programs under quorumctl lock, run and elect, for the bats files: `load ../lib/programs` behind
 # ../lib/ensemble.
 #
-#   under lock /l -- sh -c 'touch "$0"; exec sleep 1000' "$T/in";  front=$!
-#   wait_for 5 test -e "$T/in";  kill -9 "$(keeper_of "$front")";  ends_with 137 "$front"
+#   under lock /l -- sh -c 'touch "$0"; exec sleep 1000' "$T/in";  launcher=$!
+#   wait_for 5 test -e "$T/in";  kill -9 "$(keeper_of "$launcher")";  ends_with 137 "$launcher"
 
 # What happens at once takes some hundredths of a second, and a second is promised.
 # shellcheck disable=SC2034 # for the bats files
 AT_ONCE_MS=$((1000 + BUSY_MS))
 
-# under COMMAND ARGUMENT...: quorumctl in the background; $! is the front. Signals that nohup ignores, or bash for
+# under COMMAND ARGUMENT...: quorumctl in the background; $! is the launcher. Signals that nohup ignores, or bash for
 # what it starts in the background are as at a terminal.
 under()
 {
     in_background env --default-signal=HUP,INT,QUIT "$QUORUMFS_BIN/quorumctl" --server "$(servers)" "$@"
 }
 
-# The process that holds the session of a front.
+# The process that holds the session of a launcher.
 keeper_of() { pgrep -P "$1"; }
 
-# The program of a front.
+# The program of a launcher.
 program_of() { pgrep -P "$(keeper_of "$1")"; }
 
 # ends_with CODE FRONT: waits for its end; the exit status is CODE.
@@ -37,7 +37,7 @@ ends_with()
 is_gone() { ! kill -0 "$1" 2>/dev/null; }
 
 # hold FILE OPTION... -- : a holder of a lock that runs until it is killed, and has said in FILE that it
-# has it; $! is the front.
+# has it; $! is the launcher.
 hold()
 {
     local file=$1

@@ -53,7 +53,7 @@ static void why_each_server_cannot_be_used_is_told(void **state)
     bench->fake[1].leader = 0;
     bench->fake[2].ensemble = 9;
     bench_client(bench, true, &timers);
-    RUN_UNTIL(bench, bench->client->stranger_told);
+    RUN_UNTIL(bench, bench->client->other_ensemble_logged);
     client_explain(bench->client, &text);
     assert_int_equal(ERR_OK,
                      buffer_printf(&wanted,
@@ -139,7 +139,8 @@ static void hosts_that_do_not_answer_get_no_more_time_than_at_first(void **state
     timers.connect_ms = 10;
     assert_int_equal(ERR_OK, client_new(&bench->loop, &options, &bench->client, &error));
     client_set_timers(bench->client, &timers);
-    RUN_UNTIL(bench, (assert_false(bench->client->is_patient), bench->client->failures == 5));
+    RUN_UNTIL(bench,
+              (assert_false(bench->client->is_deadline_extended), bench->client->failures == 5));
     bench_free(bench);
     (void)close(fds[0]);
     (void)close(fds[1]);
@@ -225,7 +226,7 @@ static void replica_that_answers_late_is_kept_if_no_other_one_answers_sooner(voi
     assert_int_equal(until_ms + 1000, bench->client->probe_next_ms);
     bench->fake[0].mute = false;
     fake_pong(&bench->fake[0]);
-    RUN_UNTIL(bench, !bench->client->is_doubted);
+    RUN_UNTIL(bench, !bench->client->is_pong_overdue);
     assert_int_equal(1, bench->states[CLIENT_READY]);
     assert_int_equal(0, bench->client->reconnects);
     assert_null(bench->client->probe);
@@ -242,7 +243,7 @@ static void silent_replica_is_left_while_the_session_lives(void **state)
     bench_client(bench, true, &timers);
     RUN_UNTIL(bench, bench->states[CLIENT_READY] == 1);
     bench->fake[0].mute = bench->fake[1].mute = true;
-    RUN_UNTIL(bench, bench->client->is_doubted);
+    RUN_UNTIL(bench, bench->client->is_pong_overdue);
     bench->client->probe_next_ms = UINT64_MAX;
     assert_int_equal(bench->client->silent_since_ms + 200, attach_due_ms(bench->client));
     bench_free(bench);

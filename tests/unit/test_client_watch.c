@@ -66,7 +66,7 @@ static void begin(struct bench *bench, struct seen *seen, bool has_since, uint64
                                            .since_zxid = since_zxid,
                                            .changes = on_changes,
                                            .gap = on_gap,
-                                           .told = on_told,
+                                           .progress = on_told,
                                            .failed = on_failed,
                                            .arg = seen};
     assert_int_equal(ERR_OK, client_watch(bench->client, &options, &seen->watch));

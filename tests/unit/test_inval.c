@@ -146,7 +146,7 @@ static void a_forgotten_node_that_waits_for_its_turn_is_not_tried(void **state)
     assert_int_equal(inval_inode(inval, UNKNOWN, false), ERR_OK);
     inval_inode_forget(inval, UNKNOWN);
     let_slow_go();
-    run_until_done(inval_inodes_given(inval));
+    run_until_done(inval_inodes_queued(inval));
     assert_int_equal(attempts_of(UNKNOWN), 0);
 }
 
@@ -167,19 +167,19 @@ static void an_invalidation_that_lasts_is_seen(void **state)
 {
     (void)state;
     uint64_t nodeid = 0;
-    assert_int_equal(inval_lasts_ms(inval, &nodeid), 0);
+    assert_int_equal(inval_running_ms(inval, &nodeid), 0);
     assert_int_equal(inval_inode(inval, SLOW, false), ERR_OK);
     wait_for_attempt(SLOW);
     unsigned before = looks;
     while (looks < before + 2) {
         (void)uv_run(&loop, UV_RUN_ONCE);
     }
-    assert_true(inval_lasts_ms(inval, &nodeid) > 0);
+    assert_true(inval_running_ms(inval, &nodeid) > 0);
     assert_int_equal(nodeid, SLOW);
     inval_inode_forget(inval, SLOW);
     let_slow_go();
     run_until_done(1);
-    assert_int_equal(inval_lasts_ms(inval, &nodeid), 0);
+    assert_int_equal(inval_running_ms(inval, &nodeid), 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

@@ -97,11 +97,11 @@ static void a_listing_that_began_before_a_change_makes_the_kernel_forget_at_its_
     changes_event(&fixture.mount, &event);
     listing_begun(root);
     assert_false(listing_ended(root));
-    assert_false(listing_is_restless(root)); /* None was under way at the change. */
+    assert_false(listing_is_changing(root)); /* None was under way at the change. */
     listing_begun(root);
     changes_event(&fixture.mount, &event);
     listing_begun(root);
-    assert_true(listing_is_restless(root));
+    assert_true(listing_is_changing(root));
     assert_true(listing_ended(root)); /* It may be either of the two. */
     assert_true(listing_ended(root));
 }
@@ -313,7 +313,7 @@ static void what_the_kernel_forgets_gives_its_promise_back(void **state)
 {
     (void)state;
     fixture.mount.grant_seen = 5;
-    inode_hold(file, FILE_NODEID);
+    inode_add_lookup(file, FILE_NODEID);
     inode_forget(&fixture.mount, FILE_NODEID, 1);
     assert_int_equal(fixture.forgotten_count, 0);
     inode_forget(&fixture.mount, FILE_NODEID, 1);

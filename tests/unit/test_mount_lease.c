@@ -134,12 +134,12 @@ static void a_dead_file_is_not_read_from_the_page_cache(void **state)
 {
     (void)state;
     locks_take_lock();
-    assert_false(lease_spoils_pages(locks.file));
+    assert_false(lease_forbids_page_cache(locks.file));
     locks.fixture.status.lease_valid = false;
     assert_true(lease_is_dead(mount, locks.handle));
     assert_int_equal(fixture_count(&locks.fixture, LOCKS_INO << 1, NULL), 1);
     /* Nor does anybody who opens the file now fill it again. */
-    assert_true(lease_spoils_pages(locks.file));
+    assert_true(lease_forbids_page_cache(locks.file));
 }
 
 static void a_file_that_was_refused_a_lock_lives_on(void **state)
@@ -186,7 +186,7 @@ static void a_session_that_is_lost_takes_nothing_of_those_without_locks(void **s
     assert_true(locks.handle->dead);
     /* Sent now, it would end with the session. */
     assert_true(publish_is_pending(locks.file));
-    assert_false(publish_is_under_way(locks.file));
+    assert_false(publish_is_in_flight(locks.file));
     assert_false(lease_is_dead(mount, other));
     handle_close(mount, other);
 }
@@ -394,7 +394,7 @@ static void what_follows_an_unlock_names_no_lock(void **state)
 {
     (void)state;
     locks_take_lock();
-    publish_judge(mount, locks.file, locks.handle, 0);
+    publish_require_version(mount, locks.file, locks.handle, 0);
     locks_write_x(); /* On condition of a version it waits for its writer. */
     locks_ask_for(locks.handle, (struct lock_wanted){.space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE,
                                                      .start = 1 /* some of it */});

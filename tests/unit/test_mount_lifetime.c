@@ -118,7 +118,7 @@ static void assert_removal(size_t index, uint64_t ino)
 
 static void assert_nothing_left(void)
 {
-    assert_int_equal(mount->lifetimes->kept_nodes, 0);
+    assert_int_equal(mount->lifetimes->owned_nodes, 0);
     assert_int_equal(watched_count(mount), 0);
     assert_null(mount->lifetimes->ending);
 }
@@ -132,7 +132,7 @@ static void a_node_goes_when_its_process_ends(void **state)
     assert_true(choice.ephemeral);
     assert_int_equal(choice.holder, child);
     (void)answer(&choice, 10, SESSION);
-    assert_int_equal(mount->lifetimes->kept_nodes, 1);
+    assert_int_equal(mount->lifetimes->owned_nodes, 1);
     assert_int_equal(watched_count(mount), 1);
     (void)uv_run(&fixture.loop, UV_RUN_NOWAIT);
     assert_int_equal(fixture.call_count, 0);
@@ -163,7 +163,7 @@ static void a_process_is_watched_once_for_all_its_nodes(void **state)
     for (uint64_t ino = 10; ino < 20; ino++) {
         (void)make(ino);
     }
-    assert_int_equal(mount->lifetimes->kept_nodes, 10);
+    assert_int_equal(mount->lifetimes->owned_nodes, 10);
     assert_int_equal(watched_count(mount), 1);
     child_end();
     run_until_calls(10);
@@ -194,7 +194,7 @@ static void a_removal_that_finds_no_place_is_sent_later(void **state)
     fixture.call_err = ERR_LIMIT;
     child_end();
     run_until_nobody_is_watched();
-    assert_int_equal(mount->lifetimes->kept_nodes, 1);
+    assert_int_equal(mount->lifetimes->owned_nodes, 1);
     fixture.call_err = ERR_OK;
     run_until_calls(1);
     assert_removal(0, 10);
@@ -238,7 +238,7 @@ static void the_node_that_a_rename_replaces_is_forgotten(void **state)
     inode_set_name(other, other->attr.parent, "other", 5);
     lifetime_note_replaced(mount, dir->ino, "none", 4);
     lifetime_note_replaced(mount, dir->ino + 1, "one", 3);
-    assert_int_equal(mount->lifetimes->kept_nodes, 2);
+    assert_int_equal(mount->lifetimes->owned_nodes, 2);
     lifetime_note_replaced(mount, dir->ino, "one", 3);
     assert_null(one->owned);
     assert_non_null(other->owned);
@@ -270,7 +270,7 @@ static void a_caller_that_cannot_be_seen_leaves_it_to_the_session(void **state)
                      ERR_OK);
     assert_true(choice.ephemeral);
     assert_null(choice.owned);
-    assert_true(mount->lifetimes->foreign_told);
+    assert_true(mount->lifetimes->foreign_logged);
 }
 
 static void persistent_and_session_watch_nobody(void **state)

@@ -386,7 +386,7 @@ static void a_conditional_change_of_others_does_not_go_for_a_lock(void **state)
     (void)state;
     struct inode *file = fixture_held(&locks.fixture, LOCKS_INO + 1, WIRE__KIND__KIND_FILE, 3);
     locks_take_lock();
-    publish_judge(mount, file, NULL, 1);
+    publish_require_version(mount, file, NULL, 1);
     assert_int_equal(publish_write(mount, file, 0, "y", 1), ERR_OK);
     owner_release_handle(locks.handle);
     assert_int_equal(locks.fixture.call_count, 2);

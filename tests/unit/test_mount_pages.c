@@ -32,7 +32,7 @@ static enum err take(void *arg, uint64_t offset, const void *bytes, size_t len)
 static void come_back(struct pages *pages, uint64_t offset, const uint8_t *bytes, size_t len)
 {
     runs = 0;
-    assert_int_equal(pages_come_back(pages, offset, bytes, len, take, NULL), answer);
+    assert_int_equal(pages_write_back(pages, offset, bytes, len, take, NULL), answer);
 }
 
 static int setup(void **state)

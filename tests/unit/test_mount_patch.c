@@ -207,7 +207,7 @@ static void check_part(unsigned *seed, const struct patch *patch, const uint8_t 
     for (size_t i = 0; i < len && offset + i < base_bytes; i++) {
         part[i] = base[offset + i];
     }
-    patch_apply_part(patch, base_bytes, offset, part, len);
+    patch_apply_range(patch, base_bytes, offset, part, len);
     assert_memory_equal(part, model->bytes + offset, len);
 }
 

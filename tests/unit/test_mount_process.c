@@ -102,9 +102,9 @@ static void family_start(int (*begin)(void))
 }
 
 /* Whom it picks; it is watched. */
-static pid_t kin(pid_t tid, enum process_kin kin)
+static pid_t kin(pid_t tid, enum process_relative kin)
 {
-    struct process process = process_open_kin(tid, kin);
+    struct process process = process_open_relative(tid, kin);
     pid_t tgid = process.tgid;
     assert_true(process.pidfd >= 0);
     assert_false(process_is_gone(&process));
@@ -127,7 +127,7 @@ static void the_end_of_who_is_watched_is_seen(void **state)
 {
     (void)state;
     family_start(begin_group);
-    struct process process = process_open_kin(family.grandchild, PROCESS_PARENT);
+    struct process process = process_open_relative(family.grandchild, PROCESS_PARENT);
     assert_int_equal(process.tgid, family.child);
     child_kill();
     assert_true(process_is_gone(&process));
@@ -209,7 +209,7 @@ static void look_in_container(enum proc proc, pid_t (*look)(pid_t child), pid_t 
 
 static pid_t look_for_parent(pid_t child)
 {
-    return process_open_kin(child, PROCESS_PARENT).tgid;
+    return process_open_relative(child, PROCESS_PARENT).tgid;
 }
 
 static pid_t look_as_nobody(pid_t child)
@@ -252,7 +252,7 @@ static void a_thread_is_its_process(void **state)
 
 static void *look_for_itself(void *arg)
 {
-    *(pid_t *)arg = process_open_kin((pid_t)syscall(SYS_gettid), PROCESS_ITSELF).tgid;
+    *(pid_t *)arg = process_open_relative((pid_t)syscall(SYS_gettid), PROCESS_ITSELF).tgid;
     return NULL;
 }
 
@@ -276,14 +276,14 @@ static void a_thread_is_not_looked_for_in_the_proc_of_another_namespace(void **s
 
 static void who_cannot_be_seen_is_unknown(void **state)
 {
-    const enum process_kin kins[] = {PROCESS_ITSELF, PROCESS_PARENT, PROCESS_LEADER};
+    const enum process_relative kins[] = {PROCESS_ITSELF, PROCESS_PARENT, PROCESS_LEADER};
     (void)state;
     family_start(NULL);
     pid_t gone = family.child;
     child_end();
     for (size_t i = 0; i < sizeof kins / sizeof kins[0]; i++) {
-        assert_int_equal(process_open_kin(0, kins[i]).tgid, 0);
-        assert_int_equal(process_open_kin(gone, kins[i]).tgid, 0);
+        assert_int_equal(process_open_relative(0, kins[i]).tgid, 0);
+        assert_int_equal(process_open_relative(gone, kins[i]).tgid, 0);
     }
 }
 

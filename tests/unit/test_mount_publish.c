@@ -331,7 +331,7 @@ static void times_set_after_the_last_write_win(void **state)
     publish_view(file, &view);
     assert_int_not_equal(view.mtime_ns, 1234);
     assert_true(publish(&waiting));
-    assert_true(publish_is_under_way(file));
+    assert_true(publish_is_in_flight(file));
     commit(0, 5, 1, 3);
 }
 

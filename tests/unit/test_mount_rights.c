@@ -241,7 +241,7 @@ static void rights_that_went_ahead_do_not_come_with_the_content(void **state)
     struct rights_op op;
     write_text("text");
     assert_true(wait_with(0644, 0, 0));
-    rights_go_ahead(file, NULL, &op);
+    rights_send_first(file, NULL, &op);
     assert_int_equal(op.setattr.mode, 0644);
     assert_int_equal(op.setattr.yields->mode, 0600);
     expect_shown(0644, 0, 0);
@@ -257,8 +257,8 @@ static void rights_that_could_not_go_ahead_wait_again(void **state)
     struct rights_op op;
     write_text("text");
     assert_true(wait_with(0644, 0, 0));
-    rights_go_ahead(file, NULL, &op);
-    rights_stay_behind(file);
+    rights_send_first(file, NULL, &op);
+    rights_undo_send_first(file);
     assert_true(publish_now(file, NULL));
     assert_int_equal(fixture.call[0].rights.mode, 0644);
 }

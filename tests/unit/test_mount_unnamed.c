@@ -41,7 +41,7 @@ static int setup(void **state)
     attr.mode = 0640;
     assert_int_equal(unnamed_new(mount, &attr, &file), ERR_OK);
     nodeid = inode_nodeid(mount, file->ino, FACE_FILE);
-    inode_hold(file, nodeid);
+    inode_add_lookup(file, nodeid);
     waiter = (struct publish_waiter){.done = on_done};
     told = 0;
     return 0;

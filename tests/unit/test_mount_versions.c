@@ -35,7 +35,7 @@ static struct kinode *look_up(enum purpose purpose)
 {
     struct kinode *kinode = kinode_choose(mount, file, purpose);
     struct stat stat;
-    inode_hold(file, kinode->nodeid);
+    inode_add_lookup(file, kinode->nodeid);
     (void)shown_attr(mount, file, kinode->nodeid, &stat);
     (void)kinode_take_name(mount, file, kinode);
     return kinode;
@@ -226,8 +226,8 @@ static void the_inode_goes_with_the_last_lookup_of_its_kinodes(void **state)
     uint64_t newest = look_up(FOR_ANYTHING)->nodeid;
     handle_close(mount, reader);
     inode_forget(mount, FILE_NODEID, 2);
-    assert_false(kinode_is_held(file, &file->kinode));
-    assert_true(inode_is_held(file));
+    assert_false(kinode_has_lookups(file, &file->kinode));
+    assert_true(inode_has_lookups(file));
     inode_forget(mount, newest, 1);
     assert_null(inode_find(mount, FILE_INO));
 }

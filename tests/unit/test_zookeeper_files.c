@@ -138,14 +138,14 @@ static void memory_does_not_grow_with_the_nodes(void **state)
     assert_int_equal(files_write_end(writer, ZXID, &error), ERR_OK);
     assert_int_equal(files_read(folder, NULL, &image, &error), ERR_OK);
     assert_int_equal(image.count, NODES + 1);
-    assert_true(image.scratch.len > SCRATCH_HELD_BYTES_MAX + HELD_SLACK);
+    assert_true(image.scratch.len > SCRATCH_RESIDENT_BYTES_MAX + HELD_SLACK);
     for (int i = 0; i < NODES; i++) {
         (void)snprintf(path, sizeof(path), "/node-%d", i);
         const struct image_node *node = image_find(&image, path, strlen(path));
         assert_non_null(node);
         assert_memory_equal(node->data.data, data, DATA);
-        assert_true(i % 1000 != 0 ||
-                    scratch_held(&image.scratch) < SCRATCH_HELD_BYTES_MAX + HELD_SLACK);
+        assert_true(i % 1000 != 0 || scratch_resident_bytes(&image.scratch) <
+                                         SCRATCH_RESIDENT_BYTES_MAX + HELD_SLACK);
     }
     assert_in_range(mallinfo2().uordblks - heap, 0, HEAP_BYTES_MAX);
     image_done(&image);

@@ -41,8 +41,8 @@ void caller_unref(struct caller *caller)
     }
 }
 
-bool caller_is_shut_out(const struct caller *caller, const Wire__Attr *attr, bool reads,
-                        bool writes)
+bool caller_is_squashed_root(const struct caller *caller, const Wire__Attr *attr, bool reads,
+                             bool writes)
 {
     uint32_t wanted = (reads ? 4u : 0u) | (writes ? 2u : 0u);
     uint32_t granted = attr->uid == UID_NOBODY   ? attr->mode >> 6

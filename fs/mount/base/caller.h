@@ -33,7 +33,7 @@ void caller_unref(struct caller *caller);
 
 /* True if the caller is root and the user `nobody` lacks the requested access. The kernel lets root pass, but
  * replicas treat root as `nobody`. This check protects cached data and others' concurrent writes from root. */
-bool caller_is_shut_out(const struct caller *caller, const Wire__Attr *attr, bool reads,
-                        bool writes);
+bool caller_is_squashed_root(const struct caller *caller, const Wire__Attr *attr, bool reads,
+                             bool writes);
 
 #endif

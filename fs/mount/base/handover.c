@@ -128,7 +128,7 @@ struct handover_file *handover_file_new(struct handover *handover, uint64_t node
     struct handover_file *file = NULL;
     if (handover->free_file != 0) {
         file = &handover->files[handover->free_file - 1];
-        handover->free_file = file->thing;
+        handover->free_file = file->handle_address;
     } else if (head->file_count < FILES_MAX) {
         file = &handover->files[head->file_count++];
     } else {
@@ -140,6 +140,6 @@ struct handover_file *handover_file_new(struct handover *handover, uint64_t node
 
 void handover_file_free(struct handover *handover, struct handover_file *file)
 {
-    *file = (struct handover_file){.thing = handover->free_file};
+    *file = (struct handover_file){.handle_address = handover->free_file};
     handover->free_file = (uint64_t)(file - handover->files) + 1;
 }

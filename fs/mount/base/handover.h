@@ -46,10 +46,10 @@ struct handover_version {
 
 /* An open file. Its FUSE file handle is the record's index + 1. */
 struct handover_file {
-    uint64_t nodeid;     /* used to open it; 0: the record is free */
-    uint64_t thing;      /* the operations' handle, an address in this process; 0: lost */
-    int32_t flags;       /* of open(2) */
-    uint32_t open_flags; /* of the reply to OPEN */
+    uint64_t nodeid;         /* used to open it; 0: the record is free */
+    uint64_t handle_address; /* the operations' handle, an address in this process; 0: lost */
+    int32_t flags;           /* of open(2) */
+    uint32_t open_flags;     /* of the reply to OPEN */
     int32_t opener_tid;
     uint32_t locked;
 };

@@ -25,7 +25,7 @@
 struct condition;
 struct contents;
 struct device;
-struct figures;
+struct statfs_cache;
 struct handle;
 struct handover;
 struct inode;
@@ -54,7 +54,7 @@ struct mount {
 
     struct handover *handover; /* for the next program */
 
-    /* The parts, each with its own state (parts.h). */
+    /* The modules, each with its own state (modules.h). */
     struct device *device;
     struct inval *inval;
     struct order *order;
@@ -69,7 +69,7 @@ struct mount {
     struct lease *lease;
     struct lifetimes *lifetimes;
     struct replay *replay; /* NULL: inotify=off */
-    struct figures *figures;
+    struct statfs_cache *statfs_cache;
 
     /* Tables and lists, each maintained by the file of the same name. */
     struct inode *inodes;          /* by ino */
@@ -96,11 +96,11 @@ struct mount {
     bool direct_maps;    /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
 
     /* ops_moved.c: replay workers and name invalidations are paused */
-    struct hold {
+    struct retry_pause {
         pid_t tid; /* the thread that they wait for; -1: several */
         uint64_t since_ms;
         uint64_t until_ms;
-    } hold;
+    } retry_pause;
 
     /* ops_unnamed.c */
     uint32_t feature_level; /* of the ensemble, as far as is known */

@@ -9,7 +9,7 @@
  * Reading /proc briefly takes a reference to the other process's memory (get_task_mm in fs/proc) or open file. If
  * the process exits just then, the reader tears down its mappings and waits for writeback of this mount's dirty
  * pages. So only threads blocked on this mount, which keep their own references, are inspected directly. Others are
- * inspected on a helper thread (aside.h).
+ * inspected on a helper thread (offload.h).
  */
 #include "fs/mount/base/process.h"
 
@@ -30,7 +30,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "fs/mount/base/aside.h"
+#include "fs/mount/base/offload.h"
 
 #define STAT_FLAGS        7u /* spaces after the program name in /proc/PID/stat */
 #define STAT_START        20u
@@ -105,9 +105,10 @@ struct question {
 };
 
 /* Returns `unknown` if no result comes in time. */
-static uint64_t ask_aside(void (*find)(void *question), struct question question, uint64_t unknown)
+static uint64_t ask_on_helper_thread(void (*find)(void *question), struct question question,
+                                     uint64_t unknown)
 {
-    return aside_run(find, &question, sizeof question) ? question.answer : unknown;
+    return offload_run(find, &question, sizeof question) ? question.answer : unknown;
 }
 
 static uint64_t stat_number(pid_t tid, unsigned blanks)
@@ -136,7 +137,9 @@ static void find_stat(void *arg)
 /* Returns the field of /proc/TID/stat that is `blanks` spaces after the name; 0: no such thread, or a zombie. */
 static uint64_t read_stat(pid_t tid, unsigned blanks)
 {
-    return tid == 0 ? 0 : ask_aside(find_stat, (struct question){.tid = tid, .blanks = blanks}, 0);
+    return tid == 0 ? 0
+                    : ask_on_helper_thread(find_stat,
+                                           (struct question){.tid = tid, .blanks = blanks}, 0);
 }
 
 bool process_is_ending(pid_t tid)
@@ -180,7 +183,7 @@ bool process_is_admin(pid_t tid)
            theirs.st_ino == ours.st_ino;
 }
 
-bool process_goes_on(pid_t tid)
+bool process_will_continue(pid_t tid)
 {
     static const int stops[] = {SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU};
     char status[4096];
@@ -279,7 +282,8 @@ static void find_writers(void *arg)
 
 size_t process_writers(pid_t tgid, uint64_t st_ino)
 {
-    return ask_aside(find_writers, (struct question){.tid = tgid, .st_ino = st_ino}, SIZE_MAX);
+    return ask_on_helper_thread(find_writers, (struct question){.tid = tgid, .st_ino = st_ino},
+                                SIZE_MAX);
 }
 
 static void find_parent(void *arg)
@@ -290,7 +294,8 @@ static void find_parent(void *arg)
 
 pid_t process_parent(pid_t tgid)
 {
-    return tgid == 0 ? 0 : (pid_t)ask_aside(find_parent, (struct question){.tid = tgid}, 0);
+    return tgid == 0 ? 0
+                     : (pid_t)ask_on_helper_thread(find_parent, (struct question){.tid = tgid}, 0);
 }
 
 /* proc(5): the number of the system call, then its arguments in hexadecimal. The text is empty if unknown. */
@@ -436,9 +441,9 @@ static bool is_adopter(pid_t parent, pid_t tgid)
 
 /* Returns the pid of the relative, which may be the process itself. 0: unknown, because the relative is in an
  * outer namespace or /proc hides the process (hidepid). */
-static pid_t kin_of(pid_t tgid, enum process_kin kin)
+static pid_t relative_of(pid_t tgid, enum process_relative relative)
 {
-    switch (kin) {
+    switch (relative) {
     case PROCESS_ITSELF:
         break;
     case PROCESS_PARENT: {
@@ -451,14 +456,14 @@ static pid_t kin_of(pid_t tgid, enum process_kin kin)
     return tgid;
 }
 
-struct process process_open_kin(pid_t tid, enum process_kin kin)
+struct process process_open_relative(pid_t tid, enum process_relative relative)
 {
     struct process process = {.tgid = 0, .pidfd = -1};
-    if (tid == 0 || (kin != PROCESS_ITSELF && !is_proc_ours())) {
+    if (tid == 0 || (relative != PROCESS_ITSELF && !is_proc_ours())) {
         return process;
     }
     process = process_open(tid);
-    pid_t other = kin_of(process.tgid, kin);
+    pid_t other = relative_of(process.tgid, relative);
     if (process.pidfd < 0 || other == process.tgid) {
         return process;
     }
@@ -467,8 +472,9 @@ struct process process_open_kin(pid_t tid, enum process_kin kin)
         return process;
     }
     struct process found = {.tgid = other, .pidfd = pidfd_open(other)};
-    bool is_other = found.pidfd < 0 ? !has_no_descriptor()
-                                    : process_is_gone(&found) || kin_of(process.tgid, kin) != other;
+    bool is_other = found.pidfd < 0
+                        ? !has_no_descriptor()
+                        : process_is_gone(&found) || relative_of(process.tgid, relative) != other;
     if (is_other) {
         process_close(&found);
         return process;
@@ -502,7 +508,7 @@ void process_author(pid_t tid, uint32_t uid, struct author *author)
     }
 }
 
-void process_tell(const struct author *author, Wire__Request *request)
+void process_set_author(const struct author *author, Wire__Request *request)
 {
     if (author != NULL && author->tid != 0) {
         request->program = wire_bytes(author->name, strlen(author->name));

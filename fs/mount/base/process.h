@@ -38,8 +38,8 @@ struct process_family process_family(pid_t tid);
 struct process process_open(pid_t tid);
 void process_close(struct process *process);
 
-/* The relative ("kin") of a process whose exit can remove the nodes that the process creates. */
-enum process_kin {
+/* The relative of a process whose exit can remove the nodes that the process creates. */
+enum process_relative {
     PROCESS_ITSELF,
     PROCESS_PARENT,
     PROCESS_LEADER, /* of its process group */
@@ -49,7 +49,7 @@ enum process_kin {
  * exited (init or a subreaper has adopted the process, or the group leader is gone). tgid 0: unknown, because the
  * thread, the relative or /proc is in another pid namespace, or the process is hidden in /proc or gone. pidfd -1:
  * out of descriptors. */
-struct process process_open_kin(pid_t tid, enum process_kin kin);
+struct process process_open_relative(pid_t tid, enum process_relative relative);
 
 /* True if this blocked thread is exiting, and so is closing all files of its process. */
 bool process_is_ending(pid_t tid);
@@ -71,7 +71,7 @@ size_t process_writers(pid_t tgid, uint64_t st_ino);
 pid_t process_parent(pid_t tgid);
 
 /* True if this blocked thread will continue after the reply: no fatal signal is pending. False if unknown. */
-bool process_goes_on(pid_t tid);
+bool process_will_continue(pid_t tid);
 
 /* True if this thread, blocked in fcntl(2), requests a process-associated lock and not an open file description
  * lock (F_OFD_SETLK). False if unknown; needs ptrace access. */
@@ -115,6 +115,6 @@ struct author {
 /* Fills *author for this thread, unless it already describes the thread. */
 void process_author(pid_t tid, uint32_t uid, struct author *author);
 /* Adds the author to the request, which then points into *author. `author` may be NULL. */
-void process_tell(const struct author *author, Wire__Request *request);
+void process_set_author(const struct author *author, Wire__Request *request);
 
 #endif

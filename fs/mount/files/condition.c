@@ -17,13 +17,13 @@
 #include "fs/mount/base/process.h"
 
 #define CONDITIONS_MAX 4096u
-#define KIN_MAX        4u  /* setfattr, two processes of sudo, the shell */
+#define LINEAGE_MAX    4u  /* setfattr, two processes of sudo, the shell */
 #define ABOVE_MAX      32u /* ancestors of a writer that are checked */
 
 /* How long a condition still applies to its own thread after another has consumed it. */
-#define LENT_MS 10000u
+#define CONSUMED_MS 10000u
 
-struct kin {
+struct process_id {
     pid_t tgid; /* 0: there is none */
     uint64_t started;
 };
@@ -33,9 +33,9 @@ struct condition {
     struct condition *next;
     uint64_t ino;
     uint32_t version;
-    struct kin thread;       /* tgid holds the tid; 0: unknown, in another pid namespace */
-    struct kin kin[KIN_MAX]; /* the process of this thread, its parent, and so on */
-    uint64_t lent_ms;        /* CLOCK_MONOTONIC when another thread consumed it; else 0 */
+    struct process_id thread; /* tgid holds the tid; 0: unknown, in another pid namespace */
+    struct process_id lineage[LINEAGE_MAX]; /* the process of this thread, its parent, and so on */
+    uint64_t consumed_ms; /* CLOCK_MONOTONIC when another thread consumed it; else 0 */
     uint64_t parent;
     char name[NAME_BYTES_SHOWN + 1]; /* in `parent`; empty: unknown */
 };
@@ -48,43 +48,44 @@ static void condition_free(struct mount *mount, struct condition *condition)
 
 /* ---- owners ---- */
 
-static void kin_find(pid_t tid, struct kin *kin)
+static void lineage_find(pid_t tid, struct process_id *lineage)
 {
     pid_t tgid = process_tgid(tid);
-    for (size_t i = 0; i < KIN_MAX && tgid != 0; i++) {
-        kin[i] = (struct kin){.tgid = tgid, .started = process_started(tgid)};
-        struct process parent = process_open_kin(tgid, PROCESS_PARENT);
+    for (size_t i = 0; i < LINEAGE_MAX && tgid != 0; i++) {
+        lineage[i] = (struct process_id){.tgid = tgid, .started = process_started(tgid)};
+        struct process parent = process_open_relative(tgid, PROCESS_PARENT);
         tgid = parent.tgid == tgid ? 0 : parent.tgid;
         process_close(&parent);
     }
 }
 
-static bool is_alive(const struct kin *kin)
+static bool is_alive(const struct process_id *id)
 {
-    return kin->tgid != 0 && process_started(kin->tgid) == kin->started;
+    return id->tgid != 0 && process_started(id->tgid) == id->started;
 }
 
 /* The process that the condition belongs to now; NULL: none. */
-static const struct kin *owner_of(const struct condition *condition)
+static const struct process_id *owner_of(const struct condition *condition)
 {
-    for (size_t i = 0; i < KIN_MAX; i++) {
-        if (is_alive(&condition->kin[i])) {
-            return &condition->kin[i];
+    for (size_t i = 0; i < LINEAGE_MAX; i++) {
+        if (is_alive(&condition->lineage[i])) {
+            return &condition->lineage[i];
         }
     }
     return NULL;
 }
 
-/* True if the condition has expired: LENT_MS has passed, its thread has exited while the process lives, or all
+/* True if the condition has expired: CONSUMED_MS has passed, its thread has exited while the process lives, or all
  * possible owners have exited. */
-static bool is_over(const struct condition *condition)
+static bool has_expired(const struct condition *condition)
 {
-    const struct kin *owner = owner_of(condition);
-    if (condition->lent_ms != 0 && clock_monotonic_ms() - condition->lent_ms > LENT_MS) {
+    const struct process_id *owner = owner_of(condition);
+    if (condition->consumed_ms != 0 &&
+        clock_monotonic_ms() - condition->consumed_ms > CONSUMED_MS) {
         return true;
     }
     return condition->thread.tgid != 0 &&
-           (owner == NULL || (owner == &condition->kin[0] && !is_alive(&condition->thread)));
+           (owner == NULL || (owner == &condition->lineage[0] && !is_alive(&condition->thread)));
 }
 
 /* True if `above` is this process or one of its ancestors. */
@@ -100,27 +101,27 @@ static bool is_below(pid_t tgid, pid_t above)
 }
 
 /* How closely a condition is related to the writing thread; the highest wins. */
-enum nearness {
-    NEAR_NOT,
-    NEAR_LENT,    /* of this thread, but consumed by another */
-    NEAR_FAMILY,  /* of an ancestor */
-    NEAR_PROCESS, /* of another thread */
-    NEAR_THREAD,
+enum match {
+    MATCH_NONE,
+    MATCH_CONSUMED, /* of this thread, but consumed by another */
+    MATCH_ANCESTOR, /* of an ancestor */
+    MATCH_PROCESS,  /* of another thread */
+    MATCH_THREAD,
 };
 
-static enum nearness nearness_of(const struct condition *condition, pid_t tid, pid_t tgid)
+static enum match match_of(const struct condition *condition, pid_t tid, pid_t tgid)
 {
     if (condition->thread.tgid == tid) {
-        return condition->lent_ms != 0 ? NEAR_LENT : NEAR_THREAD;
+        return condition->consumed_ms != 0 ? MATCH_CONSUMED : MATCH_THREAD;
     }
-    const struct kin *owner = condition->lent_ms == 0 ? owner_of(condition) : NULL;
+    const struct process_id *owner = condition->consumed_ms == 0 ? owner_of(condition) : NULL;
     if (owner == NULL || tgid == 0) {
-        return NEAR_NOT;
+        return MATCH_NONE;
     }
     if (owner->tgid == tgid) {
-        return NEAR_PROCESS;
+        return MATCH_PROCESS;
     }
-    return is_below(tgid, owner->tgid) ? NEAR_FAMILY : NEAR_NOT;
+    return is_below(tgid, owner->tgid) ? MATCH_ANCESTOR : MATCH_NONE;
 }
 
 /* ---- matching files ---- */
@@ -142,12 +143,12 @@ static bool is_about(const struct condition *condition, const struct inode *inod
  * owner is the new thread's process or an ancestor of it. */
 static bool replaces(const struct condition *condition, const struct condition *old)
 {
-    const struct kin *owner = owner_of(old);
+    const struct process_id *owner = owner_of(old);
     if (old->thread.tgid == condition->thread.tgid) {
         return true;
     }
-    for (size_t i = 0; i < KIN_MAX && owner != NULL && owner != &old->kin[0]; i++) {
-        if (condition->kin[i].tgid == owner->tgid) {
+    for (size_t i = 0; i < LINEAGE_MAX && owner != NULL && owner != &old->lineage[0]; i++) {
+        if (condition->lineage[i].tgid == owner->tgid) {
             return true;
         }
     }
@@ -167,13 +168,13 @@ enum err condition_set(struct mount *mount, const struct inode *inode, pid_t tid
                                     .version = version,
                                     .thread = {.tgid = tid, .started = process_started(tid)},
                                     .parent = inode->attr.parent};
-    kin_find(tid, condition->kin);
+    lineage_find(tid, condition->lineage);
     if (inode->name != NULL) {
         (void)snprintf(condition->name, sizeof condition->name, "%s", inode->name);
     }
     DL_FOREACH_SAFE2(mount->conditions, other, next, next)
     {
-        if (is_over(other) || (is_about(other, inode) && replaces(condition, other))) {
+        if (has_expired(other) || (is_about(other, inode) && replaces(condition, other))) {
             condition_free(mount, other);
         } else {
             count++;
@@ -192,35 +193,35 @@ enum condition_found condition_take(struct mount *mount, const struct inode *ino
 {
     struct condition *condition = NULL;
     struct condition *next = NULL;
-    struct condition *nearest = NULL;
-    enum nearness best = only_own ? NEAR_PROCESS : NEAR_NOT;
+    struct condition *best_match = NULL;
+    enum match best = only_own ? MATCH_PROCESS : MATCH_NONE;
     pid_t tgid = 0;
     DL_FOREACH_SAFE2(mount->conditions, condition, next, next)
     {
         if (!is_about(condition, inode)) {
             continue;
         }
-        if (is_over(condition)) {
+        if (has_expired(condition)) {
             condition_free(mount, condition);
             continue;
         }
         tgid = tgid == 0 ? process_tgid(tid) : tgid;
-        enum nearness nearness = nearness_of(condition, tid, tgid);
-        if (nearness > best) {
-            best = nearness;
-            nearest = condition;
+        enum match match = match_of(condition, tid, tgid);
+        if (match > best) {
+            best = match;
+            best_match = condition;
         }
     }
-    if (nearest == NULL) {
+    if (best_match == NULL) {
         return CONDITION_NONE;
     }
-    *out_version = nearest->version;
+    *out_version = best_match->version;
     enum condition_found found =
-        nearest->ino == inode->ino ? CONDITION_VERSION : CONDITION_REPLACED;
-    if (nearest->thread.tgid != tid && is_alive(&nearest->kin[0])) {
-        nearest->lent_ms = clock_monotonic_ms();
+        best_match->ino == inode->ino ? CONDITION_VERSION : CONDITION_REPLACED;
+    if (best_match->thread.tgid != tid && is_alive(&best_match->lineage[0])) {
+        best_match->consumed_ms = clock_monotonic_ms();
     } else {
-        condition_free(mount, nearest);
+        condition_free(mount, best_match);
     }
     return found;
 }

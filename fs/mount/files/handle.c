@@ -260,7 +260,7 @@ struct publish_question handle_question(const struct mount *mount, struct handle
 bool handle_is_abandoned(const struct mount *mount, const struct handle *handle, pid_t tid)
 {
     bool has_begun = handle->truncated && !handle->written;
-    return (has_begun || (handle->judged && handle_has_changes(handle))) &&
+    return (has_begun || (handle->is_conditional && handle_has_changes(handle))) &&
            process_is_killed(tid) && is_closed_for_good(mount, handle, process_tgid(tid));
 }
 
@@ -297,7 +297,7 @@ void handle_changes_sent(struct inode *inode)
     DL_FOREACH2(inode->handles, handle, next)
     {
         handle->sent = handle_has_changes(handle);
-        handle->judged = handle->judged && !handle->sent;
+        handle->is_conditional = handle->is_conditional && !handle->sent;
         handle->written = false;
         handle->truncated = false;
     }

@@ -48,8 +48,8 @@ struct handle {
     /* Not ERR_OK: the new content written through this handle is lost. Later writes fail with this error until the
      * program truncates the file to 0 again, because they would end up in the old content. */
     enum err lost;
-    enum err failed; /* error of a failed publish, not yet reported to the program */
-    bool judged;     /* writer.h: its next publish requires version_wanted */
+    enum err failed;     /* error of a failed publish, not yet reported to the program */
+    bool is_conditional; /* writer.h: its next publish requires version_wanted */
     uint32_t version_wanted;
     bool dead;             /* lease.c: its locks or its node may be lost */
     bool direct;           /* reads and writes bypass the page cache */
@@ -112,7 +112,7 @@ bool handle_has_changes(const struct handle *handle);
 enum err handle_resize(struct handle *handle, off_t length);
 
 /* These tell all handles of the inode what became of their changes:
- * - sent: the changes are under way.
+ * - sent: the changes are in flight.
  * - failed: the publish failed. Returns false if all handles that made the changes are closed.
  * - lost: the changes were a new content, which is lost with this error.
  * - dropped: the changes were discarded before being sent. `lost` is as the field; ERR_OK for changes in place. */

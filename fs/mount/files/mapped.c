@@ -83,7 +83,7 @@ enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset,
         return changed(&place, offset, bytes, len);
     }
     mapped->written = true;
-    return pages_come_back(&mapped->pages, offset, bytes, len, changed, &place);
+    return pages_write_back(&mapped->pages, offset, bytes, len, changed, &place);
 }
 
 bool mapped_is_written(const struct inode *inode)

@@ -129,10 +129,10 @@ static struct run dense_run(const uint8_t *old, const uint8_t *new, size_t len)
     return changed >= DENSE_BYTES ? all : (struct run){0};
 }
 
-enum err pages_come_back(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
-                         enum err (*changed)(void *arg, uint64_t offset, const void *bytes,
-                                             size_t len),
-                         void *arg)
+enum err pages_write_back(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
+                          enum err (*changed)(void *arg, uint64_t offset, const void *bytes,
+                                              size_t len),
+                          void *arg)
 {
     const uint8_t *new = bytes;
     enum err err = ERR_OK;

@@ -32,9 +32,9 @@ void pages_written(struct pages *pages, uint64_t offset, const void *bytes, size
 
 /* Handles a writeback. Calls `changed` for each run of modified bytes, and for the whole of an unknown page. Stops
  * at the first error and returns it, leaving the copy unchanged. */
-enum err pages_come_back(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
-                         enum err (*changed)(void *arg, uint64_t offset, const void *bytes,
-                                             size_t len),
-                         void *arg);
+enum err pages_write_back(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
+                          enum err (*changed)(void *arg, uint64_t offset, const void *bytes,
+                                              size_t len),
+                          void *arg);
 
 #endif

@@ -133,26 +133,26 @@ static enum err range_extend(struct patch_range *range, uint64_t offset, const v
 }
 
 /* Merges the ranges [first, last) and the write into one range. */
-static enum err range_melt(struct patch *patch, size_t first, size_t last, uint64_t offset,
-                           const struct buffer *bytes)
+static enum err range_merge(struct patch *patch, size_t first, size_t last, uint64_t offset,
+                            const struct buffer *bytes)
 {
     struct patch_range *ranges = patch->ranges;
     uint64_t start = ranges[first].offset < offset ? ranges[first].offset : offset;
     uint64_t end = range_end(&ranges[last - 1]);
     end = end > offset + bytes->len ? end : offset + bytes->len;
 
-    struct buffer melted = {0};
-    uint8_t *to = buffer_reserve(&melted, (size_t)(end - start));
+    struct buffer merged = {0};
+    uint8_t *to = buffer_reserve(&merged, (size_t)(end - start));
     if (to == NULL) {
         return ERR_MEMORY;
     }
-    melted.len = (size_t)(end - start);
+    merged.len = (size_t)(end - start);
     for (size_t i = first; i < last; i++) {
         memcpy(to + (ranges[i].offset - start), ranges[i].bytes.data, ranges[i].bytes.len);
         buffer_done(&ranges[i].bytes);
     }
     memcpy(to + (offset - start), bytes->data, bytes->len);
-    ranges[first] = (struct patch_range){.offset = start, .bytes = melted};
+    ranges[first] = (struct patch_range){.offset = start, .bytes = merged};
     memmove(&ranges[first + 1], &ranges[last], (patch->range_count - last) * sizeof *ranges);
     patch->range_count -= last - first - 1;
     return ERR_OK;
@@ -172,7 +172,7 @@ static enum err range_write(struct patch *patch, uint64_t offset, const void *by
         return range_extend(&patch->ranges[first], offset, bytes, len);
     }
     const struct buffer view = {.data = (uint8_t *)(uintptr_t)bytes, .len = len};
-    return range_melt(patch, first, last, offset, &view);
+    return range_merge(patch, first, last, offset, &view);
 }
 
 /* Drops the data at and after offset `bytes`. */
@@ -323,8 +323,8 @@ static void overlay(uint64_t offset, uint8_t *bytes, size_t len, uint64_t from,
     }
 }
 
-void patch_apply_part(const struct patch *patch, uint64_t base_bytes, uint64_t offset,
-                      uint8_t *bytes, size_t len)
+void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t offset,
+                       uint8_t *bytes, size_t len)
 {
     if (patch->truncate && patch->truncate_bytes < offset + len) {
         uint64_t kept = patch->truncate_bytes > offset ? patch->truncate_bytes - offset : 0;

@@ -74,8 +74,8 @@ enum err patch_apply(const struct patch *patch, const void *base, size_t base_by
 
 /* Applies the patch in place to `bytes`, which holds [offset, offset + len) of the base data, padded with zeros past
  * its end. */
-void patch_apply_part(const struct patch *patch, uint64_t base_bytes, uint64_t offset,
-                      uint8_t *bytes, size_t len);
+void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t offset,
+                       uint8_t *bytes, size_t len);
 
 /* Replaces all ranges by one that holds the whole file. ERR_MEMORY changes nothing. */
 enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes);

@@ -3,12 +3,12 @@
  * Collects local changes that the tree does not have yet. publish_run.c sends them.
  *
  *            change                publish_now
- *   (none) ---------> pending ------------------> under way --answer--> (none)
+ *   (none) ---------> pending ------------------> in flight --answer--> (none)
  *                        ^                            | change
- *                        +----- answer ------- under way + pending
+ *                        +----- answer ------- in flight + pending
  *
- * Invariant 1: inode->publish exists exactly while there is something pending or under way.
- * Invariant 2: at most one patch of an inode is under way, so that patches are applied in order.
+ * Invariant 1: inode->publish exists exactly while there is something pending or in flight.
+ * Invariant 2: at most one patch of an inode is in flight, so that patches are applied in order.
  */
 #include "fs/mount/files/publish_internal.h"
 
@@ -36,9 +36,9 @@ bool publish_is_pending(const struct inode *inode)
     return inode->publish != NULL && !patch_is_empty(&inode->publish->pending.patch);
 }
 
-bool publish_is_under_way(const struct inode *inode)
+bool publish_is_in_flight(const struct inode *inode)
 {
-    return inode->publish != NULL && inode->publish->under_way;
+    return inode->publish != NULL && inode->publish->in_flight;
 }
 
 uint64_t publish_progress_ms(const struct inode *inode)
@@ -47,7 +47,7 @@ uint64_t publish_progress_ms(const struct inode *inode)
     if (publish == NULL) {
         return 0;
     }
-    return publish->is_held ? publish->mount->publishes->progress_ms : publish->progress_ms;
+    return publish->is_queued ? publish->mount->publishes->progress_ms : publish->progress_ms;
 }
 
 uint64_t publish_bytes_given_back(const struct mount *mount, const struct inode *inode)
@@ -114,7 +114,7 @@ static enum err changed(struct publish *publish, uint64_t length, enum err err)
         kinodes_note_write(publish->mount, inode);
     }
     if (patch_is_empty(&publish->pending.patch)) {
-        publish->pending.judged = (struct judged){0};
+        publish->pending.precondition = (struct precondition){0};
         publish->pending.fence = 0;
         caller_unref(publish->pending.caller);
         publish->pending.caller = NULL;
@@ -304,12 +304,13 @@ bool publish_is_of_others(const struct inode *inode, const struct handle *handle
     return publish_is_pending(inode) && !is_own;
 }
 
-void publish_judge(struct mount *mount, struct inode *inode, const struct handle *handle,
-                   uint32_t version)
+void publish_require_version(struct mount *mount, struct inode *inode, const struct handle *handle,
+                             uint32_t version)
 {
     struct publish *publish = publish_make(mount, inode);
     if (publish != NULL) {
-        publish->pending.judged = (struct judged){.is = true, .version = version, .by = handle};
+        publish->pending.precondition =
+            (struct precondition){.is_set = true, .version = version, .by = handle};
         publish_view_drop(publish);
     } /* Else the change that follows fails. */
 }
@@ -317,10 +318,10 @@ void publish_judge(struct mount *mount, struct inode *inode, const struct handle
 void publish_overtake(struct inode *inode, const struct handle *handle)
 {
     struct publish *publish = inode->publish;
-    if (publish != NULL && publish->pending.judged.is &&
-        (handle == NULL || publish->pending.judged.by != handle)) {
+    if (publish != NULL && publish->pending.precondition.is_set &&
+        (handle == NULL || publish->pending.precondition.by != handle)) {
         log_info("publish", "overtaken", "ino=%llu version=%u", (unsigned long long)inode->ino,
-                 publish->pending.judged.version);
+                 publish->pending.precondition.version);
         publish_forget_pending(publish, ERR_BAD_VERSION, ERR_BAD_VERSION);
     }
 }
@@ -335,8 +336,8 @@ void publish_abandon(const struct handle *handle)
 void publish_is_whole(const struct handle *handle)
 {
     struct publish *publish = handle->inode->publish;
-    if (publish != NULL && publish->pending.judged.by == handle) {
-        publish->pending.judged.is_whole = true;
+    if (publish != NULL && publish->pending.precondition.by == handle) {
+        publish->pending.precondition.is_whole = true;
     }
 }
 
@@ -347,21 +348,21 @@ bool publish_is_ready(const struct inode *inode)
     }
     const struct publish *publish = inode->publish;
     if (publish->unnamed != NULL &&
-        (publish->under_way || unnamed_create(publish->unnamed) == NULL)) {
+        (publish->in_flight || unnamed_create(publish->unnamed) == NULL)) {
         return false;
     }
-    const struct judged *judged = &publish->pending.judged;
-    return !judged->is || judged->by == NULL || judged->is_whole;
+    const struct precondition *precondition = &publish->pending.precondition;
+    return !precondition->is_set || precondition->by == NULL || precondition->is_whole;
 }
 
 void publish_closed(const struct handle *handle)
 {
     struct publish *publish = handle->inode->publish;
     if (publish != NULL) {
-        publish->sent.judged.by =
-            publish->sent.judged.by == handle ? NULL : publish->sent.judged.by;
-        publish->pending.judged.by =
-            publish->pending.judged.by == handle ? NULL : publish->pending.judged.by;
+        publish->sent.precondition.by =
+            publish->sent.precondition.by == handle ? NULL : publish->sent.precondition.by;
+        publish->pending.precondition.by =
+            publish->pending.precondition.by == handle ? NULL : publish->pending.precondition.by;
     }
 }
 

@@ -2,10 +2,10 @@
  *
  * Publishes the local changes of inodes, each as one log entry.
  *
- * An inode has at most one patch under way and one pending patch, which collects later changes. Programs on this
+ * An inode has at most one patch in flight and one pending patch, which collects later changes. Programs on this
  * host see both, in that order, on top of the committed data.
  *
- * A change is "judged" if it is conditional on a version of the data (writer.h).
+ * A conditional change requires a version of the data (writer.h).
  */
 #ifndef QUORUMFS_PUBLISH_H
 #define QUORUMFS_PUBLISH_H
@@ -25,7 +25,7 @@ struct publish_waiter {
     struct publish_waiter *next;
     struct publish *publish; /* NULL: does not wait */
     void (*done)(struct publish_waiter *waiter, enum err err);
-    bool deaf; /* waits only for completion and reports no error to a program */
+    bool ignores_error; /* waits only for completion and reports no error to a program */
 };
 
 /* The attributes that local changes override in stat(2). Left untouched if there are no changes. */
@@ -83,8 +83,8 @@ bool publish_is_of_others(const struct inode *inode, const struct handle *handle
 
 /* Makes the pending changes conditional: they are published only if the data then has this version. If none are
  * pending, a change must follow at once. */
-void publish_judge(struct mount *mount, struct inode *inode, const struct handle *handle,
-                   uint32_t version);
+void publish_require_version(struct mount *mount, struct inode *inode, const struct handle *handle,
+                             uint32_t version);
 
 /* Call before an unconditional change. Drops pending conditional changes of other handles, because the version will
  * no longer match. */
@@ -100,12 +100,12 @@ void publish_closed(const struct handle *handle);
 struct inode *publish_find(const struct mount *mount, uint64_t parent, const char *name,
                            size_t name_len);
 
-/* True if there are changes that are not under way yet. New times may join them. */
+/* True if there are changes that are not in flight yet. New times may join them. */
 bool publish_is_pending(const struct inode *inode);
 /* True if a patch was sent and is not answered yet. The second also requires that it may have come through this
  * handle. */
-bool publish_is_under_way(const struct inode *inode);
-bool publish_is_under_way_of(const struct inode *inode, const struct handle *handle);
+bool publish_is_in_flight(const struct inode *inode);
+bool publish_is_in_flight_for(const struct inode *inode, const struct handle *handle);
 void publish_set_mtime(struct inode *inode, int64_t mtime_ns);
 void publish_set_mtime_now(struct inode *inode);
 void publish_set_atime(struct inode *inode, int64_t atime_ns);
@@ -132,7 +132,7 @@ bool publish_is_only_emptied(const struct inode *inode);
 struct content *publish_replaced_content(struct inode *inode);
 
 /* The handle that made conditional changes and alone sees them; NULL: none. */
-const struct handle *publish_judged_by(const struct inode *inode);
+const struct handle *publish_conditional_writer(const struct inode *inode);
 
 /* Shorthands for viewer NULL. */
 static inline void publish_view(const struct inode *inode, struct publish_view *view)
@@ -155,7 +155,7 @@ static inline struct content *publish_content(struct inode *inode)
     return publish_content_for(inode, NULL);
 }
 
-/* Loop time of the last progress of the publish under way; 0: there is none. */
+/* Loop time of the last progress of the publish in flight; 0: there is none. */
 uint64_t publish_progress_ms(const struct inode *inode);
 
 /* Allows the conditional changes of this handle to be published. Only their writer may decide that, because they may
@@ -169,11 +169,11 @@ bool publish_is_ready(const struct inode *inode);
  * publish is retried as long as the session lives. False: there is nothing to wait for. */
 bool publish_now(struct inode *inode, struct publish_waiter *waiter);
 
-/* Waits for the patch under way, without publishing anything. False: there is none. */
+/* Waits for the patch in flight, without publishing anything. False: there is none. */
 bool publish_await(struct inode *inode, struct publish_waiter *waiter);
 void publish_cancel(struct publish_waiter *waiter);
 
-/* Publishes the pending changes of all inodes. True if some are still under way. */
+/* Publishes the pending changes of all inodes. True if some are still in flight. */
 bool publish_all(struct mount *mount);
 
 /* Drops all changes that are not sent yet. Their waiters get ERR_SESSION_EXPIRED. */
@@ -181,17 +181,17 @@ void publish_drop_pending(struct inode *inode);
 
 /* mount->publishes. */
 struct publishes {
-    struct publish *first; /* inodes with unpublished changes */
-    struct publish *held;  /* under way, but queued for sending (publish_run.c) */
-    uint64_t sent_bytes;   /* of patches sent and not answered */
-    uint64_t progress_ms;  /* loop time of the last progress of any of them */
+    struct publish *first;  /* inodes with unpublished changes */
+    struct publish *queued; /* in flight, but queued for sending (publish_run.c) */
+    uint64_t sent_bytes;    /* of patches sent and not answered */
+    uint64_t progress_ms;   /* loop time of the last progress of any of them */
     struct timer *appends;
     uint64_t patch_bytes; /* held in all patches */
     uint64_t lost_closes; /* publishes at RELEASE that failed for good */
     uint64_t last_stage;  /* send.c: last id of a staged write */
-    /* Called when the ensemble refuses a change made under this lock. Set by parts.c. */
+    /* Called when the ensemble refuses a change made under this lock. Set by modules.c. */
     void (*refused)(struct mount *mount, const struct inode *inode, uint64_t fence);
-    /* Called when a change of the inode is committed. Set by parts.c. */
+    /* Called when a change of the inode is committed. Set by modules.c. */
     void (*published)(struct mount *mount, struct inode *inode);
 };
 enum err publishes_new(struct mount *mount); /* ERR_MEMORY */

@@ -12,8 +12,8 @@
 #include "fs/mount/files/unnamed.h"
 
 /* The version condition of a change. */
-struct judged {
-    bool is;
+struct precondition {
+    bool is_set;
     uint32_t version;
     const struct handle *by; /* the writer; NULL: by path, or closed since */
     bool is_whole;           /* the writer has allowed the publish */
@@ -24,7 +24,7 @@ struct change {
     struct patch patch;
     uint64_t bytes;       /* of memory */
     uint64_t replaces_ns; /* CLOCK_MONOTONIC when it emptied a non-empty file; else 0 */
-    struct judged judged;
+    struct precondition precondition;
     struct rights rights;
     struct refused refused; /* a missing part blocks sending; the writer has had the error */
     uint64_t fence;         /* oldest lock under which some of it was written; 0: none */
@@ -42,12 +42,12 @@ struct publish {
 
     struct change pending;
     bool wanted; /* pending is to be published as soon as possible */
-    bool under_way;
-    struct change sent; /* under way */
+    bool in_flight;
+    struct change sent; /* in flight */
 
-    struct publish *held_previous; /* in publishes->held */
-    struct publish *held_next;
-    bool is_held;
+    struct publish *queued_previous; /* in publishes->queued */
+    struct publish *queued_next;
+    bool is_queued;
     uint64_t sent_bytes;    /* its share of publishes->sent_bytes */
     uint64_t progress_ms;   /* loop time of the last part that arrived */
     int64_t changed_ns;     /* time of the last local change */
@@ -56,7 +56,7 @@ struct publish {
     uint32_t view_of;       /* inode->content_number that `view` was built on */
 };
 
-/* The length and the data (replaces *out; ERR_MEMORY) under the pending patch, assuming that the patch under way
+/* The length and the data (replaces *out; ERR_MEMORY) under the pending patch, assuming that the patch in flight
  * succeeds. */
 uint64_t publish_length_below(const struct inode *inode);
 enum err publish_data_below(const struct publish *publish, struct buffer *out);

@@ -35,7 +35,7 @@ static void change_done(struct mount *mount, struct change *change)
 /* Keeps invariant 1 of publish.c. */
 void publish_free_if_done(struct publish *publish)
 {
-    if (publish->under_way || !patch_is_empty(&publish->pending.patch)) {
+    if (publish->in_flight || !patch_is_empty(&publish->pending.patch)) {
         return;
     }
     struct mount *mount = publish->mount;
@@ -51,9 +51,9 @@ void publish_free_if_done(struct publish *publish)
     inode_unref(mount, inode);
 }
 
-/* ---- under way ---- */
+/* ---- in flight ---- */
 
-/* The content after the patch under way, or NULL if it cannot be derived. */
+/* The content after the patch in flight, or NULL if it cannot be derived. */
 static struct content *content_after(const struct publish *publish, const Wire__Answer *answer)
 {
     struct inode *inode = publish->inode;
@@ -68,7 +68,7 @@ static struct content *content_after(const struct publish *publish, const Wire__
     } else if (base->refs == 1 && base->len == answer->attr->data_bytes &&
                patch_length(&publish->sent.patch, base->len) == base->len) {
         /* No other reader, same length: patch in place, to avoid copying a large file. */
-        patch_apply_part(&publish->sent.patch, base->len, 0, base->data, base->len);
+        patch_apply_range(&publish->sent.patch, base->len, 0, base->data, base->len);
         base->mzxid = answer->attr->mzxid;
         base->hash = 0;
         return content_ref(base);
@@ -124,9 +124,9 @@ static void take_gone(struct publish *publish)
 }
 
 /* True if a waiter reports the outcome to a program. */
-static bool is_heard(const struct publish_waiter *waiters)
+static bool is_reported(const struct publish_waiter *waiters)
 {
-    while (waiters != NULL && waiters->deaf) {
+    while (waiters != NULL && waiters->ignores_error) {
         waiters = waiters->next;
     }
     return waiters != NULL;
@@ -141,7 +141,7 @@ static struct publish_waiter *drop_pending(struct publish *publish, enum err err
     change_done(publish->mount, &publish->pending);
     publish->wanted = false;
     publish->append_due_ms = 0;
-    inode->room = 0;
+    inode->quota_length = 0;
     publish_view_drop(publish);
     return waiters;
 }
@@ -163,7 +163,7 @@ static void note_missing(struct change *pending, const struct patch *lost, enum 
 
 /* If publishing new content fails, drops later writes too: their offsets refer to the lost content. Returns their
  * waiters. */
-static struct publish_waiter *drop_what_is_on_top(struct publish *publish, enum err err)
+static struct publish_waiter *drop_later_writes(struct publish *publish, enum err err)
 {
     const struct patch *lost = &publish->sent.patch;
     struct change *pending = &publish->pending;
@@ -185,9 +185,9 @@ static void take_failure(struct publish *publish, enum err err)
     struct mount *mount = publish->mount;
     struct inode *inode = publish->inode;
     bool is_known = publish->sent.refused.err != ERR_OK; /* to its writer */
-    bool is_told = is_known || handle_changes_failed(inode, err);
-    if (!is_known && !is_heard(publish->sent.waiters)) {
-        mount->publishes->lost_closes += is_told ? 0 : 1;
+    bool is_noticed = is_known || handle_changes_failed(inode, err);
+    if (!is_known && !is_reported(publish->sent.waiters)) {
+        mount->publishes->lost_closes += is_noticed ? 0 : 1;
         log_error("publish", "lost_write", "ino=%llu error=%s lost_closes=%llu",
                   (unsigned long long)inode->ino, err_name(err),
                   (unsigned long long)mount->publishes->lost_closes);
@@ -196,7 +196,7 @@ static void take_failure(struct publish *publish, enum err err)
     kinodes_invalidate_pages(mount, inode);
 }
 
-static void tell(struct publish_waiter *waiters, enum err err)
+static void notify_waiters(struct publish_waiter *waiters, enum err err)
 {
     while (waiters != NULL) {
         struct publish_waiter *waiter = waiters;
@@ -210,7 +210,7 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
 {
     struct publish_waiter *waiters = publish->sent.waiters;
     struct publish_waiter *waiters_on_top = NULL;
-    CHECK(publish->under_way);
+    CHECK(publish->in_flight);
     publish->mount->publishes->sent_bytes -= publish->sent_bytes;
     publish->sent_bytes = 0;
     if (err == ERR_OK && (answer == NULL || answer->attr == NULL)) {
@@ -224,14 +224,14 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     } else if (publish->unnamed != NULL) {
         unnamed_refused(publish);
     } else if (err == ERR_STALE || err == ERR_NO_NODE) {
-        rights_settle(publish->inode);
+        rights_apply_locally(publish->inode);
         take_gone(publish);
         err = ERR_OK;
     } else {
         take_failure(publish, err);
-        waiters_on_top = drop_what_is_on_top(publish, err);
+        waiters_on_top = drop_later_writes(publish, err);
     }
-    publish->under_way = false;
+    publish->in_flight = false;
     change_done(publish->mount, &publish->sent);
     publish_view_drop(publish);
     if (!patch_is_empty(&publish->pending.patch) && publish->wanted) {
@@ -239,8 +239,8 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     } else {
         publish_free_if_done(publish);
     }
-    tell(waiters, err);
-    tell(waiters_on_top, err);
+    notify_waiters(waiters, err);
+    notify_waiters(waiters_on_top, err);
 }
 
 void publish_forget_pending(struct publish *publish, enum err err, enum err lost)
@@ -252,13 +252,13 @@ void publish_forget_pending(struct publish *publish, enum err err, enum err lost
     kinodes_invalidate_pages(mount, inode);
     inode_ref(inode);
     publish_free_if_done(publish);
-    tell(waiters, err);
+    notify_waiters(waiters, err);
     inode_unref(mount, inode);
 }
 
 /* ---- publishing ---- */
 
-static void send_held(struct mount *mount);
+static void send_queued(struct mount *mount);
 
 static void publish_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
@@ -275,7 +275,7 @@ static void publish_answered(void *arg, enum err err, const Wire__Answer *answer
         mount->publishes->refused(mount, publish->inode, publish->sent.fence);
     }
     publish_finish(publish, err, answer);
-    send_held(mount);
+    send_queued(mount);
 }
 
 static void publish_progressed(void *arg)
@@ -294,13 +294,13 @@ static enum err publish_send(struct publish *publish)
         .create = unnamed_create(publish->unnamed),
         .patch = &publish->sent.patch,
         .rights = &publish->sent.rights,
-        .if_version = publish->sent.judged.is,
-        .version = publish->sent.judged.version,
+        .if_version = publish->sent.precondition.is_set,
+        .version = publish->sent.precondition.version,
         .fence = &publish->sent.fence,
         .caller = publish->sent.caller,
         .author = &publish->sent.author,
         /* If no program would hear of a failure, retry as long as the session lives. */
-        .timeout_ms = is_heard(publish->sent.waiters) ? mount_call_timeout_ms(mount) : 0,
+        .timeout_ms = is_reported(publish->sent.waiters) ? mount_call_timeout_ms(mount) : 0,
         .done = publish_answered,
         .progress = publish_progressed,
         .arg = publish,
@@ -309,20 +309,20 @@ static enum err publish_send(struct publish *publish)
     return send_patch(mount, &sending);
 }
 
-static void leave_held(struct publish *publish)
+static void leave_queue(struct publish *publish)
 {
-    if (publish->is_held) {
-        DL_DELETE2(publish->mount->publishes->held, publish, held_previous, held_next);
-        publish->is_held = false;
+    if (publish->is_queued) {
+        DL_DELETE2(publish->mount->publishes->queued, publish, queued_previous, queued_next);
+        publish->is_queued = false;
     }
 }
 
 /* Sends queued patches in the order in which they were started, because an unlock may follow the last. */
-static void send_held(struct mount *mount)
+static void send_queued(struct mount *mount)
 {
     struct publishes *publishes = mount->publishes;
-    while (publishes->held != NULL) {
-        struct publish *publish = publishes->held;
+    while (publishes->queued != NULL) {
+        struct publish *publish = publishes->queued;
         uint64_t bytes = patch_bytes(&publish->sent.patch);
         if (bytes > 2 * FILE_BYTES_MAX) {
             bytes = 2 * FILE_BYTES_MAX; /* send.c sends the rest later. */
@@ -330,7 +330,7 @@ static void send_held(struct mount *mount)
         if (publishes->sent_bytes > 0 && publishes->sent_bytes + bytes > SENT_BYTES_MAX) {
             return;
         }
-        leave_held(publish);
+        leave_queue(publish);
         publish->sent_bytes = bytes;
         publishes->sent_bytes += bytes;
         enum err err = publish_send(publish);
@@ -342,22 +342,22 @@ static void send_held(struct mount *mount)
 
 static void publish_start(struct publish *publish)
 {
-    CHECK(!publish->under_way && publish->sent.waiters == NULL);
+    CHECK(!publish->in_flight && publish->sent.waiters == NULL);
     CHECK(!patch_is_empty(&publish->pending.patch));
     publish->sent = publish->pending;
     publish->pending = (struct change){0};
     publish->append_due_ms = 0;
     publish->wanted = false;
-    publish->under_way = true;
-    publish->inode->room = 0;
+    publish->in_flight = true;
+    publish->inode->quota_length = 0;
     handle_changes_sent(publish->inode);
     if (publish->sent.refused.err != ERR_OK) {
         publish_finish(publish, publish->sent.refused.err, NULL);
         return;
     }
-    publish->is_held = true;
-    DL_APPEND2(publish->mount->publishes->held, publish, held_previous, held_next);
-    send_held(publish->mount);
+    publish->is_queued = true;
+    DL_APPEND2(publish->mount->publishes->queued, publish, queued_previous, queued_next);
+    send_queued(publish->mount);
 }
 
 bool publish_now(struct inode *inode, struct publish_waiter *waiter)
@@ -367,7 +367,7 @@ bool publish_now(struct inode *inode, struct publish_waiter *waiter)
         return false;
     }
     bool pending = publish_is_ready(inode);
-    if (!pending && !publish->under_way) {
+    if (!pending && !publish->in_flight) {
         return false;
     }
     if (waiter != NULL) {
@@ -380,7 +380,7 @@ bool publish_now(struct inode *inode, struct publish_waiter *waiter)
     }
     if (pending) {
         publish->wanted = true;
-        if (!publish->under_way) {
+        if (!publish->in_flight) {
             publish_start(publish);
         }
     }
@@ -389,7 +389,7 @@ bool publish_now(struct inode *inode, struct publish_waiter *waiter)
 
 bool publish_await(struct inode *inode, struct publish_waiter *waiter)
 {
-    if (!publish_is_under_way(inode)) {
+    if (!publish_is_in_flight(inode)) {
         return false;
     }
     waiter->publish = inode->publish;
@@ -421,17 +421,17 @@ bool publish_all(struct mount *mount)
 {
     struct publish *publish = NULL;
     struct publish *next = NULL;
-    bool is_any_under_way = false;
+    bool is_any_in_flight = false;
     DL_FOREACH_SAFE2(mount->publishes->first, publish, next, next)
     {
-        publish->pending.judged.is_whole = true; /* Nobody will write more. */
+        publish->pending.precondition.is_whole = true; /* Nobody will write more. */
         (void)publish_now(publish->inode, NULL);
     }
     DL_FOREACH2(mount->publishes->first, publish, next)
     {
-        is_any_under_way = is_any_under_way || publish->under_way;
+        is_any_in_flight = is_any_in_flight || publish->in_flight;
     }
-    return is_any_under_way;
+    return is_any_in_flight;
 }
 
 void publish_drop_pending(struct inode *inode)
@@ -444,8 +444,8 @@ void publish_drop_pending(struct inode *inode)
             patch_needs_base(&inode->publish->pending.patch) ? ERR_OK : ERR_SESSION_EXPIRED);
     }
     struct publish *publish = inode->publish;
-    if (publish != NULL && publish->is_held) {
-        leave_held(publish);
+    if (publish != NULL && publish->is_queued) {
+        leave_queue(publish);
         publish_finish(publish, ERR_SESSION_EXPIRED, NULL);
     }
 }
@@ -466,7 +466,7 @@ static void on_append_timer(void *arg)
         if (!patch_is_append_only(&publish->pending.patch)) {
             publish->append_due_ms = 0;
         } else if (publish->append_due_ms <= uv_now(mount->loop)) {
-            publish->pending.judged.is_whole = true; /* Appends are always complete. */
+            publish->pending.precondition.is_whole = true; /* Appends are always complete. */
             (void)publish_now(publish->inode, NULL);
         } else {
             more = true;
@@ -504,10 +504,10 @@ void publish_done(struct mount *mount)
                       (unsigned long long)publish->inode->ino, err_name(ERR_CLOSED),
                       (unsigned long long)mount->publishes->lost_closes);
         }
-        leave_held(publish);
+        leave_queue(publish);
         change_done(mount, &publish->pending);
         change_done(mount, &publish->sent);
-        publish->under_way = false;
+        publish->in_flight = false;
         publish_free_if_done(publish);
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Builds the local view of a file with unpublished changes: the committed data, then the patch under way, then the
+ * Builds the local view of a file with unpublished changes: the committed data, then the patch in flight, then the
  * pending patch.
  *
  * A conditional change may still lose against a faster writer. So until it is committed, only the open file that
@@ -20,38 +20,40 @@ static const struct patch nothing;
 
 /* The patches that are seen through an open file (NULL: by path). */
 struct layers {
-    const struct patch *under_way;
+    const struct patch *in_flight;
     const struct patch *pending;
 };
 
-static const struct patch *layer(const struct patch *patch, const struct judged *judged,
+static const struct patch *layer(const struct patch *patch, const struct precondition *precondition,
                                  const struct handle *viewer)
 {
-    return !judged->is || (judged->by != NULL && judged->by == viewer) ? patch : &nothing;
+    return !precondition->is_set || (precondition->by != NULL && precondition->by == viewer)
+               ? patch
+               : &nothing;
 }
 
 static struct layers layers_of(const struct publish *publish, const struct handle *viewer)
 {
     return (struct layers){
-        .under_way = layer(&publish->sent.patch, &publish->sent.judged, viewer),
-        .pending = layer(&publish->pending.patch, &publish->pending.judged, viewer),
+        .in_flight = layer(&publish->sent.patch, &publish->sent.precondition, viewer),
+        .pending = layer(&publish->pending.patch, &publish->pending.precondition, viewer),
     };
 }
 
-const struct handle *publish_judged_by(const struct inode *inode)
+const struct handle *publish_conditional_writer(const struct inode *inode)
 {
     const struct publish *publish = inode->publish;
     if (publish == NULL) {
         return NULL;
     }
-    return publish->pending.judged.by != NULL ? publish->pending.judged.by
-                                              : publish->sent.judged.by;
+    return publish->pending.precondition.by != NULL ? publish->pending.precondition.by
+                                                    : publish->sent.precondition.by;
 }
 
-bool publish_is_under_way_of(const struct inode *inode, const struct handle *handle)
+bool publish_is_in_flight_for(const struct inode *inode, const struct handle *handle)
 {
-    return publish_is_under_way(inode) &&
-           (!inode->publish->sent.judged.is || inode->publish->sent.judged.by == handle);
+    return publish_is_in_flight(inode) && (!inode->publish->sent.precondition.is_set ||
+                                           inode->publish->sent.precondition.by == handle);
 }
 
 uint64_t publish_length_below(const struct inode *inode)
@@ -68,7 +70,7 @@ uint64_t publish_length_for(const struct inode *inode, const struct handle *view
         return bytes;
     }
     struct layers layers = layers_of(inode->publish, viewer);
-    return patch_length(layers.pending, patch_length(layers.under_way, bytes));
+    return patch_length(layers.pending, patch_length(layers.in_flight, bytes));
 }
 
 void publish_view_for(const struct inode *inode, const struct handle *viewer,
@@ -79,7 +81,7 @@ void publish_view_for(const struct inode *inode, const struct handle *viewer,
         return;
     }
     struct layers layers = layers_of(publish, viewer);
-    const struct patch *newest = patch_is_empty(layers.pending) ? layers.under_way : layers.pending;
+    const struct patch *newest = patch_is_empty(layers.pending) ? layers.in_flight : layers.pending;
     if (patch_is_empty(newest)) {
         return;
     }
@@ -87,7 +89,7 @@ void publish_view_for(const struct inode *inode, const struct handle *viewer,
     view->mtime_ns = newest->set_mtime ? newest->mtime_ns : publish->changed_ns;
     view->atime_ns = newest->set_atime ? newest->atime_ns : view->atime_ns;
     view->ctime_ns = publish->changed_ns;
-    view->kills_suid_sgid = layers.pending->kill_suid_sgid || layers.under_way->kill_suid_sgid;
+    view->kills_suid_sgid = layers.pending->kill_suid_sgid || layers.in_flight->kill_suid_sgid;
 }
 
 bool publish_needs_base_for(const struct inode *inode, const struct handle *viewer)
@@ -96,7 +98,7 @@ bool publish_needs_base_for(const struct inode *inode, const struct handle *view
         return true;
     }
     struct layers layers = layers_of(inode->publish, viewer);
-    return patch_needs_base(layers.pending) && patch_needs_base(layers.under_way);
+    return patch_needs_base(layers.pending) && patch_needs_base(layers.in_flight);
 }
 
 enum err publish_data_below(const struct publish *publish, struct buffer *out)
@@ -112,7 +114,7 @@ static struct content *make_content(const struct publish *publish, const struct 
     struct content *content = NULL;
     struct buffer below = {0};
     struct buffer whole = {0};
-    enum err err = patch_apply(layers->under_way, base != NULL ? base->data : NULL,
+    enum err err = patch_apply(layers->in_flight, base != NULL ? base->data : NULL,
                                base != NULL ? base->len : 0, &below);
     if (err == ERR_OK) {
         err = patch_apply(layers->pending, below.data, below.len, &whole);
@@ -132,7 +134,7 @@ struct content *publish_content_for(struct inode *inode, const struct handle *vi
         return content_ref(inode->content);
     }
     struct layers layers = layers_of(publish, viewer);
-    if (publish->sent.judged.is || publish->pending.judged.is) {
+    if (publish->sent.precondition.is_set || publish->pending.precondition.is_set) {
         return make_content(publish, &layers); /* Not cached: it depends on the viewer. */
     }
     if (publish->view_of != inode->content_number) {
@@ -148,7 +150,7 @@ struct content *publish_content_for(struct inode *inode, const struct handle *vi
 uint64_t publish_replaces_since_ns(const struct inode *inode)
 {
     const struct publish *publish = inode->publish;
-    bool is_visible = publish != NULL && !publish->pending.judged.is && !publish->wanted;
+    bool is_visible = publish != NULL && !publish->pending.precondition.is_set && !publish->wanted;
     return is_visible ? publish->pending.replaces_ns : 0;
 }
 
@@ -174,7 +176,7 @@ struct content *publish_replaced_content(struct inode *inode)
 {
     struct layers layers = layers_of(inode->publish, NULL);
     layers.pending = &nothing;
-    return patch_is_empty(layers.under_way) ? content_ref(inode->content)
+    return patch_is_empty(layers.in_flight) ? content_ref(inode->content)
                                             : make_content(inode->publish, &layers);
 }
 
@@ -190,7 +192,7 @@ enum err publish_read(const struct inode *inode, const struct handle *viewer, ui
     struct layers layers = layers_of(inode->publish, viewer);
     const struct content *base = inode->content;
     uint64_t base_bytes = base != NULL ? base->len : 0;
-    uint64_t below = patch_length(layers.under_way, base_bytes);
+    uint64_t below = patch_length(layers.in_flight, base_bytes);
     uint64_t length = patch_length(layers.pending, below);
     buffer_clear(out);
     if (offset >= length) {
@@ -207,8 +209,8 @@ enum err publish_read(const struct inode *inode, const struct handle *viewer, ui
         memcpy(bytes, base->data + offset, from_base);
     }
     memset(bytes + from_base, 0, len - from_base);
-    patch_apply_part(layers.under_way, base_bytes, offset, bytes, len);
-    patch_apply_part(layers.pending, below, offset, bytes, len);
+    patch_apply_range(layers.in_flight, base_bytes, offset, bytes, len);
+    patch_apply_range(layers.pending, below, offset, bytes, len);
     out->len = len;
     return ERR_OK;
 }

@@ -73,7 +73,7 @@ void rights_to_wire(const struct rights *rights, Wire__Address *at, struct right
                          .yields = &out->known);
 }
 
-void rights_go_ahead(struct inode *inode, Wire__Address *at, struct rights_op *out)
+void rights_send_first(struct inode *inode, Wire__Address *at, struct rights_op *out)
 {
     struct rights *rights = find(inode);
     CHECK(rights != NULL);
@@ -82,7 +82,7 @@ void rights_go_ahead(struct inode *inode, Wire__Address *at, struct rights_op *o
     rights_to_wire(rights, at, out);
 }
 
-void rights_stay_behind(struct inode *inode)
+void rights_undo_send_first(struct inode *inode)
 {
     struct rights *rights = find(inode);
     if (rights != NULL) {
@@ -140,14 +140,14 @@ static bool is_new(const struct mount *mount, const struct inode *inode)
 /* True if a content is pending and will be published unless a host refuses it. */
 static bool has_content(const struct publish *publish)
 {
-    return publish != NULL && !publish->under_way && publish->unnamed == NULL &&
-           !patch_is_empty(&publish->pending.patch) && !publish->pending.judged.is &&
+    return publish != NULL && !publish->in_flight && publish->unnamed == NULL &&
+           !patch_is_empty(&publish->pending.patch) && !publish->pending.precondition.is_set &&
            publish->pending.refused.err == ERR_OK;
 }
 
 /* True if `rights` take no permission from anybody. A new group moves users between the classes of the mode, so it
  * is allowed only if group and others had no permissions. */
-static bool take_nothing(const struct rights *rights, const Wire__Attr *attr)
+static bool removes_no_permission(const struct rights *rights, const Wire__Attr *attr)
 {
     bool is_private = (attr->mode & (S_IRWXG | S_IRWXO)) == 0;
     if (is_private && attr->uid == 0) {
@@ -175,7 +175,7 @@ bool rights_wait(struct mount *mount, struct inode *inode, pid_t tid, const stru
 {
     struct publish *publish = inode->publish;
     if (!has_content(publish) || !is_new(mount, inode) || !is_maker(inode, tid) ||
-        !take_nothing(wanted, &inode->attr) || gives_privilege(wanted, &inode->attr) ||
+        !removes_no_permission(wanted, &inode->attr) || gives_privilege(wanted, &inode->attr) ||
         !is_trusted(mount) || mount_is_without_leader(mount) ||
         mount->feature_level < FEATURE_RIGHTS) {
         return false;
@@ -199,7 +199,7 @@ void rights_check(struct publish *publish)
     publish->sent.rights.are_set = are_waiting(&publish->sent.rights, &publish->inode->attr);
 }
 
-void rights_settle(struct inode *inode)
+void rights_apply_locally(struct inode *inode)
 {
     const struct rights rights = rights_of(inode);
     inode->attr.mode = rights.mode;

@@ -56,18 +56,18 @@ bool rights_wait(struct mount *mount, struct inode *inode, pid_t tid, const stru
 bool rights_are_waiting(const struct inode *inode);
 
 /* Builds the operation that sends the deferred rights before the content, which then goes without them. */
-void rights_go_ahead(struct inode *inode, Wire__Address *at, struct rights_op *out);
+void rights_send_first(struct inode *inode, Wire__Address *at, struct rights_op *out);
 
-/* Undoes rights_go_ahead after the operation failed. */
-void rights_stay_behind(struct inode *inode);
+/* Undoes rights_send_first after the operation failed. */
+void rights_undo_send_first(struct inode *inode);
 
 /* `out` points into itself, and to the address. */
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out);
 
-/* Call before sending. Clears `are_set` of the change under way if its rights are outdated. */
+/* Call before sending. Clears `are_set` of the change in flight if its rights are outdated. */
 void rights_check(struct publish *publish);
 
 /* Call when the file has been removed. Applies the deferred rights to the local inode. */
-void rights_settle(struct inode *inode);
+void rights_apply_locally(struct inode *inode);
 
 #endif

@@ -16,7 +16,7 @@
 #define PART_BYTES          (512u * KIB)
 #define PARTS_IN_FLIGHT_MAX 4u
 
-/* A stage under way. */
+/* A stage in flight. */
 struct staging {
     struct mount *mount;
     struct sending sending;
@@ -89,7 +89,7 @@ static enum err send_write(struct mount *mount, const struct sending *sending,
     }
     request->fence = *sending->fence;
     request->identity = sending->caller != NULL ? &sending->caller->identity : NULL;
-    process_tell(sending->author, request);
+    process_set_author(sending->author, request);
     err = call(mount, request, sending->timeout_ms, done, arg);
     patch_op_done(write);
     return err;

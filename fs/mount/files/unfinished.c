@@ -18,7 +18,7 @@
 
 /* Programs create related files in quick succession, such as a certificate and its key. On a local disk readers do
  * not get in between. */
-#define COMPANIONS_NS INT64_C(30000000)
+#define RELATED_FILES_NS INT64_C(30000000)
 
 static void finished(void *arg, enum err err, const Wire__Answer *answer)
 {
@@ -91,7 +91,7 @@ static bool is_just_finished(const struct inode *inode)
     int64_t age_ns = clock_realtime_ns() - attr->ctime_ns;
     return attr->kind == WIRE__KIND__KIND_FILE && attr->version == 1 &&
            attr->azxid == attr->mzxid && inode->written_nodeid == 0 && age_ns >= 0 &&
-           age_ns < COMPANIONS_NS;
+           age_ns < RELATED_FILES_NS;
 }
 
 bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode)

@@ -76,7 +76,7 @@ static size_t place_of(const struct unnamed *unnamed, const char *name)
 }
 
 /* The operation has a field of its own for the ACL. */
-static void set_acl_apart(struct unnamed *unnamed)
+static void move_acl_to_field(struct unnamed *unnamed)
 {
     size_t at = place_of(unnamed, ACL_OF_USERS);
     if (at < unnamed->xattr_count) {
@@ -100,7 +100,7 @@ void unnamed_name(const struct inode *inode, uint64_t parent, const char *name, 
         .mode = view.kills_suid_sgid ? attr->mode & ~(uint32_t)(S_ISUID | S_ISGID) : attr->mode,
         .uid = attr->uid, .gid = attr->gid, .xattrs = unnamed->xattrs,
         .n_xattrs = unnamed->xattr_count);
-    set_acl_apart(unnamed);
+    move_acl_to_field(unnamed);
     unnamed->is_being_named = true;
 }
 
@@ -124,7 +124,7 @@ enum err unnamed_became(struct publish *publish, const Wire__Answer *answer)
 }
 
 /* Merges the sent patch into `on_top`. */
-static enum err put_together(const struct publish *publish, struct patch *on_top)
+static enum err merge_sent_patch(const struct publish *publish, struct patch *on_top)
 {
     struct buffer below = {0};
     enum err err = publish_data_below(publish, &below);
@@ -145,7 +145,7 @@ void unnamed_refused(struct publish *publish)
         pending->waiters = waiters;
         publish->sent = (struct change){0};
     } else if (patch_needs_base(&pending->patch) &&
-               put_together(publish, &pending->patch) != ERR_OK) {
+               merge_sent_patch(publish, &pending->patch) != ERR_OK) {
         log_error("unnamed", "lost_write", "ino=%llu error=%s",
                   (unsigned long long)publish->inode->ino, err_name(ERR_MEMORY));
         handle_changes_lost(publish->inode, ERR_MEMORY);
@@ -155,7 +155,8 @@ void unnamed_refused(struct publish *publish)
 void unnamed_forgotten(struct mount *mount, uint64_t nodeid)
 {
     struct inode *inode = kinode_is_temporary(nodeid) ? inode_find(mount, nodeid >> 1) : NULL;
-    if (inode != NULL && unnamed_is(inode) && !inode_is_held(inode) && !inode->publish->under_way) {
+    if (inode != NULL && unnamed_is(inode) && !inode_has_lookups(inode) &&
+        !inode->publish->in_flight) {
         publish_forget_pending(inode->publish, ERR_CANCELED, ERR_OK);
     }
 }

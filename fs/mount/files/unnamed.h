@@ -30,7 +30,7 @@ enum err unnamed_new(struct mount *mount, const Wire__Attr *attr, struct inode *
 /* True if the inode is an O_TMPFILE file that has no name yet. */
 bool unnamed_is(const struct inode *inode);
 
-/* Makes the next publish give the file this name; if that fails, the file stays unnamed. Nothing may be under way. */
+/* Makes the next publish give the file this name; if that fails, the file stays unnamed. Nothing may be in flight. */
 void unnamed_name(const struct inode *inode, uint64_t parent, const char *name, size_t len);
 
 /* Call when the kernel forgets a nodeid. Discards the file if it is still unnamed. */

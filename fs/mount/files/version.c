@@ -42,7 +42,7 @@ static void set_content(struct mount *mount, const struct inode *inode, struct k
 
 static void invalidate(struct mount *mount, const struct inode *inode, const struct kinode *kinode)
 {
-    if (kinode_is_held(inode, kinode)) {
+    if (kinode_has_lookups(inode, kinode)) {
         order_inode(mount, kinode->nodeid, false /* attr_only */);
     }
 }

@@ -17,7 +17,7 @@ static enum err lose(struct handle *handle)
         /* If other writers have pending changes, this handle's truncation, if any, now counts as theirs. */
         bool is_of_others = publish_is_of_others(handle->inode, handle);
         handle->lost = ERR_BAD_VERSION;
-        handle->judged = false;
+        handle->is_conditional = false;
         handle->written = handle->written && !is_of_others;
         handle->truncated = handle->truncated && !is_of_others;
     }
@@ -27,21 +27,21 @@ static enum err lose(struct handle *handle)
 enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *handle, pid_t tid)
 {
     uint32_t version = handle != NULL ? handle->version_wanted : 0;
-    bool judged = handle != NULL && handle->judged;
+    bool precondition = handle != NULL && handle->is_conditional;
     if (handle != NULL && handle->lost != ERR_OK) {
         (void)condition_take(mount, inode, tid, true /* only_own */, &version);
         return handle->lost;
     }
-    switch (condition_take(mount, inode, tid, judged, &version)) {
+    switch (condition_take(mount, inode, tid, precondition, &version)) {
     case CONDITION_REPLACED:
         return lose(handle);
     case CONDITION_VERSION:
-        judged = true;
+        precondition = true;
         break;
     case CONDITION_NONE:
         break;
     }
-    if (!judged) {
+    if (!precondition) {
         publish_overtake(inode, handle);
         return ERR_OK;
     }
@@ -49,10 +49,10 @@ enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *h
         return lose(handle);
     }
     if (handle != NULL) {
-        handle->judged = true; /* also the next change, if this one fails */
+        handle->is_conditional = true; /* also the next change, if this one fails */
         handle->version_wanted = version;
     }
-    publish_judge(mount, inode, handle, version);
+    publish_require_version(mount, inode, handle, version);
     return ERR_OK;
 }
 
@@ -83,10 +83,10 @@ void writer_publishes(struct mount *mount, struct handle *handle, pid_t tid)
 {
     uint32_t version = 0;
     bool has_changes = handle_has_changes(handle) && publish_is_pending(handle->inode);
-    bool only_own = handle->judged || !has_changes;
+    bool only_own = handle->is_conditional || !has_changes;
     if ((has_changes || handle->lost != ERR_OK) &&
         condition_take(mount, handle->inode, tid, only_own, &version) == CONDITION_VERSION &&
         has_changes) {
-        publish_judge(mount, handle->inode, handle, version);
+        publish_require_version(mount, handle->inode, handle, version);
     }
 }

@@ -55,8 +55,9 @@ struct device {
     uint32_t init_flags2;
     atomic_bool init_answered;
     struct takeover *takeover; /* NULL: the connection is not inherited */
-    bool says_init; /* the next read gives libfuse the saved INIT; the kernel sends it only once */
-    bool disagrees; /* our INIT reply differs from that of the previous process */
+    bool
+        repeats_init; /* the next read gives libfuse the saved INIT; the kernel sends it only once */
+    bool disagrees;   /* our INIT reply differs from that of the previous process */
     struct opened *opened;
     struct latency *latency;
     bool kill_privilege;
@@ -70,7 +71,7 @@ struct device {
 /* ---- inspecting and patching messages ---- */
 
 /* QUORUMFS_KERNEL=6.1 hides newer features, so that tests see the behaviour of Debian 12's kernel. */
-static void hide_news(struct device *device)
+static void hide_new_features(struct device *device)
 {
     const char *kernel = getenv("QUORUMFS_KERNEL");
     if (kernel != NULL && strcmp(kernel, "6.1") == 0) {
@@ -95,7 +96,7 @@ static void see_init(struct device *device, const struct fuse_in_header *header,
         device->init_flags2 = init->flags2;
     }
     device->mount->names_promised = init->minor >= MINOR_WITH_EPOCH;
-    hide_news(device);
+    hide_new_features(device);
     device->mount->direct_maps = (device->init_flags2 & FUSE_2_DIRECT_IO_ALLOW_MMAP) != 0;
 }
 
@@ -125,7 +126,7 @@ static bool see_kill_privilege(uint32_t opcode, const void *body, size_t len)
 static bool admit(struct device *device, int fd, void *bytes, size_t len)
 {
     const struct fuse_in_header *header = bytes;
-    int result = takeover_is_stray(device->takeover, (pid_t)header->pid)
+    int result = takeover_is_old_worker(device->takeover, (pid_t)header->pid)
                      ? -EIO
                      : opened_request(device->opened, bytes, len);
     if (result == 1) {
@@ -139,9 +140,9 @@ static bool admit(struct device *device, int fd, void *bytes, size_t len)
 
 static ssize_t read_request(struct device *device, int fd, void *bytes, size_t len)
 {
-    if (device->says_init) {
-        device->says_init = false;
-        return (ssize_t)takeover_say_init(device->takeover, bytes, len);
+    if (device->repeats_init) {
+        device->repeats_init = false;
+        return (ssize_t)takeover_copy_init(device->takeover, bytes, len);
     }
     ssize_t got = read(fd, bytes, len);
     if (got >= (ssize_t)sizeof(struct fuse_in_header) && !admit(device, fd, bytes, (size_t)got)) {
@@ -359,7 +360,7 @@ static bool notify(const struct device *device, int code)
 /* Gives libfuse the INIT that the previous process negotiated with the kernel. */
 static enum err agree(struct device *device)
 {
-    device->says_init = true;
+    device->repeats_init = true;
     if (fuse_session_receive_buf(device->session, &device->buffer) > 0) {
         fuse_session_process_buf(device->session, &device->buffer);
     }

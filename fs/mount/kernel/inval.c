@@ -35,8 +35,8 @@
 
 /* Attempts for an inode that the kernel does not know; the n-th comes 2^n ms after the previous one. All attempts take
  * 16 s; answers wait for the first 127 ms. */
-#define TRIES_MAX  14u
-#define TRIES_HELD 7u
+#define TRIES_MAX     14u
+#define TRIES_AWAITED 7u
 
 #define NO_NUMBER UINT64_MAX
 
@@ -71,7 +71,7 @@ struct queue {
     struct item *items; /* guarded by mutex, as all below */
     struct item *again; /* items to retry: the kernel did not know the inode */
     uint64_t given;
-    uint64_t held_until_ms; /* no item starts before this time */
+    uint64_t paused_until_ms; /* no item starts before this time */
     bool is_working;
     uint64_t working;        /* number of the running item, or NO_NUMBER */
     uint64_t working_nodeid; /* nodeid of the running item */
@@ -115,7 +115,7 @@ static void queue_wait(struct queue *queue)
         CHECK(pthread_cond_wait(&queue->arrived, &queue->mutex) == 0);
         return;
     }
-    uint64_t until_ms = first != NULL ? first->due_ms : queue->held_until_ms;
+    uint64_t until_ms = first != NULL ? first->due_ms : queue->paused_until_ms;
     const struct timespec until = {.tv_sec = (time_t)(until_ms / 1000),
                                    .tv_nsec = (long)(until_ms % 1000) * 1000000};
     int result = pthread_cond_clockwait(&queue->arrived, &queue->mutex, CLOCK_MONOTONIC, &until);
@@ -130,7 +130,7 @@ static struct item *queue_next(struct queue *queue)
         DL_DELETE(queue->again, item);
         return item;
     }
-    item = clock_monotonic_ms() < queue->held_until_ms ? NULL : queue->items;
+    item = clock_monotonic_ms() < queue->paused_until_ms ? NULL : queue->items;
     if (item != NULL) {
         HASH_DEL(queue->items, item);
     }
@@ -166,7 +166,7 @@ static void queue_finish(struct queue *queue, struct item *item, bool found)
         queue->missed = queue->missed || item->tries == 0;
         item->due_ms = clock_monotonic_ms() + (1u << item->tries);
         item->tries++;
-        item->number = item->tries > TRIES_HELD ? NO_NUMBER : item->number;
+        item->number = item->tries > TRIES_AWAITED ? NO_NUMBER : item->number;
         DL_APPEND(queue->again, item);
     }
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
@@ -383,7 +383,7 @@ static enum err put_inode(struct inval *inval, const struct item *like)
     if (!uv_is_active((uv_handle_t *)&inval->timer)) {
         CHECK(uv_timer_start(&inval->timer, on_timer, LOOK_MS, LOOK_MS) == 0);
     }
-    return queue_put(&inval->inodes, like, 0 /* bounded by the nodes that the kernel holds */);
+    return queue_put(&inval->inodes, like, 0 /* bounded by the nodes that the kernel references */);
 }
 
 enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
@@ -434,7 +434,7 @@ void inval_inode_forget(struct inval *inval, uint64_t nodeid)
     }
 }
 
-uint64_t inval_inodes_given(const struct inval *inval)
+uint64_t inval_inodes_queued(const struct inval *inval)
 {
     return inval->inodes.given; /* only this thread changes it */
 }
@@ -462,7 +462,7 @@ bool inval_inode_waits(struct inval *inval, uint64_t nodeid)
     return waits;
 }
 
-uint64_t inval_lasts_ms(struct inval *inval, uint64_t *out_nodeid)
+uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid)
 {
     struct queue *queue = &inval->inodes;
     CHECK(pthread_mutex_lock(&queue->mutex) == 0);
@@ -503,10 +503,10 @@ uint64_t inval_names_dir(struct inval *inval)
     return nodeid;
 }
 
-void inval_names_hold(struct inval *inval, uint64_t until_ms)
+void inval_names_pause(struct inval *inval, uint64_t until_ms)
 {
     CHECK(pthread_mutex_lock(&inval->names.mutex) == 0);
-    inval->names.held_until_ms = until_ms;
+    inval->names.paused_until_ms = until_ms;
     CHECK(pthread_cond_signal(&inval->names.arrived) == 0);
     CHECK(pthread_mutex_unlock(&inval->names.mutex) == 0);
 }

@@ -41,16 +41,16 @@ void inval_inode_forget(struct inval *inval, uint64_t nodeid);
 /* Queues an invalidation of a name in a directory. ERR_LIMIT: the queue is full; ERR_MEMORY. */
 enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len);
 
-/* Inode invalidations are numbered. inval_inodes_given() is the number of the latest; all up to inval_inodes_done()
+/* Inode invalidations are numbered. inval_inodes_queued() is the number of the latest; all up to inval_inodes_done()
  * have taken effect. */
-uint64_t inval_inodes_given(const struct inval *inval);
+uint64_t inval_inodes_queued(const struct inval *inval);
 uint64_t inval_inodes_done(struct inval *inval);
 
 /* True if inval_inodes_done() still waits for an invalidation of this nodeid. */
 bool inval_inode_waits(struct inval *inval, uint64_t nodeid);
 
 /* Returns the duration so far, and the nodeid, of the running inode invalidation; 0: none is running. */
-uint64_t inval_lasts_ms(struct inval *inval, uint64_t *out_nodeid);
+uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid);
 
 /* True if, since the last call, an invalidation named an inode that the kernel did not know yet. A program has then not
  * consumed our reply for that inode, and will install old attributes along with the name. */
@@ -62,6 +62,6 @@ void inval_names_drop(struct inval *inval);
 /* The directory that the kernel locks for the running name invalidation; 0: none. */
 uint64_t inval_names_dir(struct inval *inval);
 /* Pauses name invalidations until this time (clock_monotonic_ms); 0 resumes them. */
-void inval_names_hold(struct inval *inval, uint64_t until_ms);
+void inval_names_pause(struct inval *inval, uint64_t until_ms);
 
 #endif

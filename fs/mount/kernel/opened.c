@@ -161,7 +161,7 @@ static void lock_taken(struct opened *opened, const struct flight *flight)
     }
 }
 
-static bool is_held(const struct opened *opened, const struct handover_file *file)
+static bool has_locks(const struct opened *opened, const struct handover_file *file)
 {
     const struct holding *holding = NULL;
     LIST_FOREACH(holding, &opened->holdings, link)
@@ -187,7 +187,7 @@ static void locks_freed(struct opened *opened, uint64_t nodeid, uint64_t owner)
         struct handover_file *file = holding->file;
         if (is_same_file(file->nodeid, nodeid) && holding->owner == owner) {
             holding_end(holding);
-            file->locked = is_held(opened, file) ? 1 : 0;
+            file->locked = has_locks(opened, file) ? 1 : 0;
         }
         holding = next;
     }
@@ -256,7 +256,7 @@ static int translate(struct opened *opened, const struct fuse_in_header *header,
     bool is_release = header->opcode == FUSE_RELEASE;
     struct handover_file *file =
         *number <= handover->head->file_count ? &handover->files[*number - 1] : NULL;
-    if (file == NULL || file->nodeid == 0 || file->thing == 0) {
+    if (file == NULL || file->nodeid == 0 || file->handle_address == 0) {
         if (is_release && file != NULL && file->nodeid != 0) {
             file_closed(opened, file);
         }
@@ -275,7 +275,7 @@ static int translate(struct opened *opened, const struct fuse_in_header *header,
         locks_freed(opened, header->nodeid,
                     ((const struct fuse_flush_in *)(const void *)number)->lock_owner);
     }
-    *number = file->thing;
+    *number = file->handle_address;
     return 1;
 }
 
@@ -352,7 +352,7 @@ void opened_answer(struct opened *opened, const struct iovec *iov, int count)
         file->nodeid = ((const struct fuse_entry_out *)iov[1].iov_base)->nodeid;
     }
     file->open_flags = out->open_flags;
-    file->thing = out->fh;
+    file->handle_address = out->fh;
     out->fh = (uint64_t)(file - opened->handover->files) + 1;
 }
 
@@ -362,7 +362,8 @@ void opened_answered(struct opened *opened, uint64_t unique, bool taken)
     if (flight == NULL) {
         return;
     }
-    if (flight->file != NULL && (flight->is_release || !taken || flight->file->thing == 0)) {
+    if (flight->file != NULL &&
+        (flight->is_release || !taken || flight->file->handle_address == 0)) {
         file_closed(opened, flight->file);
     }
     flight_end(opened, flight);

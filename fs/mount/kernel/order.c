@@ -35,7 +35,7 @@ struct order {
     struct order_waiter *answers; /* by ticket, oldest first */
     struct order_waiter *waiters; /* by ticket, oldest first */
     bool names_changed;           /* since the last epoch */
-    uint64_t seen_ms;             /* last result of inval_lasts_ms */
+    uint64_t seen_ms;             /* last result of inval_running_ms */
     uint64_t lasts_ms;            /* the part of seen_ms that counts towards being stuck */
     bool cut;                     /* the connection was aborted because of a stuck invalidation */
 };
@@ -100,10 +100,10 @@ static void enter(struct order_waiter **list, struct order_waiter *waiter, uint6
     DL_APPEND(*list, waiter);
 }
 
-bool order_hold(struct mount *mount, struct order_waiter *answer, bool at_once)
+bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool at_once)
 {
     struct order *order = mount->order;
-    uint64_t given = inval_inodes_given(mount->inval);
+    uint64_t given = inval_inodes_queued(mount->inval);
     if (at_once || (!mount->reclaiming && inval_inodes_done(mount->inval) >= given)) {
         overtake_names(order);
         return false;
@@ -114,7 +114,7 @@ bool order_hold(struct mount *mount, struct order_waiter *answer, bool at_once)
 
 bool order_await(struct mount *mount, struct order_waiter *waiter)
 {
-    uint64_t given = mount->inval != NULL ? inval_inodes_given(mount->inval) : 0;
+    uint64_t given = mount->inval != NULL ? inval_inodes_queued(mount->inval) : 0;
     if (given == 0 || inval_inodes_done(mount->inval) >= given) {
         return false;
     }
@@ -130,7 +130,7 @@ void order_leave(struct order_waiter *waiter)
     }
 }
 
-static void give(const struct order *order, struct order_waiter *answer)
+static void send_answer(const struct order *order, struct order_waiter *answer)
 {
     order_leave(answer);
     overtake_names(order);
@@ -145,7 +145,7 @@ static void look(struct mount *mount, uint64_t *out_nodeid)
 {
     struct order *order = mount->order;
     struct client_status status = {0};
-    uint64_t ms = inval_lasts_ms(mount->inval, out_nodeid);
+    uint64_t ms = inval_running_ms(mount->inval, out_nodeid);
     if (mount->client != NULL) {
         client_status(mount->client, &status);
     }
@@ -158,12 +158,12 @@ static void look(struct mount *mount, uint64_t *out_nodeid)
     order->seen_ms = ms;
 }
 
-static size_t give_all(const struct order *order)
+static size_t send_all_answers(const struct order *order)
 {
     size_t count = 0;
     while (order->answers != NULL) {
         order->answers->is_stuck = true;
-        give(order, order->answers);
+        send_answer(order, order->answers);
         count++;
     }
     return count;
@@ -178,7 +178,7 @@ static void look_for_stuck(struct mount *mount)
     if (order->lasts_ms < stuck_ms || order->cut) {
         return;
     }
-    size_t answers = give_all(order);
+    size_t answers = send_all_answers(order);
     order->cut = order->lasts_ms >= stuck_ms + CUT_MS;
     if (answers == 0 && !order->cut) {
         return;
@@ -204,7 +204,7 @@ void order_progress(struct mount *mount)
         waiter->done(waiter);
     }
     while (!mount->reclaiming && order->answers != NULL && order->answers->ticket <= done) {
-        give(order, order->answers);
+        send_answer(order, order->answers);
     }
     look_for_stuck(mount);
 }

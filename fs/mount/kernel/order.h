@@ -65,7 +65,7 @@ bool order_await(struct mount *mount, struct order_waiter *waiter);
 
 /* Like order_await, for an answer to the kernel. An answer also waits while promises are being reclaimed, because the
  * missed changes are not known yet. `at_once`: do not wait, as the kernel holds pages until it has this answer. */
-bool order_hold(struct mount *mount, struct order_waiter *answer, bool at_once);
+bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool at_once);
 
 /* Cancels the wait. Does nothing if the waiter is not waiting. */
 void order_leave(struct order_waiter *waiter);
@@ -95,7 +95,7 @@ void order_attr_now(struct mount *mount, uint64_t nodeid);
 /* True if an invalidation of this inode is pending, so the kernel may still write back its dirty pages. */
 bool order_inode_waits(const struct mount *mount, uint64_t nodeid);
 
-/* The kernel does not hold this nodeid any more. */
+/* The kernel does not reference this nodeid any more. */
 void order_forgotten(struct mount *mount, uint64_t nodeid);
 
 #endif

@@ -66,7 +66,7 @@ void takeover_free(struct takeover *takeover)
     free(takeover);
 }
 
-size_t takeover_say_init(const struct takeover *takeover, void *bytes, size_t room)
+size_t takeover_copy_init(const struct takeover *takeover, void *bytes, size_t room)
 {
     size_t len = takeover->init_bytes <= room ? takeover->init_bytes : 0;
     memcpy(bytes, takeover->init, len);
@@ -80,7 +80,7 @@ bool takeover_agrees(const struct takeover *takeover, const struct fuse_init_out
     return out->flags == in.flags && out->flags2 == (in.flags2 & ~FUSE_2_HAS_RESEND);
 }
 
-bool takeover_is_stray(const struct takeover *takeover, pid_t pid)
+bool takeover_is_old_worker(const struct takeover *takeover, pid_t pid)
 {
     for (size_t i = 0; takeover != NULL && i < HANDOVER_WORKERS_MAX; i++) {
         const struct process *worker = &takeover->workers[i];

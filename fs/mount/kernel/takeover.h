@@ -35,13 +35,13 @@ enum err takeover_new(struct handover *handover, struct takeover **out);
 void takeover_free(struct takeover *takeover); /* NULL is fine */
 
 /* Copies the saved INIT to `bytes` and returns its length. */
-size_t takeover_say_init(const struct takeover *takeover, void *bytes, size_t room);
+size_t takeover_copy_init(const struct takeover *takeover, void *bytes, size_t room);
 
 /* True if this INIT reply matches the reply that the kernel got. */
 bool takeover_agrees(const struct takeover *takeover, const struct fuse_init_out *out);
 
 /* True if `pid` is a replay worker of the previous process (replayer.h), whose requests would now be executed for real.
  * The worker has been killed and exits on any reply. False if `takeover` is NULL. */
-bool takeover_is_stray(const struct takeover *takeover, pid_t pid);
+bool takeover_is_old_worker(const struct takeover *takeover, pid_t pid);
 
 #endif

@@ -29,17 +29,17 @@
 /* A time that has passed: the timer fires in the next turn. */
 #define AT_ONCE_MS 1u
 
-static bool has_something(const struct handle *handle)
+static bool depends_on_session(const struct handle *handle)
 {
     return owner_holds(handle) || handle->owned != NULL;
 }
 
-static bool is_something_held(const struct mount *mount)
+static bool is_session_in_use(const struct mount *mount)
 {
     const struct handle *handle = NULL;
     DL_FOREACH2(mount->handles, handle, all_next)
     {
-        if (has_something(handle) && !handle->dead) {
+        if (depends_on_session(handle) && !handle->dead) {
             return true;
         }
     }
@@ -48,7 +48,7 @@ static bool is_something_held(const struct mount *mount)
 
 bool lease_is_needed(const struct mount *mount)
 {
-    return is_something_held(mount) || mount->lifetimes->any;
+    return is_session_in_use(mount) || mount->lifetimes->any;
 }
 
 /* Uses a timerfd, because the lease's clock keeps running during suspend and the loop's clock does not. */
@@ -64,7 +64,7 @@ static void kill_handle(struct mount *mount, struct handle *handle)
     bool had_lock = owner_holds(handle);
     bool had_node = handle->owned != NULL;
     handle->dead = true;
-    mount->lease->hurries = true;
+    mount->lease->fires_at_once = true;
     timer_set(mount, AT_ONCE_MS);
     mount->lease->lost_locks += had_lock ? 1 : 0;
     mount->lease->lost_nodes += had_node ? 1 : 0;
@@ -84,7 +84,7 @@ static void kill_handle(struct mount *mount, struct handle *handle)
 bool lease_is_dead(struct mount *mount, struct handle *handle)
 {
     struct client_status status;
-    if (handle->dead || !has_something(handle)) {
+    if (handle->dead || !depends_on_session(handle)) {
         return handle->dead;
     }
     client_status(mount->client, &status);
@@ -101,7 +101,7 @@ bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid)
     bool is_lost = false;
     DL_FOREACH2(inode->handles, handle, next)
     {
-        if (!lease_is_dead(mount, handle) && !has_something(handle)) {
+        if (!lease_is_dead(mount, handle) && !depends_on_session(handle)) {
             continue;
         }
         tgid = tgid == 0 ? process_tgid(tid) : tgid;
@@ -132,7 +132,7 @@ void lease_refused(struct mount *mount, const struct inode *inode, uint64_t fenc
     }
 }
 
-bool lease_spoils_pages(const struct inode *inode)
+bool lease_forbids_page_cache(const struct inode *inode)
 {
     const struct handle *handle = inode->handles;
     while (handle != NULL && !handle->dead) {
@@ -146,7 +146,7 @@ static void kill_all(struct mount *mount)
     struct handle *handle = NULL;
     DL_FOREACH2(mount->handles, handle, all_next)
     {
-        if (has_something(handle) && !handle->dead) {
+        if (depends_on_session(handle) && !handle->dead) {
             kill_handle(mount, handle);
         }
     }
@@ -162,7 +162,7 @@ void lease_watch(struct mount *mount)
     client_status(mount->client, &status);
     if (status.lease_valid) {
         mount->lease->watched = true;
-        if (!mount->lease->hurries) {
+        if (!mount->lease->fires_at_once) {
             timer_set(mount, status.lease_until_ms);
         }
     }
@@ -170,7 +170,7 @@ void lease_watch(struct mount *mount)
 
 void lease_attached(struct mount *mount)
 {
-    if (is_something_held(mount)) {
+    if (is_session_in_use(mount)) {
         lease_watch(mount);
     }
 }
@@ -192,7 +192,7 @@ static void on_timer(uv_poll_t *poll, int uv_status, int events)
     }
     task_lose_dead(mount);
     mount->lease->watched = false;
-    mount->lease->hurries = false;
+    mount->lease->fires_at_once = false;
     lease_attached(mount);
 }
 

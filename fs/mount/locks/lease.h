@@ -34,7 +34,7 @@ bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid)
 void lease_refused(struct mount *mount, const struct inode *inode, uint64_t fence);
 
 /* True if a dead handle could read cached pages of this inode without a request to the mount. */
-bool lease_spoils_pages(const struct inode *inode);
+bool lease_forbids_page_cache(const struct inode *inode);
 
 /* Call when a replica answers again, as the lease may have been renewed. */
 void lease_attached(struct mount *mount);
@@ -44,10 +44,10 @@ void lease_session_lost(struct mount *mount);
 
 /* mount->lease. */
 struct lease {
-    int fd;         /* timerfd: the end of the lease, or at once */
-    uv_poll_t poll; /* of fd */
-    bool watched;   /* the timer is set for the end of the lease */
-    bool hurries;   /* tasks may wait on a dead handle: the timer fires at once */
+    int fd;             /* timerfd: the end of the lease, or at once */
+    uv_poll_t poll;     /* of fd */
+    bool watched;       /* the timer is set for the end of the lease */
+    bool fires_at_once; /* tasks may wait on a dead handle: the timer fires at once */
     uint64_t lost_sessions;
     uint64_t lost_locks; /* open files whose locks were lost */
     uint64_t lost_nodes; /* nodes removed by the end of the session, not of their owner */

@@ -60,7 +60,7 @@ static void enter_list(struct owned *owned, struct owned **list)
 }
 
 /* Detaches the node from its process or open file. */
-static void let_go(struct owned *owned)
+static void detach(struct owned *owned)
 {
     leave_list(owned);
     watched_leave(&owned->process);
@@ -73,18 +73,18 @@ static void let_go(struct owned *owned)
 static void owned_free(struct mount *mount, struct owned *owned)
 {
     struct inode *inode = owned->inode;
-    let_go(owned);
+    detach(owned);
     free(owned);
     if (inode != NULL) {
         inode->owned = NULL;
-        mount->lifetimes->kept_nodes--;
+        mount->lifetimes->owned_nodes--;
         inode_unref(mount, inode);
     }
 }
 
 static void owned_end(struct mount *mount, struct owned *owned)
 {
-    let_go(owned);
+    detach(owned);
     enter_list(owned, &mount->lifetimes->ending);
 }
 
@@ -198,7 +198,7 @@ void lifetime_drop(struct mount *mount, struct owned *owned)
 
 /* ---- beginnings ---- */
 
-static enum process_kin kin_of(Wire__Lifetime policy)
+static enum process_relative relative_of(Wire__Lifetime policy)
 {
     if (policy == WIRE__LIFETIME__LIFETIME_PARENT) {
         return PROCESS_PARENT;
@@ -215,8 +215,8 @@ static bool is_of_process(Wire__Lifetime policy)
 /* The process cannot be watched, so the node lives as long as the session. Logged once. */
 static void note_foreign(struct mount *mount, Wire__Lifetime policy)
 {
-    if (!mount->lifetimes->foreign_told) {
-        mount->lifetimes->foreign_told = true;
+    if (!mount->lifetimes->foreign_logged) {
+        mount->lifetimes->foreign_logged = true;
         log_warn("lifetime", "foreign_process", "policy=%s taken_as=session",
                  word_of_lifetime(policy));
     }
@@ -242,7 +242,7 @@ enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, bool opens,
     owned->mount = mount;
     owned->process.ended = process_ended;
     if (!is_fd) {
-        enum err err = watched_join(mount, tid, kin_of(policy), &owned->process);
+        enum err err = watched_join(mount, tid, relative_of(policy), &owned->process);
         if (err != ERR_OK || owned->process.process == NULL) {
             free(owned);
             if (err == ERR_OK) {
@@ -268,7 +268,7 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
     inode_ref(inode);
     inode->owned = owned;
     owned->inode = inode;
-    mount->lifetimes->kept_nodes++;
+    mount->lifetimes->owned_nodes++;
     if (owned->ended) {
         owned_end(mount, owned);
         send_removals(mount);
@@ -340,5 +340,5 @@ void lifetime_done(struct mount *mount)
     {
         lifetime_drop(mount, handle->owned);
     }
-    CHECK(mount->lifetimes->kept_nodes == 0);
+    CHECK(mount->lifetimes->owned_nodes == 0);
 }

@@ -61,10 +61,10 @@ struct lifetimes {
     struct owned *living; /* nodes owned by a process */
     struct owned *ending; /* nodes whose removal is to be sent */
     struct timer *retry;
-    uint64_t kept_nodes; /* nodes owned by a process or an open file */
-    bool any;            /* an ephemeral node has been requested */
-    uint32_t removals;   /* in flight */
-    bool foreign_told;   /* an unwatchable process has been logged */
+    uint64_t owned_nodes; /* nodes owned by a process or an open file */
+    bool any;             /* an ephemeral node has been requested */
+    uint32_t removals;    /* in flight */
+    bool foreign_logged;  /* an unwatchable process has been logged */
 };
 enum err lifetimes_new(struct mount *mount); /* ERR_MEMORY */
 void lifetimes_free(struct lifetimes *lifetimes);

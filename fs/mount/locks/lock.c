@@ -45,11 +45,11 @@ static void drop_note(const struct lock_task *lock)
 }
 
 /* Marks the lock as held, just before the program is told. */
-static void note_held(const struct lock_task *lock)
+static void note_granted(const struct lock_task *lock)
 {
     struct release *noted = note_of(lock);
     if (noted != NULL) { /* A close by another thread may have released it. */
-        noted->grasp = GRASP_HELD;
+        noted->state = OWNER_GRANTED;
         noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
         noted->fence = lock->zxid;
         noted->lock.holder = lock->wanted.holder;
@@ -77,7 +77,7 @@ static bool owner_is_busy(const struct lock_task *lock)
             return true;
         }
     }
-    return release_is_under_way(mount, lock->task.inode, lock->wanted.space, lock->wanted.owner);
+    return release_is_in_flight(mount, lock->task.inode, lock->wanted.space, lock->wanted.owner);
 }
 
 /* True if no unlock has to go first. An unlock of the same owner would release the new lock too; unlocks of other
@@ -149,14 +149,14 @@ void lock_session_lost(struct mount *mount)
 
 /* Replies to a granted request. The grant counts only under a valid lease of the requesting session, because a
  * replica also reports "not queued" after that session has ended. */
-static void reply_got(struct task *task)
+static void reply_granted(struct task *task)
 {
     const struct lock_task *lock = (void *)task;
     struct client_status status;
     client_status(task->mount->client, &status);
     bool is_same = lock->session == status.session;
     if (is_same && status.lease_valid) {
-        note_held(lock);
+        note_granted(lock);
         task_reply_ok(task);
     } else if (!is_same || lock->ticket == 0) {
         task_lose(task);
@@ -164,7 +164,7 @@ static void reply_got(struct task *task)
 }
 
 /* Releases exactly the lock that the task got after it had already been answered with EIO. */
-static void give_back_lost(struct task *task)
+static void unlock_lost(struct task *task)
 {
     struct release *release = task->release;
     task->release = NULL;
@@ -173,11 +173,11 @@ static void give_back_lost(struct task *task)
 }
 
 /* Handles a grant. The reply waits until the kernel has dropped old data, as the new owner must see earlier changes. */
-static void got_it(struct lock_task *lock)
+static void on_granted(struct lock_task *lock)
 {
     struct task *task = &lock->task;
     if (task->req == NULL) {
-        give_back_lost(task);
+        unlock_lost(task);
         return;
     }
     enum err err = note(lock);
@@ -187,7 +187,7 @@ static void got_it(struct lock_task *lock)
     }
     task->has_lock = true;
     owner_watch(task->handle, &lock->wanted, fuse_req_ctx(task->req)->pid);
-    task_reply(task, reply_got);
+    task_reply(task, reply_granted);
 }
 
 /* The task has been interrupted while it waits for a lock. */
@@ -205,7 +205,7 @@ static void lose(struct task *task)
     if (lock->ticket != 0) {
         give_up(task);
     } else if (task->has_lock) {
-        give_back_lost(task);
+        unlock_lost(task);
     } else {
         task_end(task);
     }
@@ -218,16 +218,16 @@ void lock_granted(struct mount *mount, const Wire__Event *event)
         lock = lock->next;
     }
     if (lock != NULL && waits(lock)) {
-        got_it(lock); /* A task that is cancelling learns of the grant from the answer. */
+        on_granted(lock); /* A task that is cancelling learns of the grant from the answer. */
     }
 }
 
-static void looked(struct task *task, enum err err, const Wire__Answer *answer)
+static void ticket_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_SESSION_EXPIRED || err == ERR_CLOSED) {
         task_fail(task, err);
     } else if (err == ERR_OK && !answer->queued) {
-        got_it((void *)task);
+        on_granted((void *)task);
     } else if (task->gave_up) {
         give_up(task);
     }
@@ -237,7 +237,7 @@ static void gave_up(struct task *task, enum err err, const Wire__Answer *answer)
 {
     (void)answer;
     if (err == ERR_OK) {
-        got_it((void *)task); /* The grant came before the cancel. */
+        on_granted((void *)task); /* The grant came before the cancel. */
     } else {
         task_fail(task, err);
     }
@@ -252,8 +252,9 @@ static void ask_about_ticket(struct lock_task *lock)
     Wire__Request *request = task->gave_up
                                  ? REQUEST_LOCK(ino, .space = space, .cancel = lock->ticket)
                                  : REQUEST_LOCK_READ(ino, .space = space, .ticket = lock->ticket);
-    task->patient = true;
-    lock->is_unasked = task_try_call(task, request, task->gave_up ? gave_up : looked) != ERR_OK;
+    task->has_no_deadline = true;
+    lock->is_unasked =
+        task_try_call(task, request, task->gave_up ? gave_up : ticket_answered) != ERR_OK;
     if (lock->is_unasked) {
         release_try_later(task->mount);
     }
@@ -299,7 +300,7 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
         task->hooks.give_up = give_up;
     }
     if (!answer->queued) {
-        got_it(lock);
+        on_granted(lock);
     } else if (task->gave_up) {
         give_up(task);
     }
@@ -312,7 +313,7 @@ static void ask(struct task *task)
         /* flock first releases a lock of the other type, even if the new one is refused. */
         owner_forget_fence(task->mount, task->inode, wanted->space, wanted->owner);
     }
-    task->patient = wanted->wait; /* A wait has no deadline. */
+    task->has_no_deadline = wanted->wait; /* A wait has no deadline. */
     task_call(task, LOCK_REQUEST(task->inode->ino, wanted), changed);
 }
 
@@ -332,7 +333,7 @@ static bool is_asked_for(const struct lock_task *lock)
 }
 
 /* Called when the unlock has ended. */
-static void given_back(struct task *task, enum err err)
+static void unlocked(struct task *task, enum err err)
 {
     const struct lock_task *lock = (void *)task;
     const struct lock_wanted *wanted = &lock->wanted;
@@ -347,7 +348,7 @@ static void given_back(struct task *task, enum err err)
 }
 
 /* Unlocks after publishing the writes made under the lock. */
-static void give_back(struct task *task)
+static void unlock(struct task *task)
 {
     struct release *release = task->release;
     /* A program that got EINTR would believe that it still holds the lock. */
@@ -356,7 +357,7 @@ static void give_back(struct task *task)
         task->release = NULL;
         task_fail(task, ERR_TIMEOUT); /* The unlock still happens, at an unknown time. */
     } else {
-        task->done = given_back;
+        task->done = unlocked;
         release_await(release, task);
     }
     release_begin(release, RELEASE_BEHIND_WRITES);
@@ -373,7 +374,7 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
     if (release == NULL) {
         return ERR_MEMORY;
     }
-    release->keeps = true;
+    release->only_publishes = true;
     release_begin(release, RELEASE_BEHIND_WRITES);
     return ERR_OK;
 }
@@ -383,7 +384,7 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
 /* True if the task ends while the owner may still hold the lock and nothing else would release it: an unlock that
  * waited in vain for a publish, or a lock of unknown outcome whose note a close has removed. A lost lock has already
  * been released with its handle or its session. */
-static bool leaves_something(const struct lock_task *lock)
+static bool may_leave_lock(const struct lock_task *lock)
 {
     return lock->task.req != NULL && lock->task.err != ERR_SESSION_EXPIRED &&
            (lock->wanted.type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE || note_of(lock) == NULL);
@@ -400,11 +401,11 @@ static bool is_refusal(enum err err)
 static void note_failure(const struct lock_task *lock)
 {
     struct release *noted = note_of(lock);
-    if (noted == NULL || noted->grasp != GRASP_ASKED) {
+    if (noted == NULL || noted->state != OWNER_REQUESTED) {
         return;
     }
     if (!is_refusal(lock->task.err)) {
-        noted->grasp = GRASP_UNKNOWN;
+        noted->state = OWNER_UNKNOWN;
     } else if (!is_asked_for(lock)) {
         drop_note(lock);
     }
@@ -420,7 +421,7 @@ static void ended(struct task *task)
     }
     if (release != NULL && release->begun) {
         release_leave(task); /* The unlock continues without the task. */
-    } else if (release != NULL && leaves_something(lock)) {
+    } else if (release != NULL && may_leave_lock(lock)) {
         release_begin(release, RELEASE_BEHIND_WRITES);
     } else {
         release_free(release);
@@ -484,7 +485,7 @@ static void change(struct lock_task *lock)
         return;
     }
     if (lock->wanted.type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE) {
-        give_back(task);
+        unlock(task);
         return;
     }
     enum err err = begin(lock);
@@ -532,7 +533,7 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
         unfinished_locked(lock->task.mount, lock->task.handle);
     }
     if (!is_unlock && lock->task.handle->names_unchecked) {
-        lock->task.patient = wanted->wait;
+        lock->task.has_no_deadline = wanted->wait;
         task_call(&lock->task, REQUEST_SYNC(), synced);
     } else {
         change(lock);

@@ -58,7 +58,7 @@ enum err owner_note(struct mount *mount, struct handle *handle, const struct loc
 bool owner_holds(const struct handle *handle)
 {
     const struct release *noted = handle->locks;
-    while (noted != NULL && noted->grasp != GRASP_HELD) {
+    while (noted != NULL && noted->state != OWNER_GRANTED) {
         noted = noted->next;
     }
     return noted != NULL;

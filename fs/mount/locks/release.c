@@ -81,9 +81,10 @@ static bool release_send(struct release *release)
     struct client_status status;
     enum err err = ERR_OK;
     client_status(mount->client, &status);
-    if (release->keeps || status.session != release->session) {
-        release_end(release,
-                    release->keeps ? ERR_OK : ERR_SESSION_EXPIRED /* the lock ended too */);
+    if (release->only_publishes || status.session != release->session) {
+        release_end(release, release->only_publishes
+                                 ? ERR_OK
+                                 : ERR_SESSION_EXPIRED /* the lock ended too */);
         return false;
     }
     if (release->behind_writes) {
@@ -107,7 +108,7 @@ static void on_retry(void *arg)
     timer_stop(mount->locks->retry);
     struct release *release = mount->locks->releases;
     while (release != NULL) {
-        bool is_ready = !release->sent && release->settle.mount == NULL;
+        bool is_ready = !release->sent && release->flush.mount == NULL;
         bool is_there = !is_ready || release_send(release);
         release =
             is_there ? release->next : mount->locks->releases; /* Others may have ended with it. */
@@ -121,10 +122,10 @@ void release_try_later(struct mount *mount)
     timer_start(mount->locks->retry, RETRY_MS);
 }
 
-static void settled(struct settle *settle)
+static void flushed(struct unlock_flush *flush)
 {
     struct release *release =
-        (struct release *)(void *)((char *)settle - offsetof(struct release, settle));
+        (struct release *)(void *)((char *)flush - offsetof(struct release, flush));
     struct mount *mount = release->mount;
     if (release_send(release)) {
         lock_go_on(mount);
@@ -145,12 +146,12 @@ void release_begin(struct release *release, enum release_behind behind)
     release->begun = true;
     release->behind_writes = behind == RELEASE_BEHIND_WRITES;
     release->session = status.session;
-    release->settle.done = settled;
+    release->flush.done = flushed;
     DL_APPEND2(mount->locks->releases, release, previous, next);
     if (behind == RELEASE_BEHIND_WRITES) {
-        waits = settle_begin(&release->settle, mount, release->lock.holder);
+        waits = unlock_flush_begin(&release->flush, mount, release->lock.holder);
     } else if (behind == RELEASE_BEHIND_SENT) {
-        waits = settle_await_sent(&release->settle, mount, release->inode);
+        waits = unlock_flush_await_sent(&release->flush, mount, release->inode);
     }
     if (!waits) {
         (void)release_send(release);
@@ -159,7 +160,7 @@ void release_begin(struct release *release, enum release_behind behind)
 
 static uint64_t progress_ms(const struct task *task)
 {
-    return task->release != NULL ? settle_progress_ms(&task->release->settle) : 0;
+    return task->release != NULL ? unlock_flush_progress_ms(&task->release->flush) : 0;
 }
 
 void release_await(struct release *release, struct task *task)
@@ -178,7 +179,7 @@ void release_leave(struct task *task)
     }
 }
 
-bool release_is_under_way(const struct mount *mount, const struct inode *inode,
+bool release_is_in_flight(const struct mount *mount, const struct inode *inode,
                           Wire__LockSpace space, uint64_t owner)
 {
     const struct release *release = NULL;
@@ -197,7 +198,7 @@ bool release_is_ahead(const struct mount *mount, const struct inode *inode, bool
     const struct release *release = NULL;
     DL_FOREACH2(mount->locks->releases, release, next)
     {
-        if (release->inode == inode && !release->keeps && (sent || !release->sent)) {
+        if (release->inode == inode && !release->only_publishes && (sent || !release->sent)) {
             return true;
         }
     }
@@ -223,7 +224,7 @@ void release_done(struct mount *mount)
     struct release *next = NULL;
     DL_FOREACH_SAFE2(mount->locks->releases, release, next, next)
     {
-        settle_cancel(&release->settle);
+        unlock_flush_cancel(&release->flush);
         DL_DELETE2(mount->locks->releases, release, previous, next);
         release_free(release);
     }

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fs/mount/locks/settle.h"
+#include "fs/mount/locks/unlock_flush.h"
 #include "fs/mount/locks/watched.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/tasks/task.h"
@@ -33,10 +33,10 @@ struct lock_wanted {
                  .pid = (wanted)->pid)
 
 /* The state of an owner's lock request. */
-enum grasp {
-    GRASP_ASKED,   /* not granted yet */
-    GRASP_UNKNOWN, /* outcome unknown; the program got an error */
-    GRASP_HELD,    /* its program was told that it has a lock */
+enum owner_state {
+    OWNER_REQUESTED, /* not granted yet */
+    OWNER_UNKNOWN,   /* outcome unknown; the program got an error */
+    OWNER_GRANTED,   /* its program was told that it has a lock */
 };
 
 /* The future unlock of one owner. Allocated before the lock is requested, so that unlocking needs no memory.
@@ -52,15 +52,15 @@ struct release {
         *previous; /* in the handle's locks while it is ready, then in mount->locks->releases */
     struct release *next;
     struct lock_wanted lock; /* of type NONE */
-    enum grasp grasp;        /* lock.c: while it is ready */
+    enum owner_state state;  /* lock.c: while it is ready */
     struct watcher process;  /* lock.c: the process whose exit ends the lock, or none */
     bool writes;             /* lock.c: the owner has had a lock for writing */
     uint64_t fence;          /* lock.c: fence of its newest lock; 0: it may hold none now */
-    bool keeps;              /* only publishes the writes and does not unlock */
+    bool only_publishes;     /* only publishes the writes and does not unlock */
     bool begun;
     bool sent;
     uint64_t session; /* the session at release_begin */
-    struct settle settle;
+    struct unlock_flush flush;
     bool behind_writes; /* the unlock follows the publish of all writes under the lock */
     struct task *task;  /* waits for the unlock, or NULL */
 };
@@ -75,8 +75,8 @@ void release_free(struct release *release);
 /* The changes that must be published before the unlock. */
 enum release_behind {
     RELEASE_AT_ONCE,
-    RELEASE_BEHIND_SENT,   /* those of the file that are under way */
-    RELEASE_BEHIND_WRITES, /* all that was written on this host (settle.h) */
+    RELEASE_BEHIND_SENT,   /* those of the file that are in flight */
+    RELEASE_BEHIND_WRITES, /* all that was written on this host (unlock_flush.h) */
 };
 
 /* Starts the unlock. Takes ownership of `release`, which must be in no list. If the client is closed, only frees it:
@@ -91,7 +91,7 @@ void release_await(struct release *release, struct task *task);
 void release_leave(struct task *task);
 
 /* True if an unlock of this owner is in progress. */
-bool release_is_under_way(const struct mount *mount, const struct inode *inode,
+bool release_is_in_flight(const struct mount *mount, const struct inode *inode,
                           Wire__LockSpace space, uint64_t owner);
 
 /* True if an unlock of any owner on the inode is not sent yet, so that a new request would overtake it. With `sent`,

@@ -84,9 +84,10 @@ static enum err watched_new(struct mount *mount, struct process *process, struct
     return ERR_OK;
 }
 
-enum err watched_join(struct mount *mount, pid_t tid, enum process_kin kin, struct watcher *watcher)
+enum err watched_join(struct mount *mount, pid_t tid, enum process_relative relative,
+                      struct watcher *watcher)
 {
-    struct process process = process_open_kin(tid, kin);
+    struct process process = process_open_relative(tid, relative);
     CHECK(watcher->process == NULL);
     if (process.tgid == 0) {
         return ERR_OK;

@@ -23,9 +23,9 @@ struct watcher {
     void (*ended)(struct watcher *watcher); /* `process` is NULL by then. */
 };
 
-/* Watches the relative `kin` of this thread's process. ERR_OK with watcher->process NULL: that process cannot be
+/* Watches the relative `relative` of this thread's process. ERR_OK with watcher->process NULL: that process cannot be
  * identified. ERR_MEMORY; ERR_LIMIT: no descriptor is left. */
-enum err watched_join(struct mount *mount, pid_t tid, enum process_kin kin,
+enum err watched_join(struct mount *mount, pid_t tid, enum process_relative relative,
                       struct watcher *watcher);
 
 /* Stops watching. Does nothing if the watcher is idle. */

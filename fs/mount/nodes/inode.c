@@ -2,9 +2,8 @@
  *
  * The table of known nodes.
  *
- * Invariant 1: an inode that is neither held by the kernel nor in use is not in the table; its promise has been given
- * back.
- * Invariant 2: attributes never go back in time (azxid grows with every change of the row).
+ * Invariant 1: an inode that is neither referenced by the kernel nor in use is not in the table; its promise has been
+ * given back. Invariant 2: attributes never go back in time (azxid grows with every change of the row).
  */
 #include "fs/mount/nodes/inode.h"
 
@@ -111,7 +110,7 @@ static void inode_free(struct mount *mount, struct inode *inode)
 
 static void free_if_unused(struct mount *mount, struct inode *inode)
 {
-    if (inode->refs == 0 && !inode_is_held(inode)) {
+    if (inode->refs == 0 && !inode_has_lookups(inode)) {
         inode_free(mount, inode);
     }
 }
@@ -145,7 +144,7 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
         if (inode->attr.mzxid != attr->mzxid) {
             kinodes_outdate(mount, inode);
         }
-        if (inode_face(&inode->attr) != inode_face(attr) && inode_is_held(inode)) {
+        if (inode_face(&inode->attr) != inode_face(attr) && inode_has_lookups(inode)) {
             /* Its name now means another nodeid, and its directory lists another type. */
             order_epoch(mount);
             const struct inode *parent = inode_find(mount, attr->parent);
@@ -226,12 +225,12 @@ bool inode_is_named(const struct inode *inode, uint64_t parent, const void *name
            memcmp(inode->name, name, name_len) == 0;
 }
 
-void inode_hold(struct inode *inode, uint64_t nodeid)
+void inode_add_lookup(struct inode *inode, uint64_t nodeid)
 {
     if ((nodeid & 1) != 0) {
         inode->nlookup[FACE_DIR]++;
     } else {
-        kinode_hold(inode, kinode_find(inode, nodeid));
+        kinode_add_lookup(inode, kinode_find(inode, nodeid));
     }
 }
 
@@ -255,7 +254,7 @@ void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count)
     free_if_unused(mount, inode);
 }
 
-bool inode_is_held(const struct inode *inode)
+bool inode_has_lookups(const struct inode *inode)
 {
     return inode->nlookup[FACE_FILE] > 0 || inode->nlookup[FACE_DIR] > 0;
 }

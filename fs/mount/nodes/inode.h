@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The nodes that this mount knows: those that the kernel holds, and those in use here.
+ * The nodes that this mount knows: those that the kernel references, and those in use here.
  *
  * A node has two faces: it can appear as a file and as a directory. The kernel sees each face as a separate inode:
  * nodeid = ino << 1
@@ -34,7 +34,7 @@ struct mapped;
 struct owned;
 struct publish;
 
-/* Lives while a face is held by the kernel or `refs` is not zero. */
+/* Lives while a face is referenced by the kernel or `refs` is not zero. */
 struct inode {
     uint64_t ino;
     UT_hash_handle hh;
@@ -73,7 +73,8 @@ struct inode {
     struct mapped *mapped;   /* an open file can be mapped for writing; or NULL (mapped.c) */
     struct owned *owned;     /* its lifetime is tied to an owner; or NULL (lifetime.c) */
     uint64_t moved_from;     /* replay_resync.c: ino of the directory that it has left; 0: none */
-    uint64_t room; /* room.c: a length of the pending patch that is known to fit the quota above */
+    uint64_t
+        quota_length; /* quota.c: a length of the pending patch that is known to fit the quota above */
     struct buffer xattrs;    /* ops_xattr.c: cache of the stored attributes */
     uint64_t xattrs_azxid;   /* attr.azxid of `xattrs`; 0: not cached */
     bool showed_capability;  /* the kernel was shown a capability and has not removed it */
@@ -116,8 +117,8 @@ struct inode *inode_parent(struct mount *mount, const struct inode *inode);
  * the answer's promise covers the node; if no inode is kept, the promise is given back. */
 struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t grant, bool make);
 
-/* Creates the inode for a node that the kernel holds from the previous process. Its attributes are not known yet. NULL:
- * no memory. */
+/* Creates the inode for a node that the kernel references from the previous process. Its attributes are not known yet.
+ * NULL: no memory. */
 struct inode *inode_adopt(struct mount *mount, struct handover_node *record);
 
 /* Turns a file that only this mount knew into the tree node `attr`. The kernel keeps using the old nodeid. False: that
@@ -137,10 +138,10 @@ void inode_lose_name(struct inode *inode, uint64_t parent, const void *name, siz
 bool inode_is_named(const struct inode *inode, uint64_t parent, const void *name, size_t name_len);
 
 /* Raise by one, or lower by `count`, the kernel's lookup count of a directory's or kinode's nodeid. */
-void inode_hold(struct inode *inode, uint64_t nodeid);
+void inode_add_lookup(struct inode *inode, uint64_t nodeid);
 void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
 
-bool inode_is_held(const struct inode *inode);
+bool inode_has_lookups(const struct inode *inode);
 
 /* True if this face is the file DATA_NAME of a node shown as a directory. That file has the mode and owner of the
  * directory; they cannot be set. */

@@ -189,12 +189,12 @@ static struct kinode *choose(struct mount *mount, struct inode *inode, enum purp
     if (kinode != NULL && kinode_suits(mount, kinode, purpose)) {
         return kinode;
     }
-    /* Prefer a kinode that the kernel holds, because watches are attached to it. */
+    /* Prefer a kinode that the kernel references, because watches are attached to it. */
     uint64_t free_nodeid = inode->kinode.nodeid;
     for (kinode = &inode->kinode; kinode != NULL && !kinode_is_temporary(kinode->nodeid);
          kinode = kinode->next) {
         bool suits = kinode_suits(mount, kinode, purpose);
-        if (suits && kinode_is_held(inode, kinode)) {
+        if (suits && kinode_has_lookups(inode, kinode)) {
             return kinode;
         }
         free_nodeid += kinode->nodeid == free_nodeid && !suits ? NODEID_SLOT_ONE : 0;
@@ -266,14 +266,14 @@ static uint64_t nlookup_of(const struct inode *inode, const struct kinode *kinod
     return inode->nlookup[FACE_FILE] > further ? inode->nlookup[FACE_FILE] - further : 0;
 }
 
-bool kinode_is_held(const struct inode *inode, const struct kinode *kinode)
+bool kinode_has_lookups(const struct inode *inode, const struct kinode *kinode)
 {
     return nlookup_of(inode, kinode) > 0;
 }
 
-void kinode_hold(struct inode *inode, struct kinode *kinode)
+void kinode_add_lookup(struct inode *inode, struct kinode *kinode)
 {
-    kinode->is_outdated = kinode->is_outdated && kinode_is_held(inode, kinode);
+    kinode->is_outdated = kinode->is_outdated && kinode_has_lookups(inode, kinode);
     inode->nlookup[FACE_FILE]++;
     if (kinode != &inode->kinode) {
         kinode->record->nlookup[RECORD_NLOOKUP]++;
@@ -299,7 +299,7 @@ void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kino
 void kinode_free_if_unused(struct mount *mount, struct inode *inode, struct kinode *kinode)
 {
     bool is_reserved = uv_now(mount->loop) < kinode->reserved_until_ms;
-    if (kinode != &inode->kinode && kinode->opens == 0 && !kinode_is_held(inode, kinode) &&
+    if (kinode != &inode->kinode && kinode->opens == 0 && !kinode_has_lookups(inode, kinode) &&
         !is_reserved) {
         kinode_free(mount, inode, kinode);
     }
@@ -310,7 +310,7 @@ void kinode_free_if_unused(struct mount *mount, struct inode *inode, struct kino
 static void invalidate_attr(struct mount *mount, const struct inode *inode, struct kinode *kinode)
 {
     bool is_needed = kinode->has_cached_attr || kinode->version.state == VERSION_NONE;
-    if (is_needed && kinode_is_held(inode, kinode)) {
+    if (is_needed && kinode_has_lookups(inode, kinode)) {
         order_inode(mount, kinode->nodeid, true /* attr_only */);
     }
     kinode->has_cached_attr = false;
@@ -335,8 +335,9 @@ void kinodes_note_write(struct mount *mount, struct inode *inode)
 {
     /* The kernel knows of a write through the only kinode. It drops the pages of others when it sees the new mtime. */
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        bool is_told = inode->kinode.next == NULL && kinode->version.state == VERSION_NONE;
-        if (kinode->has_cached_attr && !is_told) {
+        bool is_updated_by_reply =
+            inode->kinode.next == NULL && kinode->version.state == VERSION_NONE;
+        if (kinode->has_cached_attr && !is_updated_by_reply) {
             order_attr_now(mount, kinode->nodeid);
             kinode->has_cached_attr = false;
         }
@@ -355,7 +356,7 @@ void kinodes_invalidate_pages(struct mount *mount, struct inode *inode)
 {
     inode->pages = false;
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        if (kinode->version.state == VERSION_NONE && kinode_is_held(inode, kinode)) {
+        if (kinode->version.state == VERSION_NONE && kinode_has_lookups(inode, kinode)) {
             order_inode(mount, kinode->nodeid, false /* attr_only */);
         }
     }

@@ -98,10 +98,10 @@ bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kin
 void kinode_drop_other_names(struct mount *mount, struct inode *inode, const struct kinode *kinode);
 
 /* Raise the kernel's lookup count by one, or lower it by `count`. kinode_forget may free the kinode. */
-void kinode_hold(struct inode *inode, struct kinode *kinode);
+void kinode_add_lookup(struct inode *inode, struct kinode *kinode);
 void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kinode, uint64_t count);
-bool kinode_is_held(const struct inode *inode, const struct kinode *kinode);
-/* Frees the kinode if the kernel does not hold it and no program has it open. */
+bool kinode_has_lookups(const struct inode *inode, const struct kinode *kinode);
+/* Frees the kinode if the kernel does not reference it and no program has it open. */
 void kinode_free_if_unused(struct mount *mount, struct inode *inode, struct kinode *kinode);
 
 /* True if the kinode has no version, or its version is the file's whole current content. */

@@ -166,7 +166,7 @@ void listing_begun(struct inode *inode)
     inode->listings++;
 }
 
-void listing_grew_old(struct inode *inode)
+void listing_outdated(struct inode *inode)
 {
     uint64_t now_ms = clock_monotonic_ms();
     if (inode->listings > 0 || now_ms < inode->listings_ms) {
@@ -178,10 +178,10 @@ void listing_grew_old(struct inode *inode)
 bool listing_ended(struct inode *inode)
 {
     inode->listings -= inode->listings > 0 ? 1 : 0;
-    return listing_is_restless(inode);
+    return listing_is_changing(inode);
 }
 
-bool listing_is_restless(const struct inode *inode)
+bool listing_is_changing(const struct inode *inode)
 {
     return clock_monotonic_ms() < inode->listings_ms;
 }

@@ -67,11 +67,11 @@ bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_in
  * These functions record that a listing has begun, that a name has changed, and that a listing has ended. listing_ended
  * returns true if stale parts may be cached: the kernel must then drop its listing before it is told the end. */
 void listing_begun(struct inode *inode);
-void listing_grew_old(struct inode *inode);
+void listing_outdated(struct inode *inode);
 bool listing_ended(struct inode *inode);
 
 /* True if names have recently changed during a listing, and may do so again. Entries are then sent without attributes,
  * because the kernel takes those to be fresh as of the moment when the receiving thread runs. */
-bool listing_is_restless(const struct inode *inode);
+bool listing_is_changing(const struct inode *inode);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Detects recent moves of a node or its ancestors. The kernel holds all directories on the path to an open file, so
- * their changes are known too.
+ * Detects recent moves of a node or its ancestors. The kernel references all directories on the path to an open file,
+ * so their changes are known too.
  */
 #include "fs/mount/nodes/moved.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Marks overlay layers. The marks are in the handover, so they last as long as the kernel holds the directories.
+ * Marks overlay layers. The marks are in the handover, so they last as long as the kernel references the directories.
  */
 #include "fs/mount/nodes/overlay.h"
 

@@ -36,7 +36,7 @@ struct prefetch {
     struct inode *dir;      /* one reference */
     struct buffer children; /* struct inode *, one reference each */
     uint64_t cookie;
-    uint64_t until_ms; /* 0: a page is under way */
+    uint64_t until_ms; /* 0: a page is in flight */
 };
 
 struct prefetches {
@@ -80,7 +80,7 @@ static void keep_child(struct prefetch *prefetch, const Wire__Entry *entry, uint
 
 static void ask(struct prefetch *prefetch);
 
-static void page_came(void *arg, enum err err, const Wire__Answer *answer)
+static void on_page(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct prefetch *prefetch = arg;
     struct mount *mount = prefetch->mount;
@@ -104,7 +104,7 @@ static void ask(struct prefetch *prefetch)
 {
     struct mount *mount = prefetch->mount;
     const struct call_options options = {
-        .timeout_ms = mount->options->timeo_ms, .done = page_came, .arg = prefetch};
+        .timeout_ms = mount->options->timeo_ms, .done = on_page, .arg = prefetch};
     Wire__Request *request = REQUEST_CHILDREN(AT_INO(prefetch->dir->ino),
                                               .cookie = prefetch->cookie, .bytes_max = PAGE_BYTES);
     enum err err = ERR_OK;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fetches the data of removed files that the kernel still holds. content.c keeps that data regardless of the cache
+ * Fetches the data of removed files that the kernel still references. content.c keeps that data regardless of the cache
  * limit.
  */
 #include "fs/mount/nodes/removed.h"
@@ -53,16 +53,16 @@ static void copied(struct fetch_waiter *waiter, enum err err)
     } /* Otherwise no replica was reachable: retry at the next tick. */
 }
 
-static bool is_held(const struct inode *inode)
+static bool has_lookups(const struct inode *inode)
 {
     return inode->nlookup[FACE_FILE] > 0;
 }
 
 /* True if nothing is left to copy: the kernel has forgotten the file, or its data is here or has expired. */
-static bool is_settled(const struct removed *removed, uint64_t now_ms)
+static bool is_finished(const struct removed *removed, uint64_t now_ms)
 {
     const struct inode *inode = removed->inode;
-    return !is_held(inode) || inode->content != NULL || inode->publish != NULL ||
+    return !has_lookups(inode) || inode->content != NULL || inode->publish != NULL ||
            removed->until_ms <= now_ms;
 }
 
@@ -78,7 +78,7 @@ static void on_timer(void *arg)
             continue;
         }
         removed->due_ms = now_ms + PAUSE_MS;
-        if (is_settled(removed, now_ms)) {
+        if (is_finished(removed, now_ms)) {
             removed_end(removed);
         } else {
             (void)content_fetch(mount, removed->inode, &removed->waiter);
@@ -109,7 +109,7 @@ void removed_note(struct mount *mount, struct inode *inode)
         inode->publish == NULL) {
         content_drop(mount, inode); /* The cached content is outdated. */
     }
-    if (!has_data || !is_held(inode) || inode->is_removed) {
+    if (!has_data || !has_lookups(inode) || inode->is_removed) {
         return;
     }
     forget_name(mount, inode);

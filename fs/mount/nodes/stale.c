@@ -35,7 +35,7 @@ void stale_all(struct mount *mount, struct inode *inode)
 void stale_names(struct mount *mount, struct inode *dir)
 {
     listing_drop(mount, dir);
-    listing_grew_old(dir);
+    listing_outdated(dir);
     dir->names_mark = mount->change_count;
 }
 

@@ -7,7 +7,7 @@
 
 #include "fs/mount/nodes/inode.h"
 
-/* Invalidates the attributes, and the data unless `attr_only`, of each face that the kernel holds. */
+/* Invalidates the attributes, and the data unless `attr_only`, of each face that the kernel references. */
 void stale_inode(struct mount *mount, struct inode *inode, bool attr_only);
 
 /* Invalidates everything about the inode. Call when an answer shows that changes were missed. */

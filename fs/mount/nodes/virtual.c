@@ -48,10 +48,11 @@ static enum err value_lifetime(const Wire__Attr *attr, const Wire__Answer *asked
     if (attr->ttl_ms != 0) {
         return buffer_printf(out, "ttl %llu", (unsigned long long)attr->ttl_ms);
     }
-    bool is_kept = attr->lifetime == WIRE__LIFETIME__LIFETIME_PERSISTENT && attr->owner != 0 &&
-                   attr->kind != WIRE__KIND__KIND_DIR;
+    bool is_ephemeral = attr->lifetime == WIRE__LIFETIME__LIFETIME_PERSISTENT && attr->owner != 0 &&
+                        attr->kind != WIRE__KIND__KIND_DIR;
     return buffer_printf(
-        out, "%s", word_of_lifetime(is_kept ? WIRE__LIFETIME__LIFETIME_SESSION : attr->lifetime));
+        out, "%s",
+        word_of_lifetime(is_ephemeral ? WIRE__LIFETIME__LIFETIME_SESSION : attr->lifetime));
 }
 
 static enum err value_holder(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
@@ -145,8 +146,8 @@ static enum err value_fence(const Wire__Attr *attr, const Wire__Answer *asked, s
     if (asked->fence != 0) {
         return buffer_printf(out, "%llu", (unsigned long long)asked->fence);
     }
-    bool is_held = attr->kind == WIRE__KIND__KIND_DIR || attr->owner != 0;
-    return is_held ? value_czxid(attr, asked, out) : ERR_XATTR_NONE;
+    bool has_fence = attr->kind == WIRE__KIND__KIND_DIR || attr->owner != 0;
+    return has_fence ? value_czxid(attr, asked, out) : ERR_XATTR_NONE;
 }
 
 static const struct virtual_value {

@@ -116,18 +116,18 @@ uint64_t ops_nodeid_of_name(struct mount *mount, struct inode *inode, enum face 
                             : kinode_choose(mount, inode, purpose)->nodeid;
 }
 
-bool ops_hold_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
-                    struct fuse_entry_param *out)
+bool ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
+                         struct fuse_entry_param *out)
 {
     const struct kinode *kinode = kinode_find(inode, nodeid);
-    inode_hold(inode, nodeid);
+    inode_add_lookup(inode, nodeid);
     out->ino = nodeid;
     out->attr_timeout = shown_attr(mount, inode, nodeid, &out->attr);
     return kinode == NULL || kinode_take_name(mount, inode, kinode);
 }
 
-void ops_tell_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
-                            uint64_t nodeid)
+void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
+                              uint64_t nodeid)
 {
     if (inode->kinode.next != NULL) {
         kinodes_invalidate_attr(mount, inode);
@@ -151,16 +151,17 @@ static double learn_name(struct named_task *named)
         inode_set_name(inode, parent->ino, named->name, named->name_len);
     }
     /* Any local write may make DATA_NAME appear or disappear. */
-    bool is_kept = fresh && mount->names_promised && !(named->is_data && parent->publish != NULL) &&
-                   !replay_is_pending(mount, parent->ino, named->name, named->name_len);
-    return mount_timeout(mount, is_kept);
+    bool may_cache = fresh && mount->names_promised &&
+                     !(named->is_data && parent->publish != NULL) &&
+                     !replay_is_pending(mount, parent->ino, named->name, named->name_len);
+    return mount_timeout(mount, may_cache);
 }
 
 void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry_param *out)
 {
     struct inode *inode = named->task.inode;
     *out = (struct fuse_entry_param){.entry_timeout = learn_name(named)};
-    if (!ops_hold_entry(named->task.mount, inode, nodeid, out) || inode->gone) {
+    if (!ops_reference_entry(named->task.mount, inode, nodeid, out) || inode->gone) {
         out->entry_timeout = 0.0;
     }
 }

@@ -6,7 +6,7 @@
  * libfuse calls every handler on the loop's thread, with the struct mount as userdata. A handler answers its request
  * exactly once, now or later.
  *
- * Terms: a "face" is the view of a node as a file or as a directory (inode.h). "Holding" an entry raises its FUSE
+ * Terms: a "face" is the view of a node as a file or as a directory (inode.h). Referencing an entry raises its FUSE
  * lookup count. "Rights" are owner, group and mode (rights.h).
  */
 #ifndef QUORUMFS_OPS_H
@@ -60,13 +60,13 @@ void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry
 uint64_t ops_nodeid_of_name(struct mount *mount, struct inode *inode, enum face face,
                             enum purpose purpose);
 /* Fills in nodeid and attributes of an entry, and raises its lookup count. False: the name must not be cached. */
-bool ops_hold_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
-                    struct fuse_entry_param *out);
+bool ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
+                         struct fuse_entry_param *out);
 
 /* Call after a local operation has changed the file through one kinode. Makes the other kinodes show the change and
  * report it to their watchers. */
-void ops_tell_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
-                            uint64_t nodeid);
+void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
+                              uint64_t nodeid);
 
 /* True if the name is not too long. Otherwise answers ENAMETOOLONG. */
 bool ops_name_fits(fuse_req_t req, const char *name);
@@ -104,7 +104,7 @@ void ops_reply_found(struct task *task);
 /* Keeps replay workers and invalidations from taking kernel locks during the caller's second try, in which the
  * kernel may hold the lock of `dir` (or NULL). Returns true if a worker or an invalidation already has a lock; the
  * task must then wait. */
-bool ops_clear_way(const struct task *task, const struct inode *dir);
+bool ops_pause_for_retry(const struct task *task, const struct inode *dir);
 
 /* ops_make.c */
 void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev);
@@ -194,11 +194,11 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                  struct fuse_file_info *fi);
 
-/* ops_statfs.c: answered from mount->figures, which is fetched at the start and refreshed now and then. */
+/* ops_statfs.c: answered from mount->statfs_cache, which is fetched at the start and refreshed now and then. */
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid);
 void ops_refresh_statfs(struct mount *mount);
-enum err figures_new(struct mount *mount); /* ERR_MEMORY */
-void figures_free(struct figures *figures);
+enum err statfs_cache_new(struct mount *mount); /* ERR_MEMORY */
+void statfs_cache_free(struct statfs_cache *statfs_cache);
 
 /* ops_attr.c: tries to defer the rights that the caller sets. True: they will be published with the file's content
  * (rights.h). */

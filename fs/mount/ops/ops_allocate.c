@@ -11,7 +11,7 @@
 
 #include "fs/mount/files/writer.h"
 #include "fs/mount/locks/owner.h"
-#include "fs/mount/tasks/room.h"
+#include "fs/mount/tasks/quota.h"
 
 struct allocate_task {
     struct task task;
@@ -96,7 +96,7 @@ static void allocate_now(struct task *task)
 /* Continues after the quota check. */
 static void allocate_asked(struct task *task)
 {
-    if (room_may_lack(task->mount, task->inode, ((struct allocate_task *)(void *)task)->to)) {
+    if (quota_may_be_full(task->mount, task->inode, ((struct allocate_task *)(void *)task)->to)) {
         task_fail(task, ERR_QUOTA);
     } else {
         allocate_now(task);
@@ -129,8 +129,8 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, of
     } else if ((mode & FALLOC_FL_PUNCH_HOLE) == 0 && allocate->to > mount_file_bytes_max(mount)) {
         task_fail(task, ERR_FILE_TOO_BIG);
     } else if ((mode & FALLOC_FL_PUNCH_HOLE) == 0 &&
-               room_may_lack(mount, handle->inode, allocate->to)) {
-        room_ask(task, allocate_asked);
+               quota_may_be_full(mount, handle->inode, allocate->to)) {
+        quota_ask(task, allocate_asked);
     } else {
         allocate_now(task);
     }

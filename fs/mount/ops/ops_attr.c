@@ -21,8 +21,8 @@
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/tasks/quota.h"
 #include "fs/mount/tasks/retry.h"
-#include "fs/mount/tasks/room.h"
 
 struct attr_task {
     struct task task;
@@ -39,7 +39,7 @@ struct attr_task {
  * process, because the kernel does not say which open file an fstat(2) uses. */
 static void show_length(const struct inode *inode, pid_t tid, struct stat *stat)
 {
-    const struct handle *handle = publish_judged_by(inode);
+    const struct handle *handle = publish_conditional_writer(inode);
     if (handle != NULL && S_ISREG(stat->st_mode) && handle->opener.tgid == process_tgid(tid)) {
         stat->st_size = (off_t)publish_length_for(inode, handle);
     }
@@ -54,7 +54,7 @@ static void reply(fuse_req_t req, struct inode *inode, uint64_t nodeid, bool may
         show_length(inode, fuse_req_ctx(req)->pid, &stat);
     }
     /* Without cached attributes the kernel asks before each read, so a descriptor that lost its lock gets EIO. */
-    may_cache = may_cache && !lease_spoils_pages(inode);
+    may_cache = may_cache && !lease_forbids_page_cache(inode);
     (void)fuse_reply_attr(req, &stat, may_cache ? timeout : 0.0);
 }
 
@@ -163,7 +163,7 @@ static void setattr_size(struct task *task);
 static void setattr_size_asked(struct task *task)
 {
     struct attr_task *set = (void *)task;
-    if (room_may_lack(task->mount, task->inode, (uint64_t)set->stat.st_size)) {
+    if (quota_may_be_full(task->mount, task->inode, (uint64_t)set->stat.st_size)) {
         task_fail_in_order(task, ERR_QUOTA);
     } else {
         setattr_size(task);
@@ -176,8 +176,8 @@ static void setattr_size(struct task *task)
     struct attr_task *set = (void *)task;
     struct mount *mount = task->mount;
     struct inode *inode = task->inode;
-    if (task->handle != NULL && room_may_lack(mount, inode, (uint64_t)set->stat.st_size)) {
-        room_ask(task, setattr_size_asked);
+    if (task->handle != NULL && quota_may_be_full(mount, inode, (uint64_t)set->stat.st_size)) {
+        quota_ask(task, setattr_size_asked);
         return;
     }
     enum err err = task->handle != NULL ? handle_resize(task->handle, set->stat.st_size) : ERR_OK;
@@ -230,11 +230,11 @@ static void setattr_gone(struct task *task)
 {
     const struct attr_task *set = (void *)task;
     Wire__Attr *attr = &task->inode->attr;
-    if (unnamed_is(task->inode) && publish_is_under_way(task->inode)) {
+    if (unnamed_is(task->inode) && publish_is_in_flight(task->inode)) {
         task_fail(task, ERR_BUSY); /* A link with the old attributes is in flight. */
         return;
     }
-    rights_settle(task->inode);
+    rights_apply_locally(task->inode);
     if (sets(set, FUSE_SET_ATTR_MODE)) {
         attr->mode = set->stat.st_mode & 07777u;
         publish_keep_suid_sgid(task->inode);
@@ -269,13 +269,13 @@ static void setattr_done(struct task *task, enum err err, const Wire__Answer *an
         return;
     }
     if (err != ERR_OK) {
-        rights_stay_behind(task->inode);
+        rights_undo_send_first(task->inode);
         task_fail_in_order(task, err);
         return;
     }
     stale_other_face(task->mount, task->inode, set->face, task->inode->attr.data_bytes > 0);
-    ops_tell_other_kinodes(task->mount, task->inode, set->is_touch ? REPLAY_TOUCH : REPLAY_ATTR,
-                           set->nodeid);
+    ops_notify_other_kinodes(task->mount, task->inode, set->is_touch ? REPLAY_TOUCH : REPLAY_ATTR,
+                             set->nodeid);
     if (sets(set, FUSE_SET_ATTR_MODE)) {
         publish_keep_suid_sgid(task->inode);
     }
@@ -309,7 +309,7 @@ static void chown_mode(const struct attr_task *set, Wire__SetattrOp *setattr)
 static void call_behind_rights(struct task *task, Wire__SetattrOp *setattr)
 {
     struct rights_op rights;
-    rights_go_ahead(task->inode, setattr->at, &rights);
+    rights_send_first(task->inode, setattr->at, &rights);
     rights.setattr.set_mode = !setattr->set_mode;
     rights.setattr.set_uid = !setattr->set_uid;
     rights.setattr.set_gid = !setattr->set_gid;
@@ -341,7 +341,7 @@ static void setattr_call(struct task *task, enum err published)
 {
     struct attr_task *set = (void *)task;
     (void)published;
-    task->publish.deaf = false; /* A length may follow. */
+    task->publish.ignores_error = false; /* A length may follow. */
     if (is_lock_lost(task)) {
         task_fail_in_order(task, ERR_LOCK_LOST);
         return;
@@ -447,8 +447,9 @@ static void setattr_begin(struct task *task)
     }
     if (sets(set, FUSE_SET_ATTR_SIZE)) {
         task->ended = setattr_size_ended;
-        bool is_shut_out = task->handle == NULL &&
-                           caller_is_shut_out(task->caller, &inode->attr, false, true /* writes */);
+        bool is_shut_out =
+            task->handle == NULL &&
+            caller_is_squashed_root(task->caller, &inode->attr, false, true /* writes */);
         if (is_shut_out || mount_is_without_leader(mount)) {
             task_fail(task, is_shut_out ? ERR_ACCESS : ERR_NO_LEADER);
             return;
@@ -462,7 +463,7 @@ static void setattr_begin(struct task *task)
     if (inode->gone && sets(set, OWNER_AND_MODE | TIMES)) {
         setattr_gone(task);
     } else if (sets(set, OWNER_AND_MODE | TIMES) || kills) {
-        task->publish.deaf = true;
+        task->publish.ignores_error = true;
         if (mount_is_without_leader(mount)) {
             setattr_call(task, ERR_OK); /* The call fails at once. */
         } else {

@@ -23,13 +23,14 @@ static void barrier_passed(struct task *task)
  * see the error, so it stays for other processes that may have a copy of the descriptor. */
 static enum err take_error(struct handle *handle, pid_t tid)
 {
-    bool hears = handle_is_writer(handle) && (handle->failed == ERR_OK || !process_is_ending(tid));
-    return hears ? handle_take_error(handle) : ERR_OK;
+    bool reports_errors =
+        handle_is_writer(handle) && (handle->failed == ERR_OK || !process_is_ending(tid));
+    return reports_errors ? handle_take_error(handle) : ERR_OK;
 }
 
 static void published(struct task *task, enum err err)
 {
-    if (err == ERR_OK && !task->publish.deaf) {
+    if (err == ERR_OK && !task->publish.ignores_error) {
         /* An earlier publish may have failed. */
         err = take_error(task->handle, fuse_req_ctx(task->req)->pid);
     }
@@ -42,13 +43,13 @@ static void published(struct task *task, enum err err)
 
 /* The locks of the process are released after everything is published and before the answer. So they are free when
  * close(2) returns. */
-static void give_locks_back(struct task *task)
+static void release_locks(struct task *task)
 {
     task->ended = NULL;
     (void)owner_release(task->inode, task->fi.lock_owner, NULL);
 }
 
-static void free_again(struct task *task, enum err err)
+static void locks_released(struct task *task, enum err err)
 {
     (void)err;
     task->ended = NULL;
@@ -57,16 +58,16 @@ static void free_again(struct task *task, enum err err)
 
 static void flushed(struct task *task, enum err err)
 {
-    task->err = task->err == ERR_OK && !task->publish.deaf ? err : task->err;
+    task->err = task->err == ERR_OK && !task->publish.ignores_error ? err : task->err;
     /* Without a leader nobody can get the locks, and a killed process may have many files to close. */
     bool is_outage = mount_is_without_leader(task->mount);
     if (is_outage || !owner_has_locks(task->inode, task->fi.lock_owner)) {
-        give_locks_back(task);
+        release_locks(task);
         published(task, task->err);
         return;
     }
     task->ended = release_leave;
-    task->done = free_again;
+    task->done = locks_released;
     (void)owner_release(task->inode, task->fi.lock_owner, task);
 }
 
@@ -76,10 +77,10 @@ static void flush_start(struct task *task, bool publishes, bool sent)
     bool waits = publishes || sent;
     /* A killed process must not lose what it has written. */
     task->uninterruptible = true;
-    task->ended = give_locks_back;
+    task->ended = release_locks;
     /* A program gets only the errors of its own publishes. */
-    task->publish.deaf = !waits || process_is_ending(fuse_req_ctx(task->req)->pid);
-    if (!waits || (task->publish.deaf && mount_is_without_leader(task->mount))) {
+    task->publish.ignores_error = !waits || process_is_ending(fuse_req_ctx(task->req)->pid);
+    if (!waits || (task->publish.ignores_error && mount_is_without_leader(task->mount))) {
         flushed(task, ERR_OK);
     } else if (!publishes) {
         task_await_publish(task, flushed);
@@ -109,7 +110,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     bool has_lock = owner_has_locks(inode, fi->lock_owner);
     /* A publish that a timer or another program has begun may contain changes of this program. */
-    bool sent = handle_is_writer(handle) && publish_is_under_way_of(inode, handle) &&
+    bool sent = handle_is_writer(handle) && publish_is_in_flight_for(inode, handle) &&
                 !(has_lock && publish_is_pending(inode));
     if (!publishes && !sent && !has_lock) {
         (void)fuse_reply_err(req, task_errno(err));
@@ -160,7 +161,7 @@ void ops_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file
         return;
     }
     publish_is_whole(task->handle);
-    if (publish_is_ready(inode) || publish_is_under_way_of(inode, task->handle)) {
+    if (publish_is_ready(inode) || publish_is_in_flight_for(inode, task->handle)) {
         task_publish(task, published);
     } else {
         task_barrier(task, barrier_passed);

@@ -236,7 +236,8 @@ static bool may_reveal(const struct task *task, const struct inode *source)
 {
     uid_t uid = fuse_req_ctx(task->req)->uid;
     return (uid == 0 || uid == source->attr.uid) &&
-           !caller_is_shut_out(task->caller, &source->attr, true /* reads */, false /* writes */);
+           !caller_is_squashed_root(task->caller, &source->attr, true /* reads */,
+                                    false /* writes */);
 }
 
 /* A copy can stand in for a rename only for a regular file that no descriptor will write to afterwards. */

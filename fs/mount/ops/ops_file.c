@@ -15,7 +15,7 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/owner.h"
-#include "fs/mount/tasks/room.h"
+#include "fs/mount/tasks/quota.h"
 
 /* READ and WRITE that wait. */
 struct io_task {
@@ -199,11 +199,11 @@ static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bo
 
 /* True if the quota may be too small for this write. A synchronous write needs no check, because it is published at
  * once. A page from a mapping gets none, because no program would see the error. */
-static bool may_lack_room(struct mount *mount, const struct inode *inode, size_t size,
-                          uint64_t offset, const struct fuse_file_info *fi)
+static bool may_exceed_quota(struct mount *mount, const struct inode *inode, size_t size,
+                             uint64_t offset, const struct fuse_file_info *fi)
 {
     uint64_t end = (is_append(fi) ? publish_length_for(inode, task_handle(fi)) : offset) + size;
-    return !fi->writepage && !is_synchronous(mount, fi) && room_may_lack(mount, inode, end);
+    return !fi->writepage && !is_synchronous(mount, fi) && quota_may_be_full(mount, inode, end);
 }
 
 /* Finishes a write that had to wait. */
@@ -241,7 +241,7 @@ static void write_again(struct task *task, enum err err)
 static void write_asked(struct task *task)
 {
     const struct io_task *io = (void *)task;
-    if (may_lack_room(task->mount, task->inode, io->size, io->offset, &task->fi)) {
+    if (may_exceed_quota(task->mount, task->inode, io->size, io->offset, &task->fi)) {
         task_fail(task, ERR_QUOTA);
         return;
     }
@@ -257,8 +257,8 @@ static void write_asked(struct task *task)
 static void write_alone(struct task *task)
 {
     const struct io_task *io = (void *)task;
-    if (may_lack_room(task->mount, task->inode, io->size, io->offset, &task->fi)) {
-        room_ask(task, write_asked);
+    if (may_exceed_quota(task->mount, task->inode, io->size, io->offset, &task->fi)) {
+        quota_ask(task, write_asked);
     } else {
         write_asked(task);
     }
@@ -314,9 +314,9 @@ static void wait_for_pages(struct task *task)
     task_reply(task, write_alone);
 }
 
-static void wait_for_room(struct task *task)
+static void wait_for_quota(struct task *task)
 {
-    room_ask(task, write_asked);
+    quota_ask(task, write_asked);
 }
 
 static void wait_for_base(struct task *task)
@@ -338,8 +338,8 @@ void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size
         write_later(req, fi, bytes, size, (uint64_t)offset, wait_for_pages);
         return;
     }
-    if (err == ERR_OK && may_lack_room(mount, handle->inode, size, (uint64_t)offset, fi)) {
-        write_later(req, fi, bytes, size, (uint64_t)offset, wait_for_room);
+    if (err == ERR_OK && may_exceed_quota(mount, handle->inode, size, (uint64_t)offset, fi)) {
+        write_later(req, fi, bytes, size, (uint64_t)offset, wait_for_quota);
         return;
     }
     if (err == ERR_OK) {

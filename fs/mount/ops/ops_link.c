@@ -10,7 +10,7 @@
 #include "fs/mount/files/unnamed.h"
 
 /* As on Linux: ENOENT for a file that has no name left, and EPERM if the filesystem does not support links. */
-static enum err told(enum err err)
+static enum err link_error(enum err err)
 {
     if (err == ERR_STALE) {
         return ERR_NO_NODE;
@@ -25,10 +25,10 @@ static void linked(struct task *task, enum err err, const Wire__Answer *answer)
         (void)task_take_answer(task->mount, answer, false /* make: it is known */);
     }
     if (err != ERR_OK) {
-        task_fail_in_order(task, told(err));
+        task_fail_in_order(task, link_error(err));
         return;
     }
-    ops_tell_other_kinodes(task->mount, task->inode, REPLAY_ATTR, task->inode->named);
+    ops_notify_other_kinodes(task->mount, task->inode, REPLAY_ATTR, task->inode->named);
     ops_name_changed(task->mount, named->parent, named->name, named->name_len);
     task_reply(task, ops_reply_entry);
 }
@@ -77,6 +77,6 @@ void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *
         return;
     }
     /* Publish first, as for a rename, so that other hosts never see a half-written file under the new name. */
-    task->publish.deaf = true;
+    task->publish.ignores_error = true;
     task_publish(task, link_call);
 }

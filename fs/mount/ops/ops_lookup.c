@@ -103,7 +103,7 @@ static void number_reply(struct task *task)
         task_fail(task, inode->gone ? ERR_STALE : ERR_MEMORY);
         return;
     }
-    inode_hold(inode, entry.ino);
+    inode_add_lookup(inode, entry.ino);
     entry.attr_timeout = shown_attr(mount, inode, entry.ino, &entry.attr);
     if (fuse_reply_entry(task->req, &entry) != 0) {
         inode_forget(mount, entry.ino, 1);
@@ -207,8 +207,8 @@ struct fill {
     char *bytes;
     size_t len;
     bool full;
-    enum err err; /* there is more, but no memory for it */
-    bool holds;   /* children come with attributes, and count as looked up */
+    enum err err;        /* there is more, but no memory for it */
+    bool counts_lookups; /* children come with attributes, and count as looked up */
 };
 
 /* True if an entry with this name still fits. Otherwise marks the reply as full. */
@@ -269,7 +269,7 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
     struct mount *mount = task->mount;
     struct fuse_entry_param entry = {0};
     enum face face = inode_face(&child->attr);
-    if (!fill->holds) {
+    if (!fill->counts_lookups) {
         entry.attr.st_ino = inode_nodeid(mount, child->attr.ino, face);
         entry.attr.st_mode = inode_type(&child->attr, face);
         fill_add(fill, child->name, &entry, cookie);
@@ -286,10 +286,10 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
     }
     inode_set_name(inode, task->inode->ino, child->name, strlen(child->name));
     uint64_t nodeid = ops_nodeid_of_name(mount, inode, inode_face(&inode->attr), FOR_ANYTHING);
-    bool is_kept = ops_hold_entry(mount, inode, nodeid, &entry) && listing->grant != 0 &&
-                   mount->names_promised &&
-                   !replay_is_pending(mount, task->inode->ino, child->name, strlen(child->name));
-    entry.entry_timeout = mount_timeout(mount, is_kept);
+    bool may_cache = ops_reference_entry(mount, inode, nodeid, &entry) && listing->grant != 0 &&
+                     mount->names_promised &&
+                     !replay_is_pending(mount, task->inode->ino, child->name, strlen(child->name));
+    entry.entry_timeout = mount_timeout(mount, may_cache);
     fill_add(fill, child->name, &entry, cookie);
     if (listing->grant != 0 && task->inode->promised) {
         names_learn(mount, task->inode, child->name, strlen(child->name), inode->ino);
@@ -297,7 +297,7 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
 }
 
 /* Takes back the lookups of a reply that did not reach the kernel. */
-static void unhold(struct mount *mount, struct inode *parent, size_t from, size_t to)
+static void undo_lookups(struct mount *mount, struct inode *parent, size_t from, size_t to)
 {
     /* Detach the page: freeing a child would drop it. */
     struct listing *listing = parent->listing;
@@ -335,7 +335,7 @@ static void readdir_reply(struct list_task *list, size_t from)
     struct listing *listing = task->inode->listing;
     struct fill fill = {.list = list,
                         .bytes = malloc(list->size),
-                        .holds = list->plus && !listing_is_restless(task->inode)};
+                        .counts_lookups = list->plus && !listing_is_changing(task->inode)};
     size_t to = from;
     if (fill.bytes == NULL) {
         task_fail(task, ERR_MEMORY);
@@ -358,8 +358,8 @@ static void readdir_reply(struct list_task *list, size_t from)
     if (list->offset == 0) {
         listing_begun(task->inode);
     }
-    if (fuse_reply_buf(task->req, fill.bytes, fill.len) != 0 && fill.holds) {
-        unhold(task->mount, task->inode, from, to);
+    if (fuse_reply_buf(task->req, fill.bytes, fill.len) != 0 && fill.counts_lookups) {
+        undo_lookups(task->mount, task->inode, from, to);
     } else if (to == listing->count && !listing->end) {
         listing_drop(task->mount, task->inode);
     }

@@ -21,31 +21,31 @@
 /* Bounds the wait: the lock's holder may be waiting for the program in a way that the mount cannot see. */
 #define PAUSES_MAX 100u
 
-/* HOLD_MS is enough for a thread's next step. Many threads together extend a hold only for HOLD_MS_MAX; workers and
- * invalidations then get GAP_MS. */
-#define HOLD_MS     20u
-#define HOLD_MS_MAX 200u
-#define GAP_MS      2u
+/* RETRY_PAUSE_MS is enough for a thread's next step. Many threads together extend a hold only for RETRY_PAUSE_MS_MAX;
+ * workers and invalidations then get GAP_MS. */
+#define RETRY_PAUSE_MS     20u
+#define RETRY_PAUSE_MS_MAX 200u
+#define GAP_MS             2u
 
-static void set_hold(struct mount *mount, uint64_t until_ms)
+static void set_pause(struct mount *mount, uint64_t until_ms)
 {
-    mount->hold.until_ms = until_ms;
-    inval_names_hold(mount->inval, until_ms);
-    replay_hold(mount, until_ms);
+    mount->retry_pause.until_ms = until_ms;
+    inval_names_pause(mount->inval, until_ms);
+    replay_pause(mount, until_ms);
 }
 
-bool ops_clear_way(const struct task *task, const struct inode *dir)
+bool ops_pause_for_retry(const struct task *task, const struct inode *dir)
 {
     struct mount *mount = task->mount;
-    struct hold *hold = &mount->hold;
+    struct retry_pause *current = &mount->retry_pause;
     pid_t tid = fuse_req_ctx(task->req)->pid;
     uint64_t now_ms = clock_monotonic_ms();
-    if (now_ms >= hold->until_ms + GAP_MS) {
-        *hold = (struct hold){.tid = tid, .since_ms = now_ms};
+    if (now_ms >= current->until_ms + GAP_MS) {
+        *current = (struct retry_pause){.tid = tid, .since_ms = now_ms};
     }
-    hold->tid = hold->tid == tid ? tid : -1;
-    if (now_ms - hold->since_ms < HOLD_MS_MAX) {
-        set_hold(mount, now_ms + HOLD_MS);
+    current->tid = current->tid == tid ? tid : -1;
+    if (now_ms - current->since_ms < RETRY_PAUSE_MS_MAX) {
+        set_pause(mount, now_ms + RETRY_PAUSE_MS);
     }
     uint64_t locked = inval_names_dir(mount->inval);
     return replay_works_beside(mount, dir) ||
@@ -56,7 +56,7 @@ bool ops_clear_way(const struct task *task, const struct inode *dir)
 static bool may_be_elsewhere(const struct mount *mount, const struct inode *dir)
 {
     return moved_itself_lately(mount, dir) ||
-           (dir->visited_ms != 0 && uv_now(mount->loop) - dir->visited_ms < HOLD_MS_MAX);
+           (dir->visited_ms != 0 && uv_now(mount->loop) - dir->visited_ms < RETRY_PAUSE_MS_MAX);
 }
 
 void ops_reply_found(struct task *task)
@@ -70,11 +70,11 @@ void ops_reply_found(struct task *task)
     bool may_be_second = retry_is_possible(mount, tid);
     if (may_be_second && !is_moved && moved_lately(mount, named->parent)) {
         may_be_second = false; /* The thread has entered the directory. */
-        if (mount->hold.tid == tid) {
-            set_hold(mount, 0);
+        if (mount->retry_pause.tid == tid) {
+            set_pause(mount, 0);
         }
     }
-    if ((is_moved || (may_be_second && is_dir)) && ops_clear_way(task, named->parent) &&
+    if ((is_moved || (may_be_second && is_dir)) && ops_pause_for_retry(task, named->parent) &&
         named->pauses++ < PAUSES_MAX) {
         task_pause(task, ops_reply_found);
         return;

@@ -23,10 +23,10 @@ void ops_name_changed(struct mount *mount, struct inode *parent, const char *nam
 }
 
 /* The kernel itself updates only the kinode that the name led to. `inode` may be NULL. */
-static void tell_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind)
+static void notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind)
 {
     if (inode != NULL) {
-        ops_tell_other_kinodes(mount, inode, kind, inode->named);
+        ops_notify_other_kinodes(mount, inode, kind, inode->named);
     }
 }
 
@@ -42,8 +42,8 @@ static void removed(struct task *task, enum err err, const Wire__Answer *answer)
     }
     uint64_t removed_ino = answer != NULL ? answer->removed_ino : 0;
     lifetime_removed(task->mount, removed_ino);
-    tell_other_kinodes(task->mount, left != NULL ? left : inode_find(task->mount, removed_ino),
-                       REPLAY_UNLINK);
+    notify_other_kinodes(task->mount, left != NULL ? left : inode_find(task->mount, removed_ino),
+                         REPLAY_UNLINK);
     if (left != NULL) {
         inode_lose_name(left, named->parent->ino, named->name, named->name_len);
     }
@@ -100,7 +100,7 @@ static void exchanged(struct task *task, enum err err, const Wire__Answer *answe
         struct inode *other = task_take_answer(task->mount, answer, false /* make */);
         if (other != NULL) {
             inode_set_name(other, from->parent->ino, from->name, from->name_len);
-            tell_other_kinodes(task->mount, other, REPLAY_RENAME);
+            notify_other_kinodes(task->mount, other, REPLAY_RENAME);
         }
     }
     task_reply(task, task_reply_ok);
@@ -116,7 +116,7 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
         struct inode *left = inode_take(mount, answer->replaced_attr, 0, false /* make */);
         if (left != NULL) {
             inode_lose_name(left, dir->ino, rename->to_name, rename->to_name_len);
-            tell_other_kinodes(mount, left, REPLAY_UNLINK);
+            notify_other_kinodes(mount, left, REPLAY_UNLINK);
         }
         return;
     }
@@ -128,7 +128,7 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
         } else {
             lifetime_removed(mount, ino);
         }
-        tell_other_kinodes(mount, inode_find(mount, ino), REPLAY_UNLINK);
+        notify_other_kinodes(mount, inode_find(mount, ino), REPLAY_UNLINK);
     }
     /* The cache still has the names from before the rename, so only the replaced file has this name. */
     handle_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
@@ -154,7 +154,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     if (inode != NULL) {
         inode_set_name(inode, rename->to_parent->ino, rename->to_name, rename->to_name_len);
         inode->gone = false;
-        tell_other_kinodes(mount, inode, REPLAY_RENAME);
+        notify_other_kinodes(mount, inode, REPLAY_RENAME);
     }
     if (exchange) {
         /* The answer of a rename describes only one node. */
@@ -206,7 +206,7 @@ static void publish_before(struct task *task, struct inode *inode,
     inode_ref(inode);
     inode_unref(task->mount, task->inode);
     task->inode = inode;
-    task->publish.deaf = true; /* The writer must get the error too. */
+    task->publish.ignores_error = true; /* The writer must get the error too. */
     task_publish(task, then);
 }
 

@@ -53,10 +53,11 @@ struct open_task {
  * is committed. */
 static bool is_direct(const struct mount *mount, const struct inode *inode, int flags)
 {
-    if (lease_spoils_pages(inode) || (flags & O_ACCMODE) == O_WRONLY) {
+    if (lease_forbids_page_cache(inode) || (flags & O_ACCMODE) == O_WRONLY) {
         return true;
     }
-    return handle_may_change(flags) && (mount->direct_maps || publish_judged_by(inode) != NULL);
+    return handle_may_change(flags) &&
+           (mount->direct_maps || publish_conditional_writer(inode) != NULL);
 }
 
 static enum err empty_file(struct task *task, struct handle *handle)
@@ -113,7 +114,7 @@ enum err ops_file_open(struct task *task, bool created)
 }
 
 /* Dirty pages must be written back before O_TRUNC takes effect: a later writeback would extend the file again. */
-static void pages_are_back(struct task *task)
+static void pages_written_back(struct task *task)
 {
     task->done(task, ERR_OK);
 }
@@ -142,7 +143,7 @@ void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err 
     int flags = task->fi.flags;
     task->done = done;
     if ((flags & O_TRUNC) != 0 && mapped_write_back_of(task->mount, task->inode)) {
-        task_reply(task, pages_are_back);
+        task_reply(task, pages_written_back);
     } else if (!handle_may_change(flags) && mapped_write_back_of(task->mount, task->inode)) {
         task_reply(task, fetch_content); /* The version must include writes through mappings. */
     } else {
@@ -273,7 +274,7 @@ static bool look_up_again(struct open_task *open)
     struct task *task = &open->task;
     /* The kernel has no third try. */
     if (moved_lately(task->mount, inode_parent(task->mount, task->inode)) &&
-        ops_clear_way(task, NULL) && may_wait(open)) {
+        ops_pause_for_retry(task, NULL) && may_wait(open)) {
         task_pause(task, open_start);
         return true;
     }
@@ -343,8 +344,8 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     open->nodeid = nodeid;
     open->attempt = attempt;
     open->began_ns = clock_monotonic_ns();
-    if (caller_is_shut_out(open->task.caller, &inode->attr, (fi->flags & O_ACCMODE) != O_WRONLY,
-                           may_change)) {
+    if (caller_is_squashed_root(open->task.caller, &inode->attr,
+                                (fi->flags & O_ACCMODE) != O_WRONLY, may_change)) {
         task_fail(&open->task, ERR_ACCESS);
         return;
     }

@@ -46,7 +46,7 @@ static void fill_entry(fuse_req_t req, struct inode *inode, uint64_t nodeid,
 {
     struct mount *mount = task_mount(req);
     *out = (struct fuse_entry_param){.ino = nodeid};
-    inode_hold(inode, nodeid);
+    inode_add_lookup(inode, nodeid);
     fill_stat(mount, inode, nodeid, &out->attr);
     struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
     if (op == NULL) {
@@ -55,8 +55,8 @@ static void fill_entry(fuse_req_t req, struct inode *inode, uint64_t nodeid,
     if (op->what.kind == REPLAY_UNLINK && !inode->gone) {
         out->attr.st_nlink++; /* The kernel subtracts one, and ends watches at zero. */
     }
-    op->reached = inode == op->node ? nodeid : op->reached;
-    op->other_reached = inode == op->other ? nodeid : op->other_reached;
+    op->used_nodeid = inode == op->node ? nodeid : op->used_nodeid;
+    op->other_used_nodeid = inode == op->other ? nodeid : op->other_used_nodeid;
 }
 
 static void reply_nodeid(fuse_req_t req, struct inode *inode, uint64_t nodeid)
@@ -242,7 +242,7 @@ static struct replay_op *announced_node(fuse_req_t req, fuse_ino_t nodeid)
         refuse(req);
         return NULL;
     }
-    op->reached = nodeid;
+    op->used_nodeid = nodeid;
     return op;
 }
 

@@ -13,7 +13,7 @@
 #define STATFS_AGE_MS 1000u
 #define NODES_FREE    (1u << 30) /* the tree is bounded by the disk, not by a table */
 
-struct figures {
+struct statfs_cache {
     struct statvfs known;
     bool asked;
     uint64_t asked_ms; /* time of the last request */
@@ -53,8 +53,8 @@ static unsigned long name_max(const Wire__Answer *answer)
 static void statfs_done(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct mount *mount = arg;
-    struct statvfs *out = &mount->figures->known;
-    mount->figures->asked = false;
+    struct statvfs *out = &mount->statfs_cache->known;
+    mount->statfs_cache->asked = false;
     if (err != ERR_OK || answer == NULL) {
         return;
     }
@@ -75,15 +75,16 @@ void ops_refresh_statfs(struct mount *mount)
     struct call_options options = {
         .timeout_ms = mount->options->timeo_ms, .done = statfs_done, .arg = mount};
     enum err err = ERR_OK;
-    mount->figures->known.f_bsize = STATFS_BLOCK;
-    mount->figures->known.f_frsize = STATFS_BLOCK;
-    if (mount->figures->known.f_namemax == 0) {
-        mount->figures->known.f_namemax = NAME_BYTES_OLD;
+    mount->statfs_cache->known.f_bsize = STATFS_BLOCK;
+    mount->statfs_cache->known.f_frsize = STATFS_BLOCK;
+    if (mount->statfs_cache->known.f_namemax == 0) {
+        mount->statfs_cache->known.f_namemax = NAME_BYTES_OLD;
     }
-    if (!mount->figures->asked) {
-        mount->figures->asked_ms = uv_now(mount->loop);
-        mount->figures->asked = client_call(mount->client, REQUEST_STATFS(AT_INO(mount->root_ino)),
-                                            &options, &err) != NULL;
+    if (!mount->statfs_cache->asked) {
+        mount->statfs_cache->asked_ms = uv_now(mount->loop);
+        mount->statfs_cache->asked =
+            client_call(mount->client, REQUEST_STATFS(AT_INO(mount->root_ino)), &options, &err) !=
+            NULL;
     }
 }
 
@@ -96,19 +97,19 @@ void ops_statfs(fuse_req_t req, fuse_ino_t nodeid)
     if (dir != NULL && face == FACE_DIR && process_mounts(fuse_req_ctx(req)->pid)) {
         overlay_add_layer(mount, dir);
     }
-    (void)fuse_reply_statfs(req, &mount->figures->known);
-    if (uv_now(mount->loop) - mount->figures->asked_ms > STATFS_AGE_MS) {
+    (void)fuse_reply_statfs(req, &mount->statfs_cache->known);
+    if (uv_now(mount->loop) - mount->statfs_cache->asked_ms > STATFS_AGE_MS) {
         ops_refresh_statfs(mount);
     }
 }
 
-enum err figures_new(struct mount *mount)
+enum err statfs_cache_new(struct mount *mount)
 {
-    mount->figures = calloc(1, sizeof *mount->figures);
-    return mount->figures != NULL ? ERR_OK : ERR_MEMORY;
+    mount->statfs_cache = calloc(1, sizeof *mount->statfs_cache);
+    return mount->statfs_cache != NULL ? ERR_OK : ERR_MEMORY;
 }
 
-void figures_free(struct figures *figures)
+void statfs_cache_free(struct statfs_cache *statfs_cache)
 {
-    free(figures);
+    free(statfs_cache);
 }

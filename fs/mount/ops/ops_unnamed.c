@@ -69,7 +69,7 @@ static void tmpfile_open(struct tmpfile_task *tmpfile)
         return;
     }
     shown_stat(task->mount, task->inode, FACE_FILE, &entry.attr);
-    inode_hold(task->inode, entry.ino);
+    inode_add_lookup(task->inode, entry.ino);
     if (fuse_reply_create(task->req, &entry, &task->fi) != 0) {
         handle_close(task->mount, task_handle(&task->fi));
         inode_forget(task->mount, entry.ino, 1);
@@ -166,7 +166,7 @@ static void named_done(struct task *task, enum err err)
 static void name_it(struct task *task)
 {
     const struct named_task *named = (void *)task;
-    if (!unnamed_is(task->inode) || publish_is_under_way(task->inode)) {
+    if (!unnamed_is(task->inode) || publish_is_in_flight(task->inode)) {
         task_fail(task, ERR_BUSY); /* Another thread is linking the file. */
         return;
     }

@@ -33,7 +33,7 @@
 #define CAPABILITY    "security.capability"
 
 /* The most bytes of attributes that are cached for one node. */
-#define KEPT_XATTRS_BYTES_MAX 8192u
+#define CACHED_XATTRS_BYTES_MAX 8192u
 
 /* ERR_OK if attributes of this name can be stored; otherwise ERR_INVALID or ERR_UNSUPPORTED. */
 static enum err check_name(const char *name)
@@ -231,7 +231,7 @@ static void stored_answered(struct task *task, enum err err, const Wire__Answer 
     inode_ref(inode);
     err = take_stored(inode, answer);
     /* An answer for one user must not be cached for all. */
-    if (err == ERR_OK && inode->xattrs.len <= KEPT_XATTRS_BYTES_MAX && task->caller == NULL) {
+    if (err == ERR_OK && inode->xattrs.len <= CACHED_XATTRS_BYTES_MAX && task->caller == NULL) {
         inode->xattrs_azxid = answer->attr->azxid;
     }
     if (err == ERR_OK) {
@@ -337,7 +337,7 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     }
     stale_other_face(task->mount, task->inode, xattr_of(task)->face,
                      task->inode->attr.data_bytes > 0);
-    ops_tell_other_kinodes(task->mount, task->inode, REPLAY_ATTR, xattr_of(task)->nodeid);
+    ops_notify_other_kinodes(task->mount, task->inode, REPLAY_ATTR, xattr_of(task)->nodeid);
     task_reply(task, task_reply_ok);
 }
 
@@ -552,12 +552,12 @@ static void change(struct task *task, const struct new_value *value, int flags)
 
 /* ---- changes that wait for a publish or for deferred rights ---- */
 
-static void kept_ended(struct task *task)
+static void saved_ended(struct task *task)
 {
     free(xattr_of(task)->value);
 }
 
-static void change_kept(struct task *task, enum err err)
+static void change_saved(struct task *task, enum err err)
 {
     const struct xattr_task *xattr = xattr_of(task);
     const struct new_value value = {.bytes = xattr->value, .len = xattr->size};
@@ -570,8 +570,8 @@ static void change_kept(struct task *task, enum err err)
 
 static void publish_first(struct task *task)
 {
-    task->publish.deaf = true;
-    task_publish(task, change_kept); /* The writer gets the error too. */
+    task->publish.ignores_error = true;
+    task_publish(task, change_saved); /* The writer gets the error too. */
 }
 
 static void rights_are_set(struct task *task, enum err err, const Wire__Answer *answer)
@@ -580,16 +580,16 @@ static void rights_are_set(struct task *task, enum err err, const Wire__Answer *
         (void)task_take_answer(task->mount, answer, false /* make */);
     }
     if (err != ERR_OK) {
-        rights_stay_behind(task->inode);
+        rights_undo_send_first(task->inode);
     }
-    change_kept(task, err);
+    change_saved(task, err);
 }
 
 /* Sends deferred rights (rights.h) first, because an ACL may revoke some of them. */
 static void set_rights_first(struct task *task)
 {
     struct rights_op rights;
-    rights_go_ahead(task->inode, AT_INO(task->inode->ino), &rights);
+    rights_send_first(task->inode, AT_INO(task->inode->ino), &rights);
     task_call(task, REQUEST_OP(SETATTR, setattr, &rights.setattr), rights_are_set);
 }
 
@@ -597,7 +597,7 @@ static void change_later(struct task *task, const struct new_value *value, int f
 {
     struct xattr_task *xattr = xattr_of(task);
     xattr->flags = flags;
-    task->ended = kept_ended;
+    task->ended = saved_ended;
     if (value != NULL) {
         xattr->size = value->len;
         xattr->value = malloc(value->len + 1);

@@ -55,7 +55,7 @@ static void write_ended(struct task *task)
     if (err == ERR_OK) {
         return;
     }
-    if (ctl->carrying) {
+    if (ctl->executing) {
         ctl_lines_clear(ctl);
     }
     const char *name = strerrorname_np(task_errno(err));

@@ -24,7 +24,7 @@ void ctl_lines_clear(struct ctl *ctl)
     }
     ctl->line_count = 0;
     ctl->line_bytes = 0;
-    ctl->carrying = false;
+    ctl->executing = false;
     ctl->multi = false;
     ctl->refused = false;
 }
@@ -251,7 +251,7 @@ static void placed(struct task *task, enum err err, const Wire__Answer *answer)
 
 void ctl_change(struct ctl *ctl)
 {
-    ctl->carrying = true;
+    ctl->executing = true;
     ctl->policy_at = 0;
     if (subtree_is_whole(ctl->mount)) {
         ask_policies(ctl);

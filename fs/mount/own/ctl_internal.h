@@ -13,7 +13,7 @@ struct ctl {
     struct buffer answer;
     size_t read; /* bytes of the answer already read */
 
-    struct task *task;     /* the write that is under way, or NULL */
+    struct task *task;     /* the write that is in flight, or NULL */
     struct caller *caller; /* the writer; replicas check all but root */
     struct buffer text;
     size_t at; /* in text: the next line */
@@ -27,7 +27,7 @@ struct ctl {
     size_t line_count;
     size_t line_capacity;
     size_t line_bytes;
-    bool carrying;    /* the lines are executing; any outcome clears them */
+    bool executing;   /* the lines are executing; any outcome clears them */
     size_t policy_at; /* the line whose directory policy is being fetched */
 };
 

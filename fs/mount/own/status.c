@@ -39,7 +39,7 @@ uint64_t status_unpublished(const struct mount *mount)
 static enum err write_status(const struct mount *mount, struct buffer *out)
 {
     struct client_status status;
-    struct replay_figures replay = replay_figures(mount);
+    struct replay_stats replay = replay_stats(mount);
     client_status(mount->client, &status);
     uint64_t stale_ms =
         status.stale_since_ms == 0 ? 0 : clock_boottime_ms() - status.stale_since_ms;
@@ -61,7 +61,7 @@ static enum err write_status(const struct mount *mount, struct buffer *out)
         {"lost_sessions", mount->lease->lost_sessions},
         {"lost_locks", mount->lease->lost_locks},
         {"lost_nodes", mount->lease->lost_nodes},
-        {"kept_nodes", mount->lifetimes->kept_nodes},
+        {"kept_nodes", mount->lifetimes->owned_nodes},
         {"kept_by", watched_count(mount)},
         {"unpublished", status_unpublished(mount)},
         {"nodes", HASH_COUNT(mount->inodes)},

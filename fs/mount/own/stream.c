@@ -239,7 +239,7 @@ static void ask_root(struct stream *stream)
 }
 
 /* Fixes the starting point and starts the watch, on the first call only. */
-static void settle(struct stream *stream)
+static void start_once(struct stream *stream)
 {
     if (stream->read) {
         return;
@@ -295,7 +295,7 @@ static void stream_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t of
 {
     struct stream *stream = stream_of(fi);
     (void)nodeid, (void)offset;
-    settle(stream);
+    start_once(stream);
     if (has_lines(stream)) {
         reply_lines(stream, req, size);
         return;
@@ -335,7 +335,7 @@ static void stream_write(fuse_req_t req, fuse_ino_t nodeid, const char *text, si
         (void)fuse_reply_err(req, EINVAL);
         return;
     }
-    settle(stream);
+    start_once(stream);
     (void)fuse_reply_write(req, len);
 }
 
@@ -344,7 +344,7 @@ static void stream_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
 {
     struct stream *stream = stream_of(fi);
     (void)nodeid;
-    settle(stream);
+    start_once(stream);
     if (handle != NULL) {
         if (stream->poll != NULL) {
             fuse_pollhandle_destroy(stream->poll);

@@ -108,7 +108,7 @@ static void op_end(struct replay *replay, struct replay_op *op)
 {
     CHECK(op->order == NULL);
     DL_DELETE(replay->queue, op);
-    replay->figures.waiting--;
+    replay->stats.waiting--;
     replay->moves -= replay_moves_dir(op) ? 1 : 0;
     if (replay_changes_names(op->what.kind)) {
         pending_remove(replay, op->at.parent, op->at.name);
@@ -121,7 +121,7 @@ static void op_end(struct replay *replay, struct replay_op *op)
 
 static void note_lost(struct replay *replay, const struct replay_op *op, const char *reason)
 {
-    replay->figures.dropped++;
+    replay->stats.dropped++;
     if (op->is_catch_up) {
         return;
     }
@@ -156,7 +156,7 @@ static bool op_conflicts(const struct replay_op *op, const struct replay_op *old
 struct replay_op *replay_next(const struct replay *replay)
 {
     uint64_t done = inval_inodes_done(replay->mount->inval);
-    bool is_held = clock_monotonic_ms() < replay->held_until_ms;
+    bool is_referenced = clock_monotonic_ms() < replay->paused_until_ms;
     unsigned looked = 0;
     struct replay_op *op = NULL;
     DL_FOREACH(replay->queue, op)
@@ -165,7 +165,7 @@ struct replay_op *replay_next(const struct replay *replay)
             return NULL;
         }
         bool free_to_start = op->order == NULL && op->ticket <= done &&
-                             !(is_held && replay_changes_names(op->what.kind));
+                             !(is_referenced && replay_changes_names(op->what.kind));
         const struct replay_op *older = replay->queue;
         for (; free_to_start && older != op; older = older->next) {
             free_to_start = !op_conflicts(op, older);
@@ -185,11 +185,11 @@ static void repeat_on_other_kinodes(struct mount *mount, const struct replay_op 
         return;
     }
     replay_on_other_kinodes(mount, op->node, kind == REPLAY_EXCHANGE ? REPLAY_RENAME : kind,
-                            op->reached);
+                            op->used_nodeid);
     if (op->other != NULL) {
         replay_on_other_kinodes(mount, op->other,
                                 kind == REPLAY_EXCHANGE ? REPLAY_RENAME : REPLAY_UNLINK,
-                                op->other_reached);
+                                op->other_used_nodeid);
     }
 }
 
@@ -206,7 +206,7 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error)
                             op); /* Still marked as started, so no worker takes it. */
     op->order = NULL;
     if (error == 0 && !op->touched) {
-        replay->figures.done++;
+        replay->stats.done++;
         op_end(replay, op);
     } else {
         replay_op_drop(replay, op, op->touched ? "changed_here" : strerrorname_np(error));
@@ -217,7 +217,7 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error)
 
 void replay_queue(struct replay *replay, struct replay_op *op)
 {
-    bool has_room = replay->figures.waiting < REPLAY_QUEUE_MAX;
+    bool has_room = replay->stats.waiting < REPLAY_QUEUE_MAX;
     bool noted = has_room && (!replay_changes_names(op->what.kind) ||
                               pending_add(replay, op->at.parent, op->at.name));
     if (noted && replay_has_two_places(op->what.kind) &&
@@ -230,8 +230,8 @@ void replay_queue(struct replay *replay, struct replay_op *op)
         replay_op_free(replay, op);
         return;
     }
-    op->ticket = inval_inodes_given(replay->mount->inval);
-    replay->figures.waiting++;
+    op->ticket = inval_inodes_queued(replay->mount->inval);
+    replay->stats.waiting++;
     replay->moves += replay_moves_dir(op) ? 1 : 0;
     DL_APPEND(replay->queue, op);
     replay_workers_start(replay);
@@ -326,9 +326,9 @@ bool replay_old_name(const struct mount *mount, uint64_t parent, const char *nam
     return false;
 }
 
-struct replay_figures replay_figures(const struct mount *mount)
+struct replay_stats replay_stats(const struct mount *mount)
 {
-    return mount->replay != NULL ? mount->replay->figures : (struct replay_figures){0};
+    return mount->replay != NULL ? mount->replay->stats : (struct replay_stats){0};
 }
 
 /* ---- open, close ---- */

@@ -5,7 +5,7 @@
  * A worker process (replayer.h) repeats the change on the mount, and ops_replay.c answers from the state that is
  * already committed.
  *
- * A node's "face" is how the kernel sees it: as a file or as a directory. The kernel "holds" a node while its
+ * A node's "face" is how the kernel sees it: as a file or as a directory. The kernel references a node while its
  * lookup count is above zero.
  *
  * Event loop thread only. On a mount without replay the functions do nothing.
@@ -42,12 +42,12 @@ struct replay_op {
     struct inode *other; /* RENAME: the replaced node, or NULL; EXCHANGE: the other node */
     /* A watch is attached to one kinode of a file. An operation reaches the kinode that the name resolves to; one
      * more operation follows for each other kinode. */
-    uint64_t kinode;  /* the target nodeid of such a follow-up; else 0 */
-    uint64_t reached; /* the nodeids of `node` and `other` that the worker has used */
-    uint64_t other_reached;
+    uint64_t kinode;      /* the target nodeid of such a follow-up; else 0 */
+    uint64_t used_nodeid; /* the nodeids of `node` and `other` that the worker has used */
+    uint64_t other_used_nodeid;
     uint64_t ticket; /* starts when these invalidations have taken effect */
     /* If not 0, the worker moves an empty directory with this number (own_folder) instead of `node`, which the
-     * kernel did not hold. The reason: while a directory known to the kernel is being moved, lookups of its new
+     * kernel did not reference. The reason: while a directory known to the kernel is being moved, lookups of its new
      * name get ESTALE. */
     uint64_t stand_in;
     const struct replay_order *order; /* as sent to a worker; NULL: not started */
@@ -80,7 +80,7 @@ struct replay_before replay_before(struct mount *mount, const Wire__Event *event
 void replay_event(struct mount *mount, const Wire__Event *event,
                   const struct replay_before *before);
 
-/* Call when reclaiming of promises starts. The nodes that the kernel holds are kept until reclaiming ends
+/* Call when reclaiming of promises starts. The nodes that the kernel references are kept until reclaiming ends
  * (replay_reclaimed) and the resulting replays are queued, so that the names of changed nodes stay known. */
 void replay_reclaiming(struct mount *mount);
 void replay_reclaimed(struct mount *mount);
@@ -101,7 +101,7 @@ bool replay_will_open(const struct mount *mount, const struct inode *file);
 /* True if a worker is changing a name and does not need the lock of `dir` for it. `dir` may be NULL. */
 bool replay_works_beside(const struct mount *mount, const struct inode *dir);
 /* Keeps workers from starting name changes before this time (clock_monotonic_ms); 0 ends the pause. */
-void replay_hold(struct mount *mount, uint64_t until_ms);
+void replay_pause(struct mount *mount, uint64_t until_ms);
 
 /* Call when invalidations have taken effect. Starts the operations that waited for them. */
 void replay_progress(struct mount *mount);
@@ -133,11 +133,11 @@ enum face replay_face(const struct replay_op *op);
  * holds. False: the name has another form. */
 bool replay_parse_node_name(const char *name, uint64_t *out_nodeid);
 
-struct replay_figures {
+struct replay_stats {
     uint64_t done;
     uint64_t dropped; /* events that were never delivered */
     size_t waiting;
 };
-struct replay_figures replay_figures(const struct mount *mount);
+struct replay_stats replay_stats(const struct mount *mount);
 
 #endif

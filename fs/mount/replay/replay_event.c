@@ -14,16 +14,16 @@
 #include "fs/mount/files/shown.h"
 #include "fs/mount/kernel/inval.h"
 
-bool replay_is_held_dir(struct mount *mount, uint64_t ino)
+bool replay_is_referenced_dir(struct mount *mount, uint64_t ino)
 {
     const struct inode *dir = inode_find(mount, ino);
     return dir != NULL && dir->nlookup[FACE_DIR] > 0;
 }
 
 /* True if the name or the node itself may have a watcher. */
-static bool can_be_heard(struct mount *mount, uint64_t parent, const struct inode *node)
+static bool may_have_watcher(struct mount *mount, uint64_t parent, const struct inode *node)
 {
-    return replay_is_held_dir(mount, parent) || inode_is_held(node);
+    return replay_is_referenced_dir(mount, parent) || inode_has_lookups(node);
 }
 
 /* ---- operations ---- */
@@ -56,12 +56,12 @@ static struct replay_op *op_new(struct replay *replay, enum replay_kind kind, st
 {
     struct replay_op *op = calloc(1, sizeof *op);
     if (op == NULL) {
-        replay->figures.dropped++;
+        replay->stats.dropped++;
         return NULL;
     }
     inode_ref(node);
     op->node = node;
-    op->reached = node->named;
+    op->used_nodeid = node->named;
     op->what = what_of(replay, kind, node, face);
     return op;
 }
@@ -69,8 +69,9 @@ static struct replay_op *op_new(struct replay *replay, enum replay_kind kind, st
 void replay_queue_one(struct replay *replay, enum replay_kind kind,
                       const struct replay_subject *subject)
 {
-    if (replay_makes_node(kind) ? !replay_is_held_dir(replay->mount, subject->parent)
-                                : !can_be_heard(replay->mount, subject->parent, subject->node)) {
+    if (replay_makes_node(kind)
+            ? !replay_is_referenced_dir(replay->mount, subject->parent)
+            : !may_have_watcher(replay->mount, subject->parent, subject->node)) {
         return;
     }
     struct replay_op *op = op_new(replay, kind, subject->node, subject->face);
@@ -85,20 +86,20 @@ void replay_queue_one(struct replay *replay, enum replay_kind kind,
 static bool join(struct replay *replay, enum replay_kind kind, const struct replay_subject *subject)
 {
     struct replay_op *op = NULL;
-    bool is_held = replay_is_held_dir(replay->mount, subject->parent);
+    bool is_referenced = replay_is_referenced_dir(replay->mount, subject->parent);
     DL_FOREACH(replay->queue, op)
     {
         if (op->what.kind != kind || op->node != subject->node || op->order != NULL ||
             op->kinode != 0 ||
-            (op->at.parent != subject->parent && is_held &&
-             replay_is_held_dir(replay->mount, op->at.parent))) {
+            (op->at.parent != subject->parent && is_referenced &&
+             replay_is_referenced_dir(replay->mount, op->at.parent))) {
             continue;
         }
-        if (is_held) {
+        if (is_referenced) {
             set_name(&op->at, subject);
         }
         op->what = what_of(replay, kind, subject->node, subject->face);
-        op->ticket = inval_inodes_given(replay->mount->inval);
+        op->ticket = inval_inodes_queued(replay->mount->inval);
         return true;
     }
     return false;
@@ -137,7 +138,7 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
         return;
     }
     for (const struct kinode *kinode = &file->kinode; kinode != NULL; kinode = kinode->next) {
-        if (kinode->nodeid == nodeid || !kinode_is_held(file, kinode) ||
+        if (kinode->nodeid == nodeid || !kinode_has_lookups(file, kinode) ||
             waits_for_kinode(replay, kind, kinode->nodeid)) {
             continue;
         }
@@ -171,7 +172,7 @@ void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face 
 {
     const struct replay_subject subject = {
         .parent = face == FACE_DIR ? node->ino : REPLAY_NOWHERE, .name = ".", .name_len = 1};
-    struct replay_op *op = inode_is_held(node) ? op_new(replay, REPLAY_ATTR, node, face) : NULL;
+    struct replay_op *op = inode_has_lookups(node) ? op_new(replay, REPLAY_ATTR, node, face) : NULL;
     if (op != NULL) {
         op->is_catch_up = true;
         set_name(&op->at, &subject);
@@ -195,13 +196,13 @@ enum replay_kind replay_making_of(const struct inode *inode)
 
 /* ---- events ---- */
 
-/* Returns the event's node with a reference. Creates the inode if the kernel holds its directory. NULL: no watcher
+/* Returns the event's node with a reference. Creates the inode if the kernel references its directory. NULL: no watcher
  * is possible. */
 static struct inode *node_of(struct mount *mount, uint64_t parent, uint64_t ino,
                              const Wire__Attr *attr)
 {
     struct inode *node = inode_find(mount, ino);
-    if (node == NULL && attr != NULL && replay_is_held_dir(mount, parent)) {
+    if (node == NULL && attr != NULL && replay_is_referenced_dir(mount, parent)) {
         node = inode_take(mount, attr, 0, true /* make */);
     }
     if (node != NULL) {
@@ -310,7 +311,7 @@ static void replay_attr(struct replay *replay, const Wire__Event *event, struct 
 /* The node on the other side of a rename, with a reference, or NULL. */
 static struct inode *other_of(struct mount *mount, const Wire__Event *event)
 {
-    bool is_known = replay_is_held_dir(mount, event->to_parent);
+    bool is_known = replay_is_referenced_dir(mount, event->to_parent);
     if (event->replaced_ino == 0 || (!event->exchanged && !is_known)) {
         return NULL;
     }
@@ -331,9 +332,9 @@ static void queue_move(struct replay *replay, struct replay_op *op,
     op->stand_in = is_unknown ? ++replay->last_moved : 0;
     set_name(&op->at, from);
     set_name(&op->to, to);
-    if (can_be_heard(replay->mount, from->parent, op->node) ||
-        replay_is_held_dir(replay->mount, to->parent) ||
-        (op->other != NULL && inode_is_held(op->other))) {
+    if (may_have_watcher(replay->mount, from->parent, op->node) ||
+        replay_is_referenced_dir(replay->mount, to->parent) ||
+        (op->other != NULL && inode_has_lookups(op->other))) {
         replay_queue(replay, op);
     } else {
         replay_op_free(replay, op);
@@ -367,18 +368,18 @@ static void replay_renamed(struct replay *replay, const Wire__Event *event, stru
                                   inode_face(&node->attr));
     if (op != NULL) {
         op->other = other_of(replay->mount, event);
-        op->other_reached = op->other != NULL ? op->other->named : 0;
+        op->other_used_nodeid = op->other != NULL ? op->other->named : 0;
         queue_move(replay, op, &from, &to);
     }
 }
 
-/* Handles a rename whose target directory the kernel does not hold. The other node may still have a watcher if it
+/* Handles a rename whose target directory the kernel does not reference. The other node may still have a watcher if it
  * was replaced, or exchanged with a node that is unknown here. */
 static void replay_other(struct replay *replay, const Wire__Event *event, bool is_node_known)
 {
     struct mount *mount = replay->mount;
     struct inode *other = event->replaced_ino != 0 ? inode_find(mount, event->replaced_ino) : NULL;
-    if (other == NULL || replay_is_held_dir(mount, event->to_parent)) {
+    if (other == NULL || replay_is_referenced_dir(mount, event->to_parent)) {
         return;
     }
     const struct replay_subject from = target_of(event, other);
@@ -451,8 +452,8 @@ void replay_event(struct mount *mount, const Wire__Event *event, const struct re
     if (replay == NULL || replay->device == 0) {
         return;
     }
-    bool at_target =
-        event->kind == WIRE__EVENT_KIND__EVENT_RENAMED && !replay_is_held_dir(mount, event->parent);
+    bool at_target = event->kind == WIRE__EVENT_KIND__EVENT_RENAMED &&
+                     !replay_is_referenced_dir(mount, event->parent);
     const Wire__Attr *left =
         event->kind == WIRE__EVENT_KIND__EVENT_REMOVED ? event->left_attr : NULL;
     struct inode *node = left != NULL ? node_of(mount, event->parent, left->ino, left)

@@ -48,16 +48,16 @@ struct replay {
     struct process given_up[REPLAY_GIVEN_UP_MAX];
     size_t given_up_count;
     struct replay_op *queue;
-    struct pending *pending; /* names that queued operations change */
-    struct lost *lost;       /* replay_lost.c: inodes whose watchers have missed events */
-    uint64_t last_moved;     /* last number given to a stand-in name or directory */
-    uint64_t held_until_ms;  /* see replay_hold */
-    size_t moves;            /* renames of directories in the queue */
-    struct inode **kept;     /* replay_resync.c: with a reference each, or NULL */
-    size_t kept_count;
+    struct pending *pending;  /* names that queued operations change */
+    struct lost *lost;        /* replay_lost.c: inodes whose watchers have missed events */
+    uint64_t last_moved;      /* last number given to a stand-in name or directory */
+    uint64_t paused_until_ms; /* see replay_pause */
+    size_t moves;             /* renames of directories in the queue */
+    struct inode **pinned;    /* replay_resync.c: with a reference each, or NULL */
+    size_t pinned_count;
     unsigned listings; /* directory listings in progress */
     bool reclaiming;
-    struct replay_figures figures;
+    struct replay_stats stats;
     bool is_closing;
     unsigned handles; /* of libuv, not yet closed */
     void (*closed)(void *arg);
@@ -123,14 +123,14 @@ struct replay_subject {
     enum face face;
 };
 
-bool replay_is_held_dir(struct mount *mount, uint64_t ino);
+bool replay_is_referenced_dir(struct mount *mount, uint64_t ino);
 /* Both queue an operation unless no watcher is possible. replay_queue_change first tries to merge it into a queued
  * one. */
 void replay_queue_one(struct replay *replay, enum replay_kind kind,
                       const struct replay_subject *subject);
 void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject);
-/* Queues a rename of from->node. A name in a directory that the kernel does not hold is ignored. */
+/* Queues a rename of from->node. A name in a directory that the kernel does not reference is ignored. */
 void replay_queue_move(struct replay *replay, const struct replay_subject *from,
                        const struct replay_subject *to);
 /* If the node's face is no longer `was`, queues removal of the old face and creation of the new one. */
@@ -151,7 +151,7 @@ void replay_catch_up(struct replay *replay);
 
 /* ---- replay_resync.c ---- */
 
-/* Releases the nodes in replay->kept. */
+/* Releases the nodes in replay->pinned. */
 void replay_resync_done(struct replay *replay);
 
 /* ---- replay_worker.c ---- */

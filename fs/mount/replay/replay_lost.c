@@ -67,8 +67,8 @@ void replay_note_lost(struct replay *replay, const struct replay_name *name, str
     if (replay->is_closing) {
         return;
     }
-    bool is_first = inode_is_held(node) && note(replay, node, inode_face(&node->attr));
-    if (replay_is_held_dir(replay->mount, name->parent)) {
+    bool is_first = inode_has_lookups(node) && note(replay, node, inode_face(&node->attr));
+    if (replay_is_referenced_dir(replay->mount, name->parent)) {
         is_first = note(replay, inode_find(replay->mount, name->parent), FACE_DIR);
     }
     if (is_first) {
@@ -78,7 +78,7 @@ void replay_note_lost(struct replay *replay, const struct replay_name *name, str
 
 void replay_catch_up(struct replay *replay)
 {
-    while (replay->lost != NULL && replay->figures.waiting < REPLAY_QUEUE_MAX / 2) {
+    while (replay->lost != NULL && replay->stats.waiting < REPLAY_QUEUE_MAX / 2) {
         struct lost *lost = replay->lost;
         HASH_DEL(replay->lost, lost);
         if (!replay->is_closing) {

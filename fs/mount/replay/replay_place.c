@@ -101,7 +101,7 @@ static void set_place(struct replay *replay, const struct replay_name *name, uin
                       bool by_node, struct replay_place *out)
 {
     struct mount *mount = replay->mount;
-    if (replay_is_held_dir(mount, name->parent)) {
+    if (replay_is_referenced_dir(mount, name->parent)) {
         out->nodeid = inode_nodeid(mount, name->parent, FACE_DIR);
         memcpy(out->name, name->name, sizeof out->name);
         set_path(replay, name->parent, by_node, out->path, sizeof out->path);

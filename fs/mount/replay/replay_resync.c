@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replay after a period in which no replica pushed changes. The nodes that the kernel holds are compared with their
- * current state, and only the net difference is replayed.
+ * Replay after a period in which no replica pushed changes. The nodes that the kernel references are compared with
+ * their current state, and only the net difference is replayed.
  *
  * Listing a directory finds its new entries: a node younger than the last state seen was created, any other was
- * moved there. A removal is detected on the node itself, so only if the kernel holds that node.
+ * moved there. A removal is detected on the node itself, so only if the kernel references that node.
  *
  * The kernel drops unused nodes as soon as their names are invalidated. So all nodes are kept from the reconnect
  * until the comparison is done.
@@ -30,15 +30,15 @@ struct resync {
 
 void replay_resync_done(struct replay *replay)
 {
-    for (size_t i = 0; i < replay->kept_count; i++) {
-        inode_unref(replay->mount, replay->kept[i]);
+    for (size_t i = 0; i < replay->pinned_count; i++) {
+        inode_unref(replay->mount, replay->pinned[i]);
     }
-    free(replay->kept);
-    replay->kept = NULL;
-    replay->kept_count = 0;
+    free(replay->pinned);
+    replay->pinned = NULL;
+    replay->pinned_count = 0;
 }
 
-static void let_go(struct replay *replay)
+static void unpin_if_done(struct replay *replay)
 {
     if (!replay->reclaiming && replay->listings == 0) {
         replay_resync_done(replay);
@@ -52,14 +52,14 @@ void replay_reclaiming(struct mount *mount)
         return;
     }
     replay->reclaiming = true;
-    if (replay->kept != NULL) {
+    if (replay->pinned != NULL) {
         return; /* still kept from an earlier, unfinished reconnect */
     }
-    replay->kept = calloc(HASH_COUNT(mount->inodes) + 1, sizeof(struct inode *));
-    for (struct inode *inode = mount->inodes; inode != NULL && replay->kept != NULL;
+    replay->pinned = calloc(HASH_COUNT(mount->inodes) + 1, sizeof(struct inode *));
+    for (struct inode *inode = mount->inodes; inode != NULL && replay->pinned != NULL;
          inode = inode->hh.next) {
         inode_ref(inode);
-        replay->kept[replay->kept_count++] = inode;
+        replay->pinned[replay->pinned_count++] = inode;
     }
 }
 
@@ -67,7 +67,7 @@ void replay_reclaimed(struct mount *mount)
 {
     if (mount->replay != NULL) {
         mount->replay->reclaiming = false;
-        let_go(mount->replay);
+        unpin_if_done(mount->replay);
     }
 }
 
@@ -78,11 +78,11 @@ static void resync_free(struct resync *resync)
     free(resync);
     if (mount->replay != NULL) {
         mount->replay->listings--;
-        let_go(mount->replay);
+        unpin_if_done(mount->replay);
     }
 }
 
-static void entry_came(struct resync *resync, const Wire__Entry *entry)
+static void on_entry(struct resync *resync, const Wire__Entry *entry)
 {
     struct mount *mount = resync->mount;
     struct replay *replay = mount->replay;
@@ -125,7 +125,7 @@ static void entry_came(struct resync *resync, const Wire__Entry *entry)
 
 static void ask(struct resync *resync);
 
-static void page_came(void *arg, enum err err, const Wire__Answer *answer)
+static void on_page(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct resync *resync = arg;
     if (err != ERR_OK || resync->mount->replay == NULL) {
@@ -137,7 +137,7 @@ static void page_came(void *arg, enum err err, const Wire__Answer *answer)
     for (size_t i = 0; i < answer->n_entries; i++) {
         if (answer->entries[i]->attr != NULL && answer->entries[i]->name.len > 0 &&
             answer->entries[i]->name.len <= NAME_BYTES_SHOWN) {
-            entry_came(resync, answer->entries[i]);
+            on_entry(resync, answer->entries[i]);
             resync->cookie = answer->entries[i]->cookie;
         }
     }
@@ -151,7 +151,7 @@ static void page_came(void *arg, enum err err, const Wire__Answer *answer)
 static void ask(struct resync *resync)
 {
     struct call_options options = {
-        .timeout_ms = mount_call_timeout_ms(resync->mount), .done = page_came, .arg = resync};
+        .timeout_ms = mount_call_timeout_ms(resync->mount), .done = on_page, .arg = resync};
     enum err err = ERR_OK;
     Wire__Request *request = REQUEST_CHILDREN(AT_INO(resync->dir->ino), .cookie = resync->cookie,
                                               .bytes_max = PAGE_BYTES);
@@ -196,7 +196,7 @@ static void replay_difference(struct replay *replay, struct inode *node, const W
     if (old->parent != node->attr.parent && old->links <= 1 && node->attr.links <= 1) {
         node->moved_from = old->parent; /* The listing of its new directory, if held, finds it. */
     }
-    if (replay_is_held_dir(replay->mount, node->ino) && old->pzxid != node->attr.pzxid) {
+    if (replay_is_referenced_dir(replay->mount, node->ino) && old->pzxid != node->attr.pzxid) {
         list(replay->mount, node, old->pzxid);
     }
 }

@@ -261,12 +261,12 @@ bool replay_works_beside(const struct mount *mount, const struct inode *dir)
     return false;
 }
 
-void replay_hold(struct mount *mount, uint64_t until_ms)
+void replay_pause(struct mount *mount, uint64_t until_ms)
 {
     struct replay *replay = mount->replay;
     uint64_t now_ms = clock_monotonic_ms();
     if (replay != NULL && !replay->is_closing) {
-        replay->held_until_ms = until_ms;
+        replay->paused_until_ms = until_ms;
         CHECK(uv_timer_start(&replay->timer, on_timer,
                              until_ms > now_ms ? until_ms - now_ms + 1 : 0, WATCH_TICK_MS) == 0);
     }

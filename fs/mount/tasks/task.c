@@ -248,7 +248,7 @@ void task_reply(struct task *task, void (*reply)(struct task *task))
 {
     task->reply = reply;
     task->turn.done = turn_has_come;
-    if (!order_hold(task->mount, &task->turn, task->holds_pages)) {
+    if (!order_await_answer(task->mount, &task->turn, task->holds_pages)) {
         give(task);
     }
 }
@@ -303,7 +303,7 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     enum err err = ERR_OK;
     uint32_t timeout_ms = task->call_ms != 0 ? task->call_ms : mount_call_timeout_ms(task->mount);
     struct call_options options = {
-        .timeout_ms = task->patient ? 0 : timeout_ms, .done = call_answered, .arg = task};
+        .timeout_ms = task->has_no_deadline ? 0 : timeout_ms, .done = call_answered, .arg = task};
     task->answered = done;
     if (task->caller != NULL && request->identity == NULL) {
         request->identity = &task->caller->identity;
@@ -312,14 +312,14 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     if (changes_data(request)) {
         const struct fuse_ctx *ctx = fuse_req_ctx(task->req);
         process_author(ctx->pid, ctx->uid, &author);
-        process_tell(&author, request);
+        process_set_author(&author, request);
     }
     task->call = client_call(task->mount->client, request, &options, &err);
     return err;
 }
 
 /* The error for a call that would only time out as earlier calls did; ERR_OK if there is no known outage. */
-static enum err why_vain(struct mount *mount, const Wire__Request *request)
+static enum err outage_error(struct mount *mount, const Wire__Request *request)
 {
     if (request->body_case == WIRE__REQUEST__BODY_OP) {
         return mount_is_without_leader(mount) ? ERR_NO_LEADER : ERR_OK;
@@ -330,7 +330,7 @@ static enum err why_vain(struct mount *mount, const Wire__Request *request)
 void task_call(struct task *task, Wire__Request *request,
                void (*done)(struct task *task, enum err err, const Wire__Answer *answer))
 {
-    enum err err = task->patient ? ERR_OK : why_vain(task->mount, request);
+    enum err err = task->has_no_deadline ? ERR_OK : outage_error(task->mount, request);
     err = err == ERR_OK ? task_try_call(task, request, done) : err;
     if (err != ERR_OK) {
         task_fail(task, err);
@@ -414,7 +414,7 @@ static void publish_done_for_task(struct publish_waiter *waiter, enum err err)
         task_lose(task);
         return;
     }
-    if (err != ERR_OK && task->handle != NULL && !waiter->deaf) {
+    if (err != ERR_OK && task->handle != NULL && !waiter->ignores_error) {
         task->handle->failed = ERR_OK; /* The program gets the error now. */
     }
     task->done(task, err);
@@ -462,7 +462,7 @@ static bool waits_on(const struct task *task, uint64_t now_ms)
     client_status(task->mount->client, &status);
     return task->hooks.give_up == NULL && status.leader != 0 &&
            now_ms - task->signalled_ms < task->mount->options->timeo_ms &&
-           process_goes_on(fuse_req_ctx(task->req)->pid);
+           process_will_continue(fuse_req_ctx(task->req)->pid);
 }
 
 /* Stops the task's wait. The task may end here. */

@@ -57,7 +57,7 @@ struct task {
     void (*done)(struct task *task, enum err err); /* after a fetch or publish */
     struct order_waiter turn;
     void (*reply)(struct task *task); /* at its turn in the order of answers */
-    void (*then)(struct task *task);  /* after a barrier, a pause, or a wait in room.c or lock.c */
+    void (*then)(struct task *task);  /* after a barrier, a pause, or a wait in quota.c or lock.c */
 
     struct task *paused_previous; /* in mount->tasks->paused; NULL: not paused */
     struct task *paused_next;
@@ -65,9 +65,9 @@ struct task {
     uint64_t signalled_ms;   /* when a signal came to the caller; 0: none */
     uint64_t interrupted_ms; /* when the signal is next considered; 0: never */
     bool uninterruptible;
-    bool patient;     /* its calls have no deadline */
-    uint32_t call_ms; /* timeout of its calls; 0: the mount's default */
-    bool gave_up;     /* interrupted or lost while requesting or awaiting a lock */
+    bool has_no_deadline; /* its calls have no deadline */
+    uint32_t call_ms;     /* timeout of its calls; 0: the mount's default */
+    bool gave_up;         /* interrupted or lost while requesting or awaiting a lock */
 
     /* The end of the task. */
     enum err err;
@@ -87,7 +87,7 @@ struct tasks {
     struct timer *timer;
     struct task *paused;
     struct timer *pause_timer;
-    /* True if the open file is dead (lease.h). Set by parts.c. */
+    /* True if the open file is dead (lease.h). Set by modules.c. */
     bool (*is_dead)(struct mount *mount, struct handle *handle);
 };
 
@@ -160,7 +160,7 @@ void task_pause(struct task *task, void (*then)(struct task *task));
 void task_fetch(struct task *task, void (*done)(struct task *task, enum err err));
 void task_publish(struct task *task, void (*done)(struct task *task, enum err err));
 
-/* Waits for the publish that is under way now. */
+/* Waits for the publish that is in flight now. */
 void task_await_publish(struct task *task, void (*done)(struct task *task, enum err err));
 
 /* Gives a wait without a call the deadline of a write. */

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Runs a program while a session holds a lock or nodes. Two processes supervise it:
+ *
+ *     launcher the process that the user started: passes signals on, ends with the exit code
+ *       |
+ *     keeper   holds the session; parent of the program (keeper.h)
+ *       |
+ *     program  leader of a process group of its own, in the foreground if the launcher was
+ *
+ * If one of the three dies, another cleans up:
+ *   1. Launcher killed: the keeper sees EOF on a pipe, kills the program with everything it
+ *      started, waits until all are gone, releases locks and nodes, and ends its session.
+ *   2. Keeper killed: the kernel kills the program (PR_SET_PDEATHSIG), the launcher the rest. Then the
+ *      launcher attaches to the session, whose key it knows, and ends it.
+ *   3. Keeper frozen: it can renew no lease, so the launcher kills it before the ensemble can end the
+ *      session, and goes on as in 2.
+ *   4. Program ended or killed: the keeper releases locks and nodes at once.
+ * If launcher and keeper are killed together, the program's descendants survive, and locks and nodes
+ * are held until the session times out. The keeper has its own process name, so `pkill quorumctl`
+ * is case 1. While a keeper runs, the launcher has no event loop and never waits for the ensemble, so
+ * it always forwards signals.
+ */
+#ifndef QUORUMFS_CTL_LAUNCHER_H
+#define QUORUMFS_CTL_LAUNCHER_H
+
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <sys/types.h>
+
+#include "fs/ctl/ctl.h"
+
+/* Signals that are passed on to the program. One that was ignored at the start stays ignored. */
+#define LAUNCHER_SIGNALS                                                               \
+    {                                                                                  \
+        SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH, SIGCONT, SIGTSTP \
+    }
+#define LAUNCHER_SIGNALS_COUNT 9u
+
+/* State that the keeper shares with the launcher in memory. The keeper sends SIGCHLD to wake the launcher
+ * after a change. */
+struct launcher_shared {
+    /* CLOCK_BOOTTIME: the launcher considers the keeper frozen at this time, unless the keeper has
+     * extended it; UINT64_MAX: never */
+    _Atomic uint64_t kill_at_ms;
+    _Atomic pid_t program; /* 0: none */
+    struct client_key key; /* of the session; read when the keeper is gone */
+    atomic_bool lost;      /* the program was terminated because the lock or nodes were lost */
+};
+
+struct launcher {
+    pid_t pid;
+    pid_t group; /* process group of the launcher */
+    /* standard input is the controlling terminal and `group` is in its foreground; the keeper
+     * checks again when the program is continued */
+    bool has_terminal;
+    int alive;         /* the keeper's end of a pipe: EOF means that the launcher is gone */
+    sigset_t mask;     /* signals that were blocked at the start */
+    bool ignores_pipe; /* SIGPIPE was ignored at the start */
+    struct launcher_shared *shared;
+};
+
+/* The keeper's main function, which makes its own connection. Returns the exit code. */
+typedef enum ctl_exit launcher_keeper_fn(const struct launcher *launcher, void *arg);
+
+/* Forks into launcher and keeper; call before connecting. Both processes return: the keeper with the
+ * result of `keep`, the launcher with the exit code for the user. `again`: start a new keeper after a
+ * loss (shared->lost). */
+enum ctl_exit launcher_run(struct ctl *ctl, launcher_keeper_fn *keep, void *arg, bool again);
+
+/* The signals that launcher and keeper handle: LAUNCHER_SIGNALS and SIGCHLD. */
+sigset_t launcher_signals(void);
+
+/* Returns the terminal to the launcher's process group if the program's group has it. Keeper or launcher
+ * may call this. */
+void launcher_take_terminal(const struct launcher *launcher, pid_t program);
+
+#endif

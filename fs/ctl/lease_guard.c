@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state machine that lease_guard.h describes.
+ */
+#include "fs/ctl/lease_guard.h"
+
+#include "common/check.h"
+
+/* Fractions of the timeout, counted from the end of the lease; the session lives for 4/16 more. */
+static uint64_t sixteenths(const struct lease_guard *guard, uint64_t count)
+{
+    return (uint64_t)guard->timeout_ms * count / 16;
+}
+
+static void move(struct lease_guard *guard, enum lease_guard_state to)
+{
+    CHECK(to >= guard->state);
+    guard->state = to;
+}
+
+void lease_guard_begin(struct lease_guard *guard, uint32_t timeout_ms,
+                       const struct lease_guard_input *seen)
+{
+    bool is_valid = !seen->lost && seen->now_ms < seen->lease_until_ms;
+
+    *guard = (struct lease_guard){.state = is_valid ? LEASE_VALID : LEASE_LOST,
+                                  .lease_until_ms = seen->lease_until_ms,
+                                  .timeout_ms = timeout_ms};
+}
+
+enum lease_guard_state lease_guard_update(struct lease_guard *guard,
+                                          const struct lease_guard_input *seen)
+{
+    if (seen->lost) {
+        move(guard, LEASE_LOST);
+    }
+    if (guard->state == LEASE_VALID && seen->lease_until_ms > guard->lease_until_ms) {
+        /* The lease may have lapsed and been renewed between two checks. That is safe: the session never ended. */
+        guard->lease_until_ms = seen->lease_until_ms;
+    }
+    if (guard->state == LEASE_VALID && seen->now_ms >= guard->lease_until_ms) {
+        move(guard, LEASE_ENDED);
+    }
+    if (guard->state == LEASE_ENDED &&
+        seen->now_ms >= guard->lease_until_ms + sixteenths(guard, 2)) {
+        move(guard, LEASE_LOST);
+    }
+    return guard->state;
+}
+
+uint64_t lease_guard_launcher_kills_ms(const struct lease_guard *guard)
+{
+    return guard->lease_until_ms + sixteenths(guard, 3);
+}

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Pipelines the changes of one command, so that they do not each wait for a disk flush. They are
+ * applied in the order in which they were started.
+ */
+#ifndef QUORUMFS_CTL_PIPELINE_H
+#define QUORUMFS_CTL_PIPELINE_H
+
+#include "fs/ctl/ctl.h"
+
+struct pipeline {
+    struct ctl *ctl;
+    enum err harmless; /* error to ignore: another client has already made the change */
+    size_t count;      /* not answered yet */
+    uint64_t done;     /* how many changes were made here */
+    enum err err;      /* the first error; ERR_TIMEOUT (unknown outcome) overrides any other */
+};
+
+/* Sends a change, waiting first if too many are in flight. After an error it was not sent. */
+enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request);
+
+/* Waits for all answers. Returns flight->err. */
+enum err pipeline_wait(struct pipeline *pipeline);
+
+#endif

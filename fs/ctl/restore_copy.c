@@ -1,0 +1,588 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Copies a subtree of a snapshot into the ensemble; see restore_copy.h. Nodes are batched into transactions, directory
+ * by directory, parents first. A directory's metadata is restored only after all nodes exist: each new child changes
+ * it, and a default ACL or a lifetime would affect the children.
+ *
+ * Several transactions are in flight at once. They may be applied in any order, because they are resent after a change
+ * of leader. A step that depends on earlier ones therefore waits for all of them (drain).
+ *
+ * Memory holds all directories, one page of children, the hard-linked files and the transactions.
+ */
+#include "fs/ctl/restore_copy.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/limits.h"
+#include "common/omap.h"
+
+#define BATCH_PARTS 400u /* changes in one transaction: about 10 ms */
+#define BATCH_BYTES (512u * KIB)
+#define SHORT_BYTES (64u * KIB) /* longer data has requests of its own */
+#define FLIGHTS_MAX 4u          /* transactions in flight */
+#define PAGE_MAX    1000u       /* children that are read at once */
+#define STAGE       1u          /* only one stage is used at a time */
+
+static const struct tree_identity everything = {.trusted = true};
+
+/* A directory whose children are still to be made. */
+struct dir {
+    uint64_t saved; /* inode number in the snapshot */
+    uint64_t made;  /* in the ensemble; known when its transaction is done */
+    uint64_t parent;
+    size_t name; /* in `names`: be16(length) and the bytes */
+};
+
+/* A request to record the inode number of a new node. */
+struct asker {
+    size_t part; /* the part of the transaction that creates the node */
+    bool is_dir; /* `what` is an index into `dirs`; else the saved number of a hard-linked file */
+    uint64_t what;
+};
+
+/* A transaction in flight. */
+struct transaction {
+    struct work *work;
+    struct call *call;    /* NULL: it has ended */
+    struct buffer askers; /* struct asker each */
+};
+
+struct work {
+    struct restore_copy *copy;
+    struct transaction flights[FLIGHTS_MAX];
+    size_t in_flight;
+    enum err failed;      /* the first error of a transaction */
+    struct buffer packed; /* the next transaction */
+    size_t parts;
+    struct buffer askers; /* struct asker each */
+    struct buffer dirs;   /* struct dir each */
+    struct buffer names;
+    struct omap *linked; /* be64(number) in the snapshot to be64(number) in the ensemble */
+    struct buffer data;
+    struct buffer acl;
+    struct buffer holder;
+    bool has_locks;
+    enum err err; /* of a callback */
+};
+
+/* ---- transactions ---- */
+
+static struct dir *dir_at(const struct work *work, size_t i)
+{
+    return (struct dir *)(void *)work->dirs.data + i;
+}
+
+static enum err record_inode(struct work *work, const struct asker *asker,
+                             const Wire__Answer *answer)
+{
+    const Wire__Attr *attr =
+        asker->part < answer->n_parts ? answer->parts[asker->part]->attr : NULL;
+    uint8_t saved[8];
+    uint8_t made[8];
+
+    if (attr == NULL) {
+        return ERR_MALFORMED;
+    }
+    if (asker->is_dir) {
+        dir_at(work, asker->what)->made = attr->ino;
+        return ERR_OK;
+    }
+    put_be64(saved, asker->what);
+    put_be64(made, attr->ino);
+    return omap_put(work->linked, saved, sizeof saved, made, sizeof made);
+}
+
+static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct transaction *transaction = arg;
+    struct work *work = transaction->work;
+    const struct asker *askers = (const void *)transaction->askers.data;
+
+    for (size_t i = 0; err == ERR_OK && i < transaction->askers.len / sizeof *askers; i++) {
+        err = answer != NULL ? record_inode(work, &askers[i], answer) : ERR_MALFORMED;
+    }
+    work->failed = work->failed == ERR_OK ? err : work->failed;
+    transaction->call = NULL;
+    work->in_flight--;
+}
+
+/* Waits until at most `max` transactions are in flight. */
+static enum err wait_for_transactions(struct work *work, size_t max)
+{
+    struct ctl *ctl = work->copy->ctl;
+    bool is_canceled = false;
+
+    while (work->in_flight > max) {
+        for (size_t i = 0; ctl->interrupted && !is_canceled && i < FLIGHTS_MAX; i++) {
+            if (work->flights[i].call != NULL) {
+                client_cancel(ctl->client, work->flights[i].call);
+            }
+        }
+        is_canceled = ctl->interrupted;
+        (void)uv_run(&ctl->loop, UV_RUN_ONCE);
+    }
+    return work->failed;
+}
+
+static struct transaction *free_transaction(struct work *work)
+{
+    size_t i = 0;
+
+    while (work->flights[i].call != NULL) {
+        i++;
+    }
+    return &work->flights[i];
+}
+
+/* Sends the current batch. */
+static enum err flush(struct work *work)
+{
+    struct ctl *ctl = work->copy->ctl;
+    ProtobufCMessage *message = NULL;
+    enum err err = work->parts != 0 ? wait_for_transactions(work, FLIGHTS_MAX - 1) : work->failed;
+
+    if (err != ERR_OK || work->parts == 0) {
+        return err;
+    }
+    err = wire_unpack(&wire__multi_op__descriptor, work->packed.data, work->packed.len, &message);
+    if (err == ERR_OK) {
+        const Wire__MultiOp *multi = (const Wire__MultiOp *)message;
+        struct transaction *transaction = free_transaction(work);
+        const struct buffer askers = transaction->askers;
+        const struct call_options options = {
+            .timeout_ms = ctl->timeout_ms, .done = on_answer, .arg = transaction};
+        transaction->work = work;
+        transaction->askers = work->askers;
+        work->askers = askers;
+        transaction->call =
+            client_call(ctl->client, REQUEST_MULTI(multi->parts, multi->n_parts), &options, &err);
+        work->in_flight += transaction->call != NULL ? 1 : 0;
+    }
+    wire_free(message);
+    buffer_clear(&work->packed);
+    buffer_clear(&work->askers);
+    work->parts = 0;
+    work->copy->progress(&work->copy->counts);
+    return err;
+}
+
+/* Sends the current batch and waits for all transactions. */
+static enum err drain(struct work *work)
+{
+    enum err err = flush(work);
+
+    return err == ERR_OK ? wait_for_transactions(work, 0) : err;
+}
+
+/* Appends a part to the batch. Concatenated protobuf messages parse as one message with their lists merged. */
+static enum err add(struct work *work, Wire__Part *part)
+{
+    return wire_pack(&WIRE(MultiOp, multi_op, .parts = &part, .n_parts = 1)->base, &work->packed) ==
+                   ERR_OK
+               ? (work->parts++, ERR_OK)
+               : ERR_MEMORY;
+}
+
+/* Call only between two nodes. */
+static enum err flush_if_full(struct work *work)
+{
+    return work->parts >= BATCH_PARTS || work->packed.len >= BATCH_BYTES ? flush(work) : ERR_OK;
+}
+
+#define PART(kind, field, message) \
+    WIRE(Part, part, .body_case = WIRE__PART__BODY_##kind, .field = (message))
+
+/* ---- metadata ---- */
+
+struct attributes {
+    struct work *work;
+    Wire__Address *at;
+};
+
+static void add_attribute(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
+                          size_t value_len)
+{
+    const struct attributes *to = arg;
+    enum err err =
+        add(to->work, PART(XATTR, xattr,
+                           WIRE(XattrOp, xattr_op, .at = to->at, .name = wire_bytes(name, name_len),
+                                .value = wire_bytes(value, value_len), .beyond_user = true)));
+
+    to->work->err = to->work->err == ERR_OK ? err : to->work->err;
+}
+
+/* Restores the extended attributes of the node `saved`, then its other metadata. */
+static enum err restore_metadata(struct work *work, uint64_t saved, Wire__Address *at)
+{
+    struct tree *tree = work->copy->tree;
+    const struct tree_address from = {.ino = saved};
+    struct attributes to = {.work = work, .at = at};
+    struct buffer writer = {0};
+    int64_t written_ns = 0;
+    struct node_attr attr;
+    enum err err = ERR_OK;
+
+    work->err = ERR_OK;
+    err = tree_xattrs(tree, &from, &everything, add_attribute, &to, &attr, &work->data);
+    err = err == ERR_OK ? work->err : err;
+    err = err == ERR_OK ? tree_writer(tree, &from, &everything, &writer, &written_ns) : err;
+    if (err == ERR_OK) {
+        err =
+            add(work,
+                PART(STAMP, stamp,
+                     WIRE(StampOp, stamp_op, .at = at, .version = attr.version,
+                          .aversion = attr.aversion, .birth_ns = attr.birth_ns,
+                          .mtime_ns = attr.mtime_ns, .whole = true, .mode = attr.mode,
+                          .uid = attr.uid, .gid = attr.gid, .atime_ns = attr.atime_ns,
+                          .children_mtime_ns = attr.children_mtime_ns, .creates = attr.creates,
+                          .lifetime = (Wire__Lifetime)attr.lifetime, .face = (Wire__Face)attr.face,
+                          .open = !attr.native, .writer = wire_bytes(writer.data, writer.len),
+                          .written_ns = written_ns)));
+    }
+    buffer_done(&writer);
+    return err;
+}
+
+/* ---- data ---- */
+
+/* Writes data that is too long for a batch. Data above the limit of a request is staged in parts and then published
+ * atomically. */
+static enum err write_long(struct work *work, const struct node_attr *attr, Wire__Address *at)
+{
+    struct ctl *ctl = work->copy->ctl;
+    const struct tree_address from = {.ino = attr->ino};
+    struct node_attr now;
+    uint32_t parts = 0;
+    enum err err = drain(work);
+
+    for (uint64_t done = 0; err == ERR_OK && done < attr->data_bytes; done += FILE_BYTES_MAX) {
+        buffer_clear(&work->data);
+        err = tree_read(work->copy->tree, &from, &everything, done, FILE_BYTES_MAX, &now,
+                        &work->data);
+        if (err == ERR_OK && attr->data_bytes > FILE_BYTES_MAX) {
+            err = ctl_ask(ctl,
+                          REQUEST_STAGE(STAGE, .part = parts++,
+                                        .append = wire_bytes(work->data.data, work->data.len)),
+                          NULL);
+        }
+    }
+    if (err == ERR_OK && parts != 0) {
+        return ctl_ask(
+            ctl, REQUEST_WRITE(at, .truncate = true, .stage = STAGE, .stage_parts = parts), NULL);
+    }
+    return err == ERR_OK
+               ? ctl_ask(ctl,
+                         REQUEST_WRITE(at, .truncate = true,
+                                       .append = wire_bytes(work->data.data, work->data.len)),
+                         NULL)
+               : err;
+}
+
+/* ---- nodes ---- */
+
+/* Reads the ZooKeeper ACL. An open ACL is sent explicitly; otherwise the replica would apply its default. */
+static enum err read_acl(struct work *work, const struct tree_address *from)
+{
+    struct node_attr attr;
+    bool is_of_mode = false;
+    enum err err = tree_acl(work->copy->tree, from, &everything, &attr, &work->acl, &is_of_mode);
+
+    if (err == ERR_OK && (is_of_mode || work->acl.len == 0)) {
+        buffer_clear(&work->acl);
+        err = acl_append(&work->acl, &acl_open);
+    }
+    return err;
+}
+
+static void take_no_attribute(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
+                              size_t value_len)
+{
+    (void)arg;
+    (void)name;
+    (void)name_len;
+    (void)value;
+    (void)value_len;
+}
+
+static enum err add_create(struct work *work, const struct node_attr *attr, Wire__Address *at)
+{
+    const struct tree_address from = {.ino = attr->ino};
+    bool is_long = attr->data_bytes > SHORT_BYTES;
+    struct node_attr now;
+    enum err err = read_acl(work, &from);
+
+    err = err == ERR_OK ? tree_xattrs(work->copy->tree, &from, &everything, take_no_attribute, NULL,
+                                      &now, &work->holder)
+                        : err;
+    buffer_clear(&work->data);
+    if (err == ERR_OK && attr->data_bytes != 0 && !is_long) {
+        err = tree_read(work->copy->tree, &from, &everything, 0, SHORT_BYTES, &now, &work->data);
+    }
+    if (err == ERR_OK) {
+        err = add(work, PART(CREATE, create,
+                             WIRE(CreateOp, create_op, .at = at, .kind = (Wire__Kind)attr->kind,
+                                  .mode = attr->mode, .uid = attr->uid, .gid = attr->gid,
+                                  .rdev = attr->rdev, .container = attr->container,
+                                  .ttl_ms = attr->ttl_ms, .null_data = attr->null_data,
+                                  .data = wire_bytes(work->data.data, work->data.len),
+                                  .holder = wire_bytes(work->holder.data, work->holder.len),
+                                  .acl = wire_bytes(work->acl.data, work->acl.len))));
+    }
+    return err == ERR_OK && is_long ? write_long(work, attr, at) : err;
+}
+
+static enum err ask_for(struct work *work, bool is_dir, uint64_t what)
+{
+    const struct asker asker = {.part = work->parts, .is_dir = is_dir, .what = what};
+
+    return buffer_append(&work->askers, &asker, sizeof asker);
+}
+
+/* Queues a directory; its children are created later. */
+static enum err add_dir(struct work *work, const struct node_attr *attr, const Wire__Address *at)
+{
+    const struct dir dir = {.saved = attr->ino, .parent = at->ino, .name = work->names.len};
+    enum err err = ask_for(work, /* is_dir */ true, work->dirs.len / sizeof dir);
+
+    err = err == ERR_OK ? buffer_append(&work->dirs, &dir, sizeof dir) : err;
+    err = err == ERR_OK ? buffer_append_be16(&work->names, (uint16_t)at->name.len) : err;
+    return err == ERR_OK ? buffer_append(&work->names, at->name.data, at->name.len) : err;
+}
+
+/* A hard-linked file is created under the first name found; later names become links (*out_is_done). */
+static enum err add_link(struct work *work, const struct node_attr *attr, Wire__Address *at,
+                         bool *out_is_done)
+{
+    const struct omap_entry *known = NULL;
+    enum err err = drain(work); /* Its creation may still be pending. */
+    uint8_t saved[8];
+
+    put_be64(saved, attr->ino);
+    known = omap_get(work->linked, saved, sizeof saved);
+    *out_is_done = err == ERR_OK && known != NULL;
+    if (*out_is_done) {
+        return add(work,
+                   PART(LINK, link,
+                        WIRE(LinkOp, link_op, .at = AT_INO(get_be64(known->value)), .to = at)));
+    }
+    return err == ERR_OK ? ask_for(work, /* is_dir */ false, attr->ino) : err;
+}
+
+static bool has_own_quota(const struct work *work, const struct node_attr *attr,
+                          struct tree_quota *out)
+{
+    return tree_has_quotas(work->copy->tree) && tree_quota_get(work->copy->tree, attr->ino, out) &&
+           out->ino == attr->ino;
+}
+
+static void count(struct work *work, const struct node_attr *attr)
+{
+    struct restore_copy_counts *counts = &work->copy->counts;
+
+    counts->nodes++;
+    counts->bytes += attr->data_bytes;
+    counts->locked += work->has_locks && tree_lock_fence(work->copy->tree, attr->ino) != 0;
+}
+
+static enum err make_node(struct work *work, const struct node_attr *attr, Wire__Address *at)
+{
+    struct tree_quota quota;
+    bool is_done = false;
+    bool is_dir = attr->children != 0 || has_own_quota(work, attr, &quota);
+    enum err err = flush_if_full(work);
+
+    if (attr->owner != 0 || attr->within != 0) {
+        work->copy->counts.ephemerals++;
+        return err;
+    }
+    if (err == ERR_OK && attr->links > 1) {
+        err = add_link(work, attr, at, &is_done);
+    }
+    if (err != ERR_OK || is_done) {
+        return err;
+    }
+    count(work, attr);
+    err = is_dir ? add_dir(work, attr, at) : ERR_OK;
+    err = err == ERR_OK ? add_create(work, attr, at) : err;
+    return err == ERR_OK && !is_dir ? restore_metadata(work, attr->ino, at) : err;
+}
+
+/* ---- directories ---- */
+
+struct page {
+    struct child {
+        struct node_attr attr;
+        size_t name; /* in `names` */
+        size_t name_len;
+    } * children;
+    size_t count;
+    size_t capacity;
+    uint64_t cookie; /* of the last child */
+    struct buffer names;
+    enum err err;
+};
+
+/* Children with the same cookie stay in one page. */
+static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
+                       const struct node_attr *attr)
+{
+    struct page *page = arg;
+
+    if (page->count >= PAGE_MAX && !same) {
+        return false;
+    }
+    if (page->count == page->capacity) {
+        size_t capacity = page->capacity == 0 ? PAGE_MAX : 2 * page->capacity;
+        struct child *children = realloc(page->children, capacity * sizeof *children);
+        if (children == NULL) {
+            page->err = ERR_MEMORY;
+            return false;
+        }
+        page->children = children;
+        page->capacity = capacity;
+    }
+    page->children[page->count++] =
+        (struct child){.attr = *attr, .name = page->names.len, .name_len = name_len};
+    page->cookie = cookie;
+    page->err = buffer_append(&page->names, name, name_len);
+    return page->err == ERR_OK;
+}
+
+/* True for /zookeeper, which is skipped: every ensemble has its own. */
+static bool is_zookeepers(const struct dir *dir, const uint8_t *name, size_t len)
+{
+    static const char own[] = "zookeeper";
+
+    return dir->saved == ROOT_INO && len == strlen(own) && memcmp(name, own, len) == 0;
+}
+
+static enum err make_children(struct work *work, const struct dir *dir)
+{
+    const struct tree_address from = {.ino = dir->saved};
+    struct page page = {.count = 0};
+    struct node_attr attr;
+    bool is_end = false;
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK && !is_end) {
+        page.count = 0;
+        buffer_clear(&page.names);
+        err = tree_children(work->copy->tree, &from, &everything, page.cookie, take_child, &page,
+                            &attr, &is_end);
+        err = err == ERR_OK ? page.err : err;
+        for (size_t i = 0; err == ERR_OK && i < page.count; i++) {
+            const struct child *child = &page.children[i];
+            const uint8_t *name = page.names.data + child->name;
+            if (!is_zookeepers(dir, name, child->name_len)) {
+                err = make_node(work, &child->attr, AT_NAME(dir->made, name, child->name_len));
+            }
+        }
+    }
+    free(page.children);
+    buffer_done(&page.names);
+    return err;
+}
+
+/* A quota is first set without limits, so that usage is counted as nodes arrive and nothing is refused. Counting at the
+ * end would take too long. */
+static enum err set_quota(struct work *work, uint64_t made, const struct tree_quota *quota)
+{
+    enum err err = drain(work);
+
+    return err == ERR_OK ? ctl_ask(work->copy->ctl,
+                                   REQUEST_QUOTA(AT_INO(made), .set_nodes = true, .set_bytes = true,
+                                                 .nodes_max = quota->nodes_max,
+                                                 .bytes_max = quota->bytes_max),
+                                   NULL)
+                         : err;
+}
+
+static enum err fill_dir(struct work *work, size_t i)
+{
+    static const struct tree_quota open = {.nodes_max = UINT64_MAX, .bytes_max = UINT64_MAX};
+    /* Copy it: the list of directories may be reallocated. */
+    struct dir dir = *dir_at(work, i);
+    const struct node_attr attr = {.ino = dir.saved};
+    struct tree_quota quota;
+    enum err err = ERR_OK;
+
+    if (dir.made == 0) {
+        err = drain(work);
+        dir = *dir_at(work, i);
+    }
+    if (err == ERR_OK && has_own_quota(work, &attr, &quota)) {
+        err = set_quota(work, dir.made, &open);
+    }
+    return err == ERR_OK ? make_children(work, &dir) : err;
+}
+
+/* Restores a directory's metadata and quota. Call after all nodes exist. */
+static enum err finish_dir(struct work *work, size_t i)
+{
+    const struct dir *dir = dir_at(work, i);
+    const struct node_attr attr = {.ino = dir->saved};
+    const uint8_t *name = work->names.data + dir->name;
+    struct tree_quota quota;
+    enum err err = flush_if_full(work);
+
+    err = err == ERR_OK
+              ? restore_metadata(work, dir->saved, AT_NAME(dir->parent, name + 2, get_be16(name)))
+              : err;
+    return err == ERR_OK && has_own_quota(work, &attr, &quota) ? set_quota(work, dir->made, &quota)
+                                                               : err;
+}
+
+/* ---- the whole copy ---- */
+
+static bool look_for_locks(void *arg, const struct tree_session *session)
+{
+    struct work *work = arg;
+
+    return buffer_append_be64(&work->data, session->id) == ERR_OK;
+}
+
+/* True if any session in the snapshot has locks. Saves a slow lookup for each node if none has. */
+static bool has_locks(struct work *work)
+{
+    bool is_any = false;
+
+    tree_sessions(work->copy->tree, 0, look_for_locks, work);
+    for (size_t i = 0; !is_any && i < work->data.len; i += 8) {
+        is_any = tree_session_locks(work->copy->tree, get_be64(work->data.data + i)) != 0;
+    }
+    return is_any;
+}
+
+enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *from, uint64_t to,
+                          const char *name)
+{
+    struct work work = {.copy = copy, .linked = omap_new()};
+    enum err err = work.linked != NULL ? ERR_OK : ERR_MEMORY;
+
+    if (err == ERR_OK) {
+        work.has_locks = has_locks(&work);
+        err = make_node(&work, from, AT_NAME(to, name, strlen(name)));
+    }
+    for (size_t i = 0; err == ERR_OK && i < work.dirs.len / sizeof(struct dir); i++) {
+        err = fill_dir(&work, i);
+    }
+    err = err == ERR_OK ? drain(&work) : err;
+    for (size_t i = 0; err == ERR_OK && i < work.dirs.len / sizeof(struct dir); i++) {
+        err = finish_dir(&work, i);
+    }
+    err = err == ERR_OK ? drain(&work) : err;
+    (void)wait_for_transactions(&work, 0); /* Their callbacks point to `work`. */
+    for (size_t i = 0; i < FLIGHTS_MAX; i++) {
+        buffer_done(&work.flights[i].askers);
+    }
+    buffer_done(&work.packed);
+    buffer_done(&work.askers);
+    buffer_done(&work.dirs);
+    buffer_done(&work.names);
+    buffer_done(&work.data);
+    buffer_done(&work.acl);
+    buffer_done(&work.holder);
+    omap_free(work.linked);
+    return err;
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Recreates a node of a snapshot in the running ensemble, with its subtree and all
+ * metadata.
+ */
+#ifndef QUORUMFS_CTL_RESTORE_COPY_H
+#define QUORUMFS_CTL_RESTORE_COPY_H
+
+#include "fs/ctl/ctl.h"
+#include "fs/ctl/saved.h"
+
+struct restore_copy_counts {
+    uint64_t nodes; /* created */
+    uint64_t bytes; /* of their data */
+    /* Skipped because they belong to sessions that are gone. */
+    uint64_t ephemerals; /* ephemeral nodes, skipped with their subtrees */
+    uint64_t locked;     /* nodes that were created without their locks */
+};
+
+struct restore_copy {
+    struct ctl *ctl;   /* with a session */
+    struct tree *tree; /* of the snapshot */
+    void (*progress)(const struct restore_copy_counts *counts);
+    struct restore_copy_counts counts;
+};
+
+/* Copies the snapshot's node `from` to `name` in the directory with inode number `to`. After an
+ * error, the nodes created so far remain. */
+enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *from, uint64_t to,
+                          const char *name);
+
+#endif

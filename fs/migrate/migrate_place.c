@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Parses zk://HOST:PORT[,HOST:PORT...]/PATH and queries its servers with srvr.
+ */
+#include <netdb.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/time.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/parse.h"
+#include "common/path.h"
+#include "fs/migrate/migrate.h"
+
+#define SCHEME       "zk://"
+#define PORT         2181u
+#define ANSWER_BYTES 4096u
+
+static bool is_place(const char *argument)
+{
+    return strncmp(argument, SCHEME, sizeof SCHEME - 1) == 0;
+}
+
+/* Parses the next host and port. False: an invalid address, or the end of the list (*at is NULL). */
+static bool next_host(const char **at, char host[256], uint16_t *out_port)
+{
+    char word[256];
+    const char *comma = *at != NULL ? strchr(*at, ',') : NULL;
+    size_t len = *at == NULL ? 0 : comma != NULL ? (size_t)(comma - *at) : strlen(*at);
+
+    if (len == 0 || len >= sizeof word) {
+        return false;
+    }
+    memcpy(word, *at, len);
+    word[len] = '\0';
+    if (parse_address(word, PORT, host, 256, out_port) != ERR_OK || *out_port == 0) {
+        return false;
+    }
+    *at = comma != NULL ? comma + 1 : NULL;
+    return true;
+}
+
+/* Formats the hosts with explicit ports, for ZooKeeper's library. */
+static enum err add_hosts(const char *text, struct buffer *out)
+{
+    enum err err = ERR_OK;
+
+    while (text != NULL && err == ERR_OK) {
+        char host[256];
+        uint16_t port = 0;
+        if (!next_host(&text, host, &port)) {
+            return ERR_INVALID;
+        }
+        err = buffer_printf(out, strchr(host, ':') != NULL ? "%s[%s]:%u" : "%s%s:%u",
+                            out->len > 0 ? "," : "", host, (unsigned)port);
+    }
+    return err;
+}
+
+bool migrate_place_parse(const struct ctl *ctl, const char *argument, struct migrate_place *out)
+{
+    const char *rest = argument + (is_place(argument) ? sizeof SCHEME - 1 : 0);
+    const char *slash = strchr(rest, '/');
+    size_t hosts_len = slash != NULL ? (size_t)(slash - rest) : strlen(rest);
+    struct buffer hosts = {0};
+    enum err err = buffer_printf(&hosts, "%.*s", (int)hosts_len, rest);
+
+    err = err == ERR_OK ? add_hosts((const char *)hosts.data, &out->hosts) : err;
+    err = err == ERR_OK ? buffer_printf(&out->path, "%s", slash != NULL ? slash : "/") : err;
+    buffer_done(&hosts);
+    if (err == ERR_OK &&
+        path_check((const char *)out->path.data, out->path.len, NAME_BYTES_MAX) == ERR_OK &&
+        is_place(argument)) {
+        return true;
+    }
+    (void)ctl_usage(ctl, "'%s' is not zk://HOST:PORT[,HOST:PORT]/PATH", argument);
+    return false;
+}
+
+void migrate_place_done(struct migrate_place *place)
+{
+    buffer_done(&place->hosts);
+    buffer_done(&place->path);
+}
+
+/* ---- the newest zxid ---- */
+
+static int connect_to(const char *host, uint16_t port, uint32_t timeout_ms)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    const struct timeval wait = {.tv_sec = timeout_ms / 1000, .tv_usec = timeout_ms % 1000 * 1000};
+    struct addrinfo *found = NULL;
+    char service[8];
+    int fd = -1;
+
+    (void)snprintf(service, sizeof service, "%u", (unsigned)port);
+    if (getaddrinfo(host, service, &hints, &found) != 0) {
+        return -1;
+    }
+    for (const struct addrinfo *at = found; at != NULL && fd < 0; at = at->ai_next) {
+        fd = socket(at->ai_family, at->ai_socktype | SOCK_CLOEXEC, at->ai_protocol);
+        (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait); /* connect too */
+        (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof wait);
+        if (fd >= 0 && connect(fd, at->ai_addr, at->ai_addrlen) != 0) {
+            (void)close(fd);
+            fd = -1;
+        }
+    }
+    freeaddrinfo(found);
+    return fd;
+}
+
+/* Sends a four-letter word and reads the answer until EOF, as a C string. */
+static bool ask(int fd, const char *word, char answer[ANSWER_BYTES])
+{
+    size_t len = 0;
+    ssize_t count = send(fd, word, strlen(word), MSG_NOSIGNAL);
+
+    while (count > 0 && len + 1 < ANSWER_BYTES) {
+        count = recv(fd, answer + len, ANSWER_BYTES - 1 - len, 0);
+        len += count > 0 ? (size_t)count : 0;
+    }
+    answer[len] = '\0';
+    return count >= 0;
+}
+
+/* `Zxid: 0x100000002` */
+static bool find_zxid(const char *answer, uint64_t *out)
+{
+    const char *at = strstr(answer, "Zxid: 0x");
+    char *end = NULL;
+
+    if (at == NULL) {
+        return false;
+    }
+    *out = strtoull(at + sizeof "Zxid: 0x" - 1, &end, 16);
+    return *end == '\n' && *out <= ZXID_ABOVE_MAX;
+}
+
+/* The number after `word`; 0 if there is none. */
+static uint64_t find_number(const char *answer, const char *word)
+{
+    const char *at = strstr(answer, word);
+
+    return at != NULL ? strtoull(at + strlen(word), NULL, 10) : 0;
+}
+
+/* `Connections: 3` means two clients and this query. */
+static uint64_t find_clients(const char *answer)
+{
+    uint64_t count = find_number(answer, "Connections: ");
+
+    return count > 0 ? count - 1 : 0;
+}
+
+/* Detects a server that appears, disappears or restarts (its count of packets drops). `answer` NULL: no answer. */
+static void note_server(struct migrate_place *place, size_t i, const char *answer)
+{
+    uint64_t received = answer != NULL ? find_number(answer, "Received: ") + 1 : 0;
+
+    if (i >= MIGRATE_HOSTS_MAX) {
+        return;
+    }
+    if (place->is_known && (received < place->received[i] || place->received[i] == 0) &&
+        received != place->received[i]) {
+        place->disturbed_ms = clock_monotonic_ms();
+    }
+    place->received[i] = received;
+}
+
+enum err migrate_place_ask(struct migrate_place *place, uint32_t timeout_ms, uint64_t *out_zxid,
+                           uint64_t *out_clients)
+{
+    const char *at = (const char *)place->hosts.data;
+    char host[256];
+    uint16_t port = 0;
+    bool answered = false;
+    bool has_zxid = false;
+
+    *out_zxid = 0;
+    *out_clients = 0;
+    for (size_t i = 0; next_host(&at, host, &port); i++) {
+        char answer[ANSWER_BYTES];
+        uint64_t zxid = 0;
+        int fd = connect_to(host, port, timeout_ms);
+        /* A starting server answers that it is not serving yet. A server that forbids srvr answers without a zxid. */
+        bool is_there = fd >= 0 && ask(fd, "srvr", answer) && answer[0] != '\0' &&
+                        strstr(answer, "not currently serving") == NULL;
+        note_server(place, i, is_there ? answer : NULL);
+        if (is_there) {
+            answered = true;
+            if (find_zxid(answer, &zxid)) {
+                has_zxid = true;
+                *out_zxid = zxid > *out_zxid ? zxid : *out_zxid;
+                *out_clients += find_clients(answer);
+            }
+        }
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+    }
+    place->is_known = true;
+    if (has_zxid) {
+        return ERR_OK;
+    }
+    return answered ? ERR_UNSUPPORTED : ERR_CLOSED;
+}

@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A set of hashes. With it, import --follow copies only changed nodes and removes only nodes that
+ * it has copied.
+ */
+#include "fs/migrate/migrate_seen.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#define SLOTS_MIN 64u
+
+#define DROPPED 1u
+
+/* A hash table with linear probing. The capacity is a power of two, and half of it stays free. */
+struct migrate_seen {
+    size_t count;
+    size_t capacity;
+    uint64_t *slots; /* 0: free; DROPPED: a hash was here */
+};
+
+static uint64_t *slot_of(const struct migrate_seen *seen, uint64_t hash)
+{
+    size_t at = hash & (seen->capacity - 1);
+
+    while (seen->slots[at] != 0 && seen->slots[at] != hash) {
+        at = (at + 1) & (seen->capacity - 1);
+    }
+    return &seen->slots[at];
+}
+
+struct migrate_seen *migrate_seen_new(void)
+{
+    struct migrate_seen *seen = calloc(1, sizeof *seen);
+
+    if (seen != NULL) {
+        seen->capacity = SLOTS_MIN;
+        seen->slots = calloc(seen->capacity, sizeof *seen->slots);
+        if (seen->slots == NULL) {
+            free(seen);
+            return NULL;
+        }
+    }
+    return seen;
+}
+
+void migrate_seen_free(struct migrate_seen *seen)
+{
+    if (seen != NULL) {
+        free(seen->slots);
+        free(seen);
+    }
+}
+
+static bool grow(struct migrate_seen *seen)
+{
+    struct migrate_seen larger = {.capacity = 2 * seen->capacity};
+
+    larger.slots = calloc(larger.capacity, sizeof *larger.slots);
+    if (larger.slots == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < seen->capacity; i++) {
+        if (seen->slots[i] > DROPPED) {
+            *slot_of(&larger, seen->slots[i]) = seen->slots[i];
+        }
+    }
+    free(seen->slots);
+    seen->slots = larger.slots;
+    seen->capacity = larger.capacity;
+    return true;
+}
+
+bool migrate_seen_add(struct migrate_seen *seen, uint64_t hash)
+{
+    uint64_t *slot = slot_of(seen, hash);
+
+    if (*slot == hash) {
+        return true;
+    }
+    if (2 * (seen->count + 1) > seen->capacity) {
+        if (!grow(seen)) {
+            return false;
+        }
+        slot = slot_of(seen, hash);
+    }
+    *slot = hash;
+    seen->count++;
+    return true;
+}
+
+bool migrate_seen_has(const struct migrate_seen *seen, uint64_t hash)
+{
+    return *slot_of(seen, hash) == hash;
+}
+
+void migrate_seen_drop(struct migrate_seen *seen, uint64_t hash)
+{
+    uint64_t *slot = slot_of(seen, hash);
+
+    if (*slot == hash) {
+        *slot = DROPPED;
+    }
+}
+
+/* ---- hashes ---- */
+
+static uint64_t hash_of(const char *path, size_t len, uint64_t seed)
+{
+    uint64_t hash = XXH3_64bits_withSeed(path, len, seed);
+
+    return hash > DROPPED ? hash : DROPPED + 1;
+}
+
+uint64_t migrate_hash_path(const char *path, size_t len)
+{
+    return hash_of(path, len, 0);
+}
+
+uint64_t migrate_hash_node(const char *path, const struct migrate_node *node)
+{
+    const struct migrate_stamp *stamp = &node->stamp;
+    const int64_t state[] = {1, stamp->version, stamp->aversion, stamp->birth_ns, stamp->mtime_ns};
+
+    return hash_of(path, strlen(path), XXH3_64bits(state, sizeof state));
+}
+
+/* A new child raises `creates`; a removed child shortens `names`. */
+uint64_t migrate_hash_names(const char *path, const struct migrate_node *node)
+{
+    const uint64_t state[] = {2, node->creates, node->names.len};
+
+    return hash_of(path, strlen(path), XXH3_64bits(state, sizeof state));
+}

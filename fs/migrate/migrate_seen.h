@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The set of copied nodes, as 64-bit hashes. With a million nodes, one import in 10^7 has a collision.
+ */
+#ifndef QUORUMFS_MIGRATE_SEEN_H
+#define QUORUMFS_MIGRATE_SEEN_H
+
+#include "fs/migrate/migrate.h"
+
+struct migrate_seen *migrate_seen_new(void); /* NULL: no memory */
+void migrate_seen_free(struct migrate_seen *seen);
+/* False: no memory. */
+bool migrate_seen_add(struct migrate_seen *seen, uint64_t hash);
+bool migrate_seen_has(const struct migrate_seen *seen, uint64_t hash);
+void migrate_seen_drop(struct migrate_seen *seen, uint64_t hash);
+/* Hashes of a path, of the state of a node's data and ACL, and of the state of its list of children. */
+uint64_t migrate_hash_path(const char *path, size_t len);
+uint64_t migrate_hash_node(const char *path, const struct migrate_node *node);
+uint64_t migrate_hash_names(const char *path, const struct migrate_node *node);
+
+#endif

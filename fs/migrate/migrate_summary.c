@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The output of import and export: progress, the fatal error and the summary.
+ */
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/acl.h"
+#include "common/clock.h"
+#include "fs/migrate/migrate.h"
+
+#define PROGRESS_MS 1000u
+
+#define EXAMPLES_MAX 3u
+
+static const struct {
+    const char *key; /* of --json */
+    const char *text;
+} losses[LOST_KINDS] = {
+    [LOST_EPHEMERALS] = {"skipped_ephemerals", "ephemeral nodes: their clients make them again"},
+    [LOST_SPECIAL] = {"skipped_special", "links and special files"},
+    [LOST_NODES] = {"left_out", "nodes that do not fit, with all below them"},
+    [LOST_OWN] = {"skipped_own", "nodes that each ensemble has of its own"},
+    [LOST_NUMBERS] = {"counters_lower", "nodes whose sequence numbers stay lower"},
+    [LOST_VERSIONS] = {"versions_lost", "nodes whose versions and times begin anew"},
+    [LOST_MODES] = {"modes_lost", "nodes without an ACL, which are open to everybody there"},
+    [LOST_ATTRIBUTES] = {"attributes_lost", "nodes with attributes of files"},
+    [LOST_LINKS] = {"links_lost",
+                    "names of files that have several: each becomes a node of its own"},
+    [LOST_DEFAULTS] = {"above_defaults", "nodes are larger than ZooKeeper's limit"},
+    [LOST_LOGINS] = {"acls_login",
+                     "nodes are for users of SASL or certificates: set zk_sasl_users, "
+                     "zk_sasl_keytab or tls_cert on the replicas"},
+    [LOST_USERS] = {"acls_unknown",
+                    "nodes are for clients whom quorumd does not recognize: change their ACLs"},
+    [LOST_TTLS] = {"need_extended_types",
+                   "nodes have a time to live: start ZooKeeper with "
+                   "-Dzookeeper.extendedTypesEnabled=true, or it deletes them at once"},
+    [LOST_ACLS] = {"acls_lost", "nodes are closed, as the files do not tell their ACLs: set them "
+                                "with quorumctl acl --set"},
+};
+
+/* On a terminal the progress line overwrites itself. */
+static const char *line_end(void)
+{
+    return isatty(STDERR_FILENO) != 0 ? "\r" : "\n";
+}
+
+void migrate_progress(struct migration *migration)
+{
+    const struct migrate_counts *counts = &migration->counts;
+    uint64_t now_ms = clock_monotonic_ms();
+
+    migration->progress_ms = migration->progress_ms != 0 ? migration->progress_ms : now_ms;
+    if (now_ms - migration->progress_ms < PROGRESS_MS) {
+        return;
+    }
+    migration->progress_ms = now_ms;
+    (void)fprintf(stderr, "quorumctl: %s: %" PRIu64 " nodes, %" PRIu64 " KiB%s",
+                  migration->ctl->command->name, counts->nodes + counts->changed + counts->same,
+                  counts->bytes / 1024, line_end());
+}
+
+/* A dry run changes nothing: its outcome is never unknown. */
+static const char *text_of(const struct migration *migration, enum err err)
+{
+    return migration->dry && err == ERR_TIMEOUT ? "no answer in time" : err_text(err);
+}
+
+/* Advice for the user after an incomplete run. */
+static const char *advice(const struct migration *migration)
+{
+    if (migration->dry) {
+        return "nothing was changed";
+    }
+    return migration->target->is_new ? "no snapshot was written"
+                                     : "to go on, run it again with --merge";
+}
+
+void migrate_fail(struct migration *migration, const char *path, const char *who, enum err err,
+                  const char *hint)
+{
+    if (migration->failed) {
+        return;
+    }
+    migration->failed = true;
+    if (migration->ctl->json) {
+        json_t *object = json_object();
+        (void)json_object_set_new(object, "error", json_string(err_name(err)));
+        (void)json_object_set_new(object, "text",
+                                  json_string(hint != NULL ? hint : text_of(migration, err)));
+        if (path != NULL) {
+            ctl_json_bytes(object, "path", path, strlen(path));
+        }
+        ctl_json_print(object);
+    }
+    (void)fprintf(stderr, "quorumctl: %s%s%s: %s%s%s%s%s (%s)\n", migration->ctl->command->name,
+                  path != NULL ? " " : "", path != NULL ? path : "", who != NULL ? who : "",
+                  who != NULL ? ": " : "", text_of(migration, err), hint != NULL ? ": " : "",
+                  hint != NULL ? hint : "", err_name(err));
+}
+
+/* ---- what is lost ---- */
+
+void migrate_note_loss(struct migration *migration, enum migrate_loss kind, const char *path)
+{
+    struct migrate_lost *lost = &migration->lost[kind];
+
+    lost->count++;
+    if (lost->example_count < EXAMPLES_MAX &&
+        buffer_append(&lost->examples, path, strlen(path) + 1) == ERR_OK) {
+        lost->example_count++;
+    }
+}
+
+/* Warns of ACLs whose identities quorumd recognizes only with extra configuration, or never. Their
+ * clients would get NoAuth without explanation. */
+static void check_acl(struct migration *migration, const char *path, const struct buffer *acl)
+{
+    struct acl_line line;
+    size_t at = 0;
+    bool has_login = false;
+    bool has_unknown = false;
+
+    while (acl_next(acl->data, acl->len, &at, &line)) {
+        has_login = has_login || acl_is_scheme(&line, "sasl") || acl_is_scheme(&line, "x509");
+        has_unknown = has_unknown || !acl_is_allowed(&line);
+    }
+    if (has_login) {
+        migrate_note_loss(migration, LOST_LOGINS, path);
+    }
+    if (has_unknown) {
+        migrate_note_loss(migration, LOST_USERS, path);
+    }
+}
+
+void migrate_note_losses(struct migration *migration, const char *path,
+                         const struct migrate_node *node)
+{
+    if (migration->imports) {
+        check_acl(migration, path, &node->acl);
+    }
+    if (migration->target->stamp == NULL) {
+        migrate_note_loss(migration, LOST_VERSIONS, path);
+    }
+    if (!migration->imports && migrate_packet_bytes(path, node) > ZK_PACKET_BYTES_MAX) {
+        uint64_t bytes = migrate_packet_bytes(path, node);
+        migration->packet_bytes_max =
+            bytes > migration->packet_bytes_max ? bytes : migration->packet_bytes_max;
+        migrate_note_loss(migration, LOST_DEFAULTS, path);
+    }
+    if (migration->target->is_new && node->ttl_ms != 0) {
+        migrate_note_loss(migration, LOST_TTLS, path);
+    }
+    if (node->acl_is_lost) {
+        migrate_note_loss(migration, LOST_ACLS, path);
+    }
+    if (node->has_mode) {
+        migrate_note_loss(migration, LOST_MODES, path);
+    }
+    if (node->has_attributes) {
+        migrate_note_loss(migration, LOST_ATTRIBUTES, path);
+    }
+    if (node->linked) {
+        migrate_note_loss(migration, LOST_LINKS, path);
+    }
+}
+
+void migrate_lost_done(struct migration *migration)
+{
+    for (size_t i = 0; i < LOST_KINDS; i++) {
+        buffer_done(&migration->lost[i].examples);
+        migration->lost[i] = (struct migrate_lost){0};
+    }
+}
+
+/* The jute.maxbuffer that ZooKeeper and its clients need, rounded up to a MiB; 0: the default is enough. */
+static uint64_t maxbuffer(const struct migration *migration)
+{
+    return (migration->packet_bytes_max + MIB - 1) / MIB * MIB;
+}
+
+static void print_losses(const struct migration *migration)
+{
+    for (size_t i = 0; i < LOST_KINDS; i++) {
+        const struct migrate_lost *lost = &migration->lost[i];
+        const char *path = (const char *)lost->examples.data;
+        if (lost->count == 0) {
+            continue;
+        }
+        (void)printf("%" PRIu64 " %s:", lost->count, losses[i].text);
+        for (size_t n = 0; n < lost->example_count; n++, path += strlen(path) + 1) {
+            (void)putchar(' ');
+            ctl_print_name(path, strlen(path));
+        }
+        (void)puts(lost->count > lost->example_count ? " ..." : "");
+    }
+    if (migration->packet_bytes_max != 0) {
+        (void)printf("start ZooKeeper and its clients with -Djute.maxbuffer=%" PRIu64 "\n",
+                     maxbuffer(migration));
+    }
+}
+
+static json_t *json_examples(const struct migrate_lost *lost)
+{
+    const char *path = (const char *)lost->examples.data;
+    json_t *array = json_array();
+
+    for (size_t n = 0; n < lost->example_count; n++, path += strlen(path) + 1) {
+        json_t *node = json_object();
+        ctl_json_bytes(node, "path", path, strlen(path));
+        (void)json_array_append_new(array, node);
+    }
+    return array;
+}
+
+/* ---- what was done ---- */
+
+static void print_json(const struct migration *migration)
+{
+    const struct migrate_counts *counts = &migration->counts;
+    json_t *object = json_object();
+    json_t *examples = json_object();
+
+    ctl_json_number(object, "nodes", counts->nodes);
+    ctl_json_number(object, "changed", counts->changed);
+    ctl_json_number(object, "unchanged", counts->same);
+    ctl_json_number(object, "removed", counts->removed);
+    ctl_json_number(object, "bytes", counts->bytes);
+    ctl_json_number(object, "acls", counts->acls);
+    for (size_t i = 0; i < LOST_KINDS; i++) {
+        ctl_json_number(object, losses[i].key, migration->lost[i].count);
+        if (migration->lost[i].count != 0) {
+            (void)json_object_set_new(examples, losses[i].key, json_examples(&migration->lost[i]));
+        }
+    }
+    (void)json_object_set_new(object, "examples", examples);
+    if (migration->packet_bytes_max != 0) {
+        ctl_json_number(object, "jute_maxbuffer", maxbuffer(migration));
+    }
+    (void)json_object_set_new(object, "dry_run", json_boolean(migration->dry));
+    (void)json_object_set_new(object, "complete",
+                              json_boolean(!migration->failed && !migration->ctl->interrupted));
+    ctl_json_print(object);
+}
+
+void migrate_summary(const struct migration *migration, const char *verb)
+{
+    const struct migrate_counts *counts = &migration->counts;
+
+    if (migration->ctl->interrupted || migration->failed) {
+        (void)fprintf(stderr, "quorumctl: %s: %s; %s\n", migration->ctl->command->name,
+                      migration->failed ? "not complete" : "interrupted", advice(migration));
+    }
+    if (migration->ctl->json) {
+        print_json(migration);
+        return;
+    }
+    (void)printf("%s %" PRIu64 " nodes, %" PRIu64 " bytes of data, %" PRIu64 " ACLs",
+                 migration->dry ? "found" : verb, counts->nodes + counts->changed + counts->same,
+                 counts->bytes, counts->acls);
+    if (migration->merge) {
+        (void)printf(" (%" PRIu64 " new, %" PRIu64 " changed, %" PRIu64 " as they were)",
+                     counts->nodes, counts->changed, counts->same);
+    }
+    (void)putchar('\n');
+    print_losses(migration);
+}

@@ -1,0 +1,785 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A running ZooKeeper as source or target, through its C library.
+ *
+ * The library has two threads and calls back from one of them. A callback copies the answer to the
+ * operation's output and queues the request for the loop. Only the loop touches any other state.
+ *
+ * Invariants:
+ *   1. A request is in `sent` while the library has it or it is in `answered`; else it is in
+ *      `lost`.
+ *   2. An operation ends when its last request has ended.
+ */
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+/* ZooKeeper's headers also define a struct buffer. */
+#define buffer zookeeper_buffer
+#include <zookeeper/zookeeper.h>
+#undef buffer
+
+#include "common/acl.h"
+#include "common/check.h"
+#include "common/clock.h"
+#include "fs/migrate/migrate.h"
+
+#define SESSION_TIMEOUT_MS  30000
+#define PACKET_BYTES_AROUND 256u /* of a create, beside path, data and ACL */
+#define SCHEME_BYTES        16u  /* of an --auth, with its NUL */
+#define COUNTER_NAME        "/quorumctl-counter"
+#define COUNTER_PAIRS       100u /* in one transaction */
+#define COUNTER_BUFFER      8    /* the created path is not needed */
+
+enum what {
+    LOOK,
+    READ_DATA,
+    READ_ACL,
+    MAKE,
+    SET_DATA,
+    SET_ACL,
+    RAISE,
+};
+
+struct side;
+
+/* One packet to ZooKeeper, which is sent again if its connection is lost. */
+struct request {
+    STAILQ_ENTRY(request) link;
+    LIST_ENTRY(request) in_sent;
+    struct side *side;
+    struct migrate_task *task;
+    enum what what;
+    const char *path; /* of the task */
+    struct migrate_node *out;
+    const struct migrate_node *node;
+    struct request *other; /* the operation's second request, while that is pending */
+    int rc;
+    enum err err;  /* from copying the answer */
+    uint64_t left; /* RAISE: creates still to do */
+    struct raise_ops *ops;
+};
+
+STAILQ_HEAD(requests, request);
+
+/* A transaction that creates and deletes the same name many times. */
+struct raise_ops {
+    char path[PATH_BYTES_MAX + sizeof COUNTER_NAME];
+    char made[COUNTER_BUFFER];
+    zoo_op_t op[2 * COUNTER_PAIRS];
+    zoo_op_result_t result[2 * COUNTER_PAIRS];
+};
+
+struct side {
+    struct migrate_side side;
+    struct migration *migration;
+    zhandle_t *handle;
+    const char *hosts;
+    LIST_HEAD(, request) sent;
+    uv_async_t woken;
+    uv_timer_t timer;             /* since the connection was lost */
+    const char *const *all_auths; /* SCHEME:PROOF each */
+    const char *const *auths;     /* the rest that the library has not accepted yet */
+    struct requests lost;
+    bool is_lost;          /* no server answers */
+    size_t closing;        /* handles of the loop that are not closed yet */
+    pthread_mutex_t mutex; /* protects the fields below */
+    struct requests answered;
+    int state; /* last reported state of the session */
+    bool auth_refused;
+};
+
+static const struct {
+    int rc;
+    enum err err;
+} codes[] = {
+    {ZOK, ERR_OK},
+    {ZNONODE, ERR_NO_NODE},
+    {ZNODEEXISTS, ERR_EXISTS},
+    {ZNOAUTH, ERR_ACCESS},
+    {ZAUTHFAILED, ERR_ACCESS},
+    {ZBADVERSION, ERR_BAD_VERSION},
+    {ZNOTEMPTY, ERR_NOT_EMPTY},
+    {ZINVALIDACL, ERR_ACL_INVALID},
+    {ZNOCHILDRENFOREPHEMERALS, ERR_EPHEMERAL_CHILDREN},
+    {ZBADARGUMENTS, ERR_INVALID},
+    {ZUNIMPLEMENTED, ERR_UNSUPPORTED},
+    {ZSESSIONEXPIRED, ERR_SESSION_EXPIRED},
+    {ZCONNECTIONLOSS, ERR_CLOSED},
+    {ZOPERATIONTIMEOUT, ERR_CLOSED},
+    {ZINVALIDSTATE, ERR_SESSION_EXPIRED},
+    {ZCLOSING, ERR_CLOSED},
+    {ZMARSHALLINGERROR, ERR_MALFORMED},
+};
+
+static enum err err_of(int rc)
+{
+    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
+        if (codes[i].rc == rc) {
+            return codes[i].err;
+        }
+    }
+    return rc == -125 /* QuotaExceeded, which the library has no name for */ ? ERR_QUOTA
+                                                                             : ERR_INTERNAL;
+}
+
+/* ---- on the threads of the library ---- */
+
+static void answered(struct request *request, int rc)
+{
+    struct side *side = request->side;
+
+    request->rc = rc;
+    (void)pthread_mutex_lock(&side->mutex);
+    STAILQ_INSERT_TAIL(&side->answered, request, link);
+    (void)pthread_mutex_unlock(&side->mutex);
+    (void)uv_async_send(&side->woken);
+}
+
+static struct request *request_of(const void *data)
+{
+    return (struct request *)(uintptr_t)data;
+}
+
+static void on_watch(zhandle_t *handle, int type, int state, const char *path, void *context)
+{
+    struct side *side = context;
+
+    (void)handle;
+    (void)path;
+    if (type == ZOO_SESSION_EVENT) {
+        (void)pthread_mutex_lock(&side->mutex);
+        side->state = state;
+        (void)pthread_mutex_unlock(&side->mutex);
+        (void)uv_async_send(&side->woken);
+    }
+}
+
+static void on_auth(int rc, const void *data)
+{
+    struct side *side = (struct side *)(uintptr_t)data;
+
+    if (rc == ZAUTHFAILED) {
+        (void)pthread_mutex_lock(&side->mutex);
+        side->auth_refused = true;
+        (void)pthread_mutex_unlock(&side->mutex);
+        (void)uv_async_send(&side->woken);
+    }
+}
+
+/* ZooKeeper does not tell which nodes are containers or have a time to live. */
+static void take_stat(const struct Stat *stat, struct migrate_node *out)
+{
+    out->data_bytes = (uint64_t)stat->dataLength;
+    /* A server's built-in children were never created, which makes cversion negative. */
+    out->creates = ((uint32_t)stat->cversion + (uint32_t)stat->numChildren) / 2;
+    out->ephemeral = stat->ephemeralOwner != 0;
+    out->stamp = (struct migrate_stamp){.version = migrate_version(stat->version),
+                                        .aversion = migrate_version(stat->aversion),
+                                        .birth_ns = migrate_ns_of_ms(stat->ctime),
+                                        .mtime_ns = migrate_ns_of_ms(stat->mtime)};
+}
+
+static void on_looked(int rc, const struct String_vector *names, const struct Stat *stat,
+                      const void *data)
+{
+    struct request *request = request_of(data);
+    struct buffer *to = &request->out->names;
+
+    buffer_clear(to);
+    if (rc == ZOK) {
+        take_stat(stat, request->out);
+        for (int32_t i = 0; i < names->count && request->err == ERR_OK; i++) {
+            size_t len = strlen(names->data[i]);
+            request->err = len <= UINT16_MAX ? buffer_append_be16(to, (uint16_t)len) : ERR_TOO_BIG;
+            request->err =
+                request->err == ERR_OK ? buffer_append(to, names->data[i], len) : request->err;
+        }
+    }
+    answered(request, rc);
+}
+
+static void on_data(int rc, const char *value, int len, const struct Stat *stat, const void *data)
+{
+    struct request *request = request_of(data);
+
+    (void)stat;
+    buffer_clear(&request->out->data);
+    request->out->null_data = rc == ZOK && len < 0;
+    if (rc == ZOK && len > 0) {
+        request->err = buffer_append(&request->out->data, value, (size_t)len);
+    }
+    answered(request, rc);
+}
+
+/* ZooKeeper shows an x for the hash of a password to clients that may not set the ACL. */
+static bool is_hidden(const struct acl_line *line)
+{
+    return acl_is_scheme(line, "digest") && line->id_len >= 2 &&
+           memcmp(line->id + line->id_len - 2, ":x", 2) == 0;
+}
+
+static enum err take_line(const struct ACL *acl, struct buffer *out)
+{
+    size_t scheme_len = strlen(acl->id.scheme);
+    size_t id_len = strlen(acl->id.id);
+    struct acl_line line = {.perms = (uint32_t)acl->perms,
+                            .scheme = (const uint8_t *)acl->id.scheme,
+                            .id = (const uint8_t *)acl->id.id};
+
+    if (scheme_len > UINT8_MAX || id_len > UINT16_MAX) {
+        return ERR_ACL_INVALID;
+    }
+    line.scheme_len = (uint8_t)scheme_len;
+    line.id_len = (uint16_t)id_len;
+    return is_hidden(&line) ? ERR_ACCESS : acl_append(out, &line);
+}
+
+static void on_acl(int rc, struct ACL_vector *acl, struct Stat *stat, const void *data)
+{
+    struct request *request = request_of(data);
+
+    (void)stat;
+    buffer_clear(&request->out->acl);
+    for (int32_t i = 0; rc == ZOK && i < acl->count && request->err == ERR_OK; i++) {
+        request->err = take_line(&acl->data[i], &request->out->acl);
+    }
+    answered(request, rc);
+}
+
+static void on_made(int rc, const char *path, const void *data)
+{
+    (void)path;
+    answered(request_of(data), rc);
+}
+
+static void on_stat(int rc, const struct Stat *stat, const void *data)
+{
+    (void)stat;
+    answered(request_of(data), rc);
+}
+
+static void on_void(int rc, const void *data)
+{
+    answered(request_of(data), rc);
+}
+
+/* ---- sending ---- */
+
+/* Converts an ACL to the library's form. The strings follow the vector in the same allocation. */
+static enum err acl_vector(const struct buffer *list, struct ACL_vector *out)
+{
+    struct acl_line line;
+    size_t at = 0;
+    size_t count = 0;
+
+    while (acl_next(list->data, list->len, &at, &line)) {
+        count++;
+    }
+    /* Each encoded line has 7 bytes of numbers, so list->len has room for the two NULs of its
+     * strings. */
+    out->data = calloc(1, count * sizeof *out->data + list->len + 1);
+    if (out->data == NULL) {
+        return ERR_MEMORY;
+    }
+    char *strings = (char *)(out->data + count);
+    out->count = 0;
+    at = 0;
+    while (acl_next(list->data, list->len, &at, &line)) {
+        struct ACL *acl = &out->data[out->count++];
+        acl->perms = (int32_t)line.perms;
+        acl->id.scheme = strings;
+        memcpy(strings, line.scheme, line.scheme_len);
+        strings += line.scheme_len + 1;
+        acl->id.id = strings;
+        memcpy(strings, line.id, line.id_len);
+        strings += line.id_len + 1;
+    }
+    return ERR_OK;
+}
+
+/* The length for the library: -1 for null data. */
+static int data_len(const struct migrate_node *node)
+{
+    return node->null_data ? -1 : (int)node->data.len;
+}
+
+static int send_make(const struct request *request, const struct ACL_vector *acl)
+{
+    const struct migrate_node *node = request->node;
+
+    CHECK(node != NULL);
+    int mode = node->container     ? ZOO_CONTAINER
+               : node->ttl_ms != 0 ? ZOO_PERSISTENT_WITH_TTL
+                                   : ZOO_PERSISTENT;
+
+    return zoo_acreate_ttl(request->side->handle, request->path, (const char *)node->data.data,
+                           data_len(node), acl, mode,
+                           node->ttl_ms != 0 ? (int64_t)node->ttl_ms : -1, on_made, request);
+}
+
+static int send_raise(struct request *request)
+{
+    struct raise_ops *ops = request->ops;
+    uint64_t pairs = request->left < COUNTER_PAIRS ? request->left : COUNTER_PAIRS;
+
+    for (uint64_t i = 0; i < pairs; i++) {
+        zoo_create_op_init(&ops->op[2 * i], ops->path, "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_PERSISTENT,
+                           ops->made, (int)sizeof ops->made);
+        zoo_delete_op_init(&ops->op[2 * i + 1], ops->path, -1);
+    }
+    return zoo_amulti(request->side->handle, (int)(2 * pairs), ops->op, ops->result, on_void,
+                      request);
+}
+
+static int send_one(struct request *request, const struct ACL_vector *acl)
+{
+    zhandle_t *handle = request->side->handle;
+    const struct migrate_node *node = request->node;
+
+    switch (request->what) {
+    case LOOK:
+        return zoo_aget_children2(handle, request->path, 0, on_looked, request);
+    case READ_DATA:
+        return zoo_aget(handle, request->path, 0, on_data, request);
+    case READ_ACL:
+        return zoo_aget_acl(handle, request->path, on_acl, request);
+    case MAKE:
+        return send_make(request, acl);
+    case SET_DATA:
+        CHECK(node != NULL);
+        return zoo_aset(handle, request->path, (const char *)node->data.data, data_len(node), -1,
+                        on_stat, request);
+    case SET_ACL:
+        return zoo_aset_acl(handle, request->path, -1, (struct ACL_vector *)(uintptr_t)acl, on_void,
+                            request);
+    case RAISE:
+        break;
+    }
+    return send_raise(request);
+}
+
+static void end(struct request *request, enum err err);
+
+/* True if the error concerns the connection or the session rather than the node. */
+static bool is_loss(enum err err)
+{
+    return err == ERR_CLOSED || err == ERR_SESSION_EXPIRED;
+}
+
+static void send_request(struct request *request)
+{
+    struct ACL_vector acl = {0};
+    enum err err = ERR_OK;
+
+    if (*request->side->auths != NULL) { /* Requests must wait for the credentials. */
+        STAILQ_INSERT_TAIL(&request->side->lost, request, link);
+        return;
+    }
+    err = request->node != NULL ? acl_vector(&request->node->acl, &acl) : ERR_OK;
+    request->err = ERR_OK;
+    LIST_INSERT_HEAD(&request->side->sent, request, in_sent);
+    if (err == ERR_OK) {
+        err = err_of(send_one(request, &acl));
+    }
+    free(acl.data);
+    if (err != ERR_OK) {
+        LIST_REMOVE(request, in_sent);
+    }
+    if (is_loss(err) && !request->side->migration->failed) {
+        STAILQ_INSERT_TAIL(&request->side->lost, request, link);
+    } else if (err != ERR_OK) {
+        end(request, err);
+    }
+}
+
+/* ---- on the loop ---- */
+
+/* Ends a request. The operation completes when its other request, if any, has ended too. */
+static void end(struct request *request, enum err err)
+{
+    struct request *other = request->other;
+
+    if (other != NULL) {
+        other->other = NULL;
+        other->task->err = other->task->err == ERR_OK ? err : other->task->err;
+    } else {
+        err = request->task->err == ERR_OK ? err : request->task->err;
+        migrate_done(request->task, err);
+    }
+    free(request->ops);
+    free(request);
+}
+
+static void on_lost_for_long(uv_timer_t *timer);
+
+static void take_loss(struct side *side)
+{
+    if (!side->is_lost) {
+        side->is_lost = true;
+        (void)uv_timer_start(&side->timer, on_lost_for_long, side->migration->unreachable_ms_max,
+                             0);
+    }
+}
+
+static void take_answer(struct request *request)
+{
+    struct side *side = request->side;
+    enum err err = err_of(request->rc);
+
+    LIST_REMOVE(request, in_sent);
+    if (is_loss(err) && !side->migration->failed) {
+        request->task->uncertain = request->task->uncertain || request->what == MAKE;
+        STAILQ_INSERT_TAIL(&side->lost, request, link);
+        return;
+    }
+    err = err == ERR_OK ? request->err : err;
+    if (err == ERR_OK && request->what == RAISE) {
+        request->left -= request->left < COUNTER_PAIRS ? request->left : COUNTER_PAIRS;
+        if (request->left > 0 && !side->migration->ctl->interrupted) {
+            send_request(request);
+            return;
+        }
+    }
+    end(request, err);
+}
+
+static void end_lost(struct side *side, enum err err)
+{
+    struct request *request = STAILQ_FIRST(&side->lost);
+
+    for (; request != NULL; request = STAILQ_FIRST(&side->lost)) {
+        STAILQ_REMOVE_HEAD(&side->lost, link);
+        end(request, err);
+    }
+}
+
+static void on_lost_for_long(uv_timer_t *timer)
+{
+    struct side *side = timer->data;
+
+    migrate_fail(side->migration, NULL, side->side.name, ERR_CLOSED, "no server answers");
+    end_lost(side, ERR_CLOSED);
+}
+
+static void send_lost(struct side *side)
+{
+    struct requests lost = STAILQ_HEAD_INITIALIZER(lost);
+    struct request *request = NULL;
+
+    STAILQ_CONCAT(&lost, &side->lost);
+    for (request = STAILQ_FIRST(&lost); request != NULL; request = STAILQ_FIRST(&lost)) {
+        STAILQ_REMOVE_HEAD(&lost, link);
+        send_request(request);
+    }
+}
+
+/* Parses SCHEME:PROOF; false if malformed. */
+static bool parse_auth(const char *auth, char scheme[SCHEME_BYTES], const char **out_proof)
+{
+    const char *colon = strchr(auth, ':');
+    size_t len = colon != NULL ? (size_t)(colon - auth) : SCHEME_BYTES;
+
+    if (len >= SCHEME_BYTES) {
+        return false;
+    }
+    memcpy(scheme, auth, len);
+    scheme[len] = '\0';
+    *out_proof = colon + 1;
+    return true;
+}
+
+/* Passes the credentials to the library, which accepts them only while connected or connecting and
+ * then sends them to each server itself. False: some are still pending. */
+static bool take_auths(struct side *side)
+{
+    char scheme[SCHEME_BYTES];
+    const char *proof = NULL;
+
+    while (*side->auths != NULL && parse_auth(*side->auths, scheme, &proof) &&
+           zoo_add_auth(side->handle, scheme, proof, (int)strlen(proof), on_auth, side) == ZOK) {
+        side->auths++;
+    }
+    return *side->auths == NULL;
+}
+
+static void discard_log(const char *message)
+{
+    (void)message;
+}
+
+static bool open_session(struct side *side)
+{
+    side->state = ZOO_CONNECTING_STATE;
+    side->auths = side->all_auths;
+    side->handle = zookeeper_init2(side->hosts, on_watch, SESSION_TIMEOUT_MS, NULL, side,
+                                   ZOO_NO_LOG_CLIENTENV, discard_log);
+    if (side->handle == NULL) {
+        migrate_fail(side->migration, NULL, side->side.name, ERR_INVALID, "no such host");
+        return false;
+    }
+    /* Resolve host names again only when a connection is lost, not before each packet. */
+    (void)zoo_set_servers_resolution_delay(side->handle, -1);
+    return true;
+}
+
+static void take_answers(struct side *side)
+{
+    struct requests answers = STAILQ_HEAD_INITIALIZER(answers);
+    struct request *request = NULL;
+
+    (void)pthread_mutex_lock(&side->mutex);
+    STAILQ_CONCAT(&answers, &side->answered);
+    (void)pthread_mutex_unlock(&side->mutex);
+    for (request = STAILQ_FIRST(&answers); request != NULL; request = STAILQ_FIRST(&answers)) {
+        STAILQ_REMOVE_HEAD(&answers, link);
+        take_answer(request);
+    }
+}
+
+/* Replaces an expired session. This is harmless: the session owns no nodes. */
+static void renew_session(struct side *side)
+{
+    struct request *request = NULL;
+
+    take_loss(side);
+    (void)zookeeper_close(side->handle); /* No callback comes after this. */
+    side->handle = NULL;
+    take_answers(side);
+    for (request = LIST_FIRST(&side->sent); request != NULL; request = LIST_FIRST(&side->sent)) {
+        request->rc = ZCLOSING;
+        take_answer(request);
+    }
+    (void)open_session(side);
+}
+
+static void take_state(struct side *side, int state, bool auth_refused)
+{
+    if (auth_refused || state == ZOO_AUTH_FAILED_STATE) {
+        migrate_fail(side->migration, NULL, side->side.name, ERR_ACCESS, "--auth is refused");
+    } else if (state == ZOO_EXPIRED_SESSION_STATE && !side->migration->failed) {
+        renew_session(side);
+    }
+    if (side->migration->failed) {
+        end_lost(side, ERR_CLOSED);
+    } else if ((state == ZOO_CONNECTED_STATE || state == ZOO_READONLY_STATE) && take_auths(side)) {
+        side->is_lost = false;
+        (void)uv_timer_stop(&side->timer);
+        send_lost(side);
+    } else {
+        take_loss(side);
+    }
+}
+
+static void on_woken(uv_async_t *async)
+{
+    struct side *side = async->data;
+
+    (void)pthread_mutex_lock(&side->mutex);
+    int state = side->state;
+    bool auth_refused = side->auth_refused;
+    (void)pthread_mutex_unlock(&side->mutex);
+    take_answers(side);
+    take_state(side, state, auth_refused);
+}
+
+/* ---- questions ---- */
+
+static struct request *request_new(struct migrate_side *base, struct migrate_task *task,
+                                   enum what what, const char *path)
+{
+    struct request *request = calloc(1, sizeof *request);
+
+    task->err = ERR_OK;
+    if (request != NULL) {
+        request->side = (struct side *)base;
+        request->task = task;
+        request->what = what;
+        request->path = path;
+    }
+    return request;
+}
+
+static void on_synced(int rc, const char *path, const void *data)
+{
+    (void)rc;
+    (void)path;
+    (void)data;
+}
+
+static void look(struct migrate_side *base, struct migrate_task *task, const char *path,
+                 struct migrate_node *out)
+{
+    struct request *request = request_new(base, task, LOOK, path);
+
+    if (request == NULL) {
+        migrate_done(task, ERR_MEMORY);
+        return;
+    }
+    request->out = out;
+    if (task->dir == NULL) {
+        /* Sync first: this server may lag, and later reads must see all writes acknowledged so far. */
+        (void)zoo_async(((struct side *)base)->handle, path, on_synced, NULL);
+    }
+    send_request(request);
+}
+
+static void read_node(struct migrate_side *base, struct migrate_task *task, const char *path,
+                      struct migrate_node *out)
+{
+    struct request *data = request_new(base, task, READ_DATA, path);
+    struct request *acl = request_new(base, task, READ_ACL, path);
+
+    if (data == NULL || acl == NULL) {
+        free(data);
+        free(acl);
+        migrate_done(task, ERR_MEMORY);
+        return;
+    }
+    data->out = out;
+    acl->out = out;
+    data->other = acl;
+    acl->other = data;
+    send_request(data);
+    send_request(acl);
+}
+
+uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node)
+{
+    return strlen(path) + node->data.len + 2 * node->acl.len + PACKET_BYTES_AROUND;
+}
+
+/* ZooKeeper closes the connection on a packet above its limit. */
+static bool fits(const char *path, const struct migrate_node *node)
+{
+    return migrate_packet_bytes(path, node) <= ZK_PACKET_BYTES_MAX;
+}
+
+static void change(struct migrate_side *base, struct migrate_task *task, enum what what,
+                   const char *path, const struct migrate_node *node)
+{
+    struct request *request = request_new(base, task, what, path);
+
+    if (request == NULL) {
+        migrate_done(task, ERR_MEMORY);
+        return;
+    }
+    request->node = node;
+    send_request(request);
+}
+
+static void make(struct migrate_side *base, struct migrate_task *task, const char *path,
+                 const struct migrate_node *node)
+{
+    change(base, task, MAKE, path, node);
+}
+
+static void set_data(struct migrate_side *base, struct migrate_task *task, const char *path,
+                     const struct migrate_node *node)
+{
+    change(base, task, SET_DATA, path, node);
+}
+
+static void set_acl(struct migrate_side *base, struct migrate_task *task, const char *path,
+                    const struct migrate_node *node)
+{
+    change(base, task, SET_ACL, path, node);
+}
+
+/* ZooKeeper raises the sequence number only when a child is created, so this creates and deletes children. */
+static void raise_numbers(struct migrate_side *base, struct migrate_task *task, const char *path,
+                          uint64_t have, uint64_t wanted)
+{
+    struct request *request = request_new(base, task, RAISE, path);
+    struct raise_ops *ops = calloc(1, sizeof *ops);
+
+    if (request == NULL || ops == NULL) {
+        free(request);
+        free(ops);
+        migrate_done(task, ERR_MEMORY);
+        return;
+    }
+    (void)snprintf(ops->path, sizeof ops->path, "%s" COUNTER_NAME, path[1] != '\0' ? path : "");
+    request->ops = ops;
+    request->left = wanted - have;
+    send_request(request);
+}
+
+/* ---- the side ---- */
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct side *side = handle->data;
+
+    side->closing--;
+}
+
+void migrate_zookeeper_free(struct migrate_side *base)
+{
+    struct side *side = (struct side *)base;
+
+    if (side == NULL) {
+        return;
+    }
+    if (side->handle != NULL) {
+        (void)zookeeper_close(side->handle); /* No callback comes after this. */
+    }
+    side->closing = 2;
+    uv_close((uv_handle_t *)&side->woken, on_closed);
+    uv_close((uv_handle_t *)&side->timer, on_closed);
+    while (side->closing > 0) {
+        (void)uv_run(&side->migration->ctl->loop, UV_RUN_ONCE);
+    }
+    (void)pthread_mutex_destroy(&side->mutex);
+    free(side);
+}
+
+static bool are_auths(const char *const *auths)
+{
+    char scheme[SCHEME_BYTES];
+    const char *proof = NULL;
+
+    while (*auths != NULL && parse_auth(*auths, scheme, &proof)) {
+        auths++;
+    }
+    return *auths == NULL;
+}
+
+struct migrate_side *migrate_zookeeper_new(struct migration *migration, const char *hosts,
+                                           const char *const *auths)
+{
+    struct side *side = calloc(1, sizeof *side);
+
+    if (side == NULL || pthread_mutex_init(&side->mutex, NULL) != 0) {
+        free(side);
+        migrate_fail(migration, NULL, NULL, ERR_MEMORY, NULL);
+        return NULL;
+    }
+    side->migration = migration;
+    side->hosts = hosts;
+    side->all_auths = auths;
+    side->side = (struct migrate_side){
+        .name = "ZooKeeper",
+        .fits = fits,
+        .look = look,
+        .read = read_node,
+        .make = make,
+        .set_data = set_data,
+        .set_acl = set_acl,
+        .raise = raise_numbers,
+    };
+    STAILQ_INIT(&side->lost);
+    STAILQ_INIT(&side->answered);
+    side->woken.data = side;
+    side->timer.data = side;
+    (void)uv_async_init(&migration->ctl->loop, &side->woken, on_woken);
+    (void)uv_timer_init(&migration->ctl->loop, &side->timer);
+    take_loss(side);
+    if (!are_auths(auths)) {
+        migrate_fail(migration, NULL, side->side.name, ERR_INVALID, "--auth wants SCHEME:PROOF");
+    } else if (open_session(side)) {
+        return &side->side;
+    }
+    migrate_zookeeper_free(&side->side);
+    return NULL;
+}

@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One worker thread runs all jobs in turn. If a job takes too long, its thread is abandoned and exits after the
+ * job; the next job gets a new thread.
+ */
+#include "fs/mount/base/offload.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/types.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+
+#define NS_PER_S 1000000000u
+
+/* A job is abandoned when this many checks in a row find its thread asleep. */
+#define LOOK_NS          2000000u
+#define ASLEEP_LOOKS_MAX 5u
+
+struct job {
+    void (*run)(void *data);
+    bool is_done;
+    bool is_left; /* abandoned by the caller: the thread frees the job */
+    _Alignas(max_align_t) unsigned char data[];
+};
+
+/* A thread and its job. On the heap, because an abandoned thread outlives the call. */
+struct worker {
+    atomic_int tid;         /* 0: it has not started yet */
+    pid_t process;          /* owner of the thread; a forked child has no thread */
+    pthread_cond_t changed; /* a job has come, or is done */
+    struct job *job;        /* NULL: idle */
+};
+
+static pthread_mutex_t one_by_one = PTHREAD_MUTEX_INITIALIZER; /* held for a whole job */
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;      /* guards all workers and jobs */
+static struct worker *worker; /* NULL: the next job needs a new one */
+
+static void worker_free(struct worker *gone)
+{
+    (void)pthread_cond_destroy(&gone->changed);
+    free(gone);
+}
+
+static void *work(void *arg)
+{
+    struct worker *self = arg;
+    bool is_left = false;
+    atomic_store(&self->tid, gettid());
+    (void)pthread_mutex_lock(&mutex);
+    while (!is_left) {
+        while (self->job == NULL) {
+            (void)pthread_cond_wait(&self->changed, &mutex);
+        }
+        struct job *job = self->job;
+        (void)pthread_mutex_unlock(&mutex);
+        job->run(job->data);
+        (void)pthread_mutex_lock(&mutex);
+        job->is_done = true;
+        is_left = job->is_left;
+        self->job = NULL;
+        (void)pthread_cond_broadcast(&self->changed);
+        if (is_left) {
+            free(job);
+        }
+    }
+    (void)pthread_mutex_unlock(&mutex);
+    worker_free(self);
+    return NULL;
+}
+
+static struct worker *worker_new(void)
+{
+    struct worker *new = calloc(1, sizeof *new);
+    pthread_condattr_t clock;
+    pthread_t thread;
+    if (new == NULL) {
+        return NULL;
+    }
+    new->process = getpid();
+    (void)pthread_condattr_init(&clock);
+    (void)pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
+    (void)pthread_cond_init(&new->changed, &clock);
+    (void)pthread_condattr_destroy(&clock);
+    if (pthread_create(&thread, NULL, work, new) != 0) {
+        worker_free(new);
+        return NULL;
+    }
+    (void)pthread_detach(thread);
+    return new;
+}
+
+/* True if the worker is blocked, probably on this mount, and not just waiting for a CPU. */
+static bool is_asleep(void)
+{
+    char path[64];
+    char text[128];
+    (void)snprintf(path, sizeof path, "/proc/self/task/%d/stat", atomic_load(&worker->tid));
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    ssize_t len = read(fd, text, sizeof text - 1);
+    (void)close(fd);
+    text[len > 0 ? len : 0] = '\0';
+    const char *state = strrchr(text, ')');
+    return state != NULL && strncmp(state, ") R", 3) != 0;
+}
+
+/* The caller holds the mutex; it is released during the wait. */
+static void wait_a_moment(const struct job *job)
+{
+    uint64_t until_ns = clock_monotonic_ns() + LOOK_NS;
+    const struct timespec until = {.tv_sec = (time_t)(until_ns / NS_PER_S),
+                                   .tv_nsec = (long)(until_ns % NS_PER_S)};
+    while (!job->is_done && pthread_cond_timedwait(&worker->changed, &mutex, &until) == 0) {
+    }
+}
+
+/* Called with the mutex; returns whether the job is done. */
+static bool wait_for(const struct job *job)
+{
+    uint64_t until_ms = clock_monotonic_ms() + OFFLOAD_MS;
+    unsigned asleep = 0;
+    wait_a_moment(job);
+    while (!job->is_done && asleep < ASLEEP_LOOKS_MAX && clock_monotonic_ms() < until_ms) {
+        (void)pthread_mutex_unlock(&mutex); /* Else the worker might sleep on the mutex. */
+        asleep = is_asleep() ? asleep + 1 : 0;
+        (void)pthread_mutex_lock(&mutex);
+        wait_a_moment(job);
+    }
+    return job->is_done;
+}
+
+/* Called with the mutex; returns true if the job is done. Frees the job or leaves that to the worker. */
+static bool hand_over(struct job *job, void *data, size_t data_bytes)
+{
+    bool is_there = worker != NULL && worker->process == getpid();
+    worker = is_there ? worker : worker_new();
+    if (worker == NULL) {
+        free(job);
+        return false;
+    }
+    worker->job = job;
+    (void)pthread_cond_broadcast(&worker->changed);
+    if (!wait_for(job)) {
+        job->is_left = true;
+        worker = NULL;
+        return false;
+    }
+    memcpy(data, job->data, data_bytes);
+    free(job);
+    return true;
+}
+
+bool offload_run(void (*run)(void *job), void *job, size_t job_bytes)
+{
+    struct job *copy = calloc(1, sizeof *copy + job_bytes);
+    if (copy == NULL) {
+        return false;
+    }
+    copy->run = run;
+    memcpy(copy->data, job, job_bytes);
+    (void)pthread_mutex_lock(&one_by_one);
+    (void)pthread_mutex_lock(&mutex);
+    bool is_done = hand_over(copy, job, job_bytes);
+    (void)pthread_mutex_unlock(&mutex);
+    (void)pthread_mutex_unlock(&one_by_one);
+    return is_done;
+}

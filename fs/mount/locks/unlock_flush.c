@@ -1,0 +1,292 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Publishes local writes before an unlock, in three phases:
+ *
+ * 1. Data from write(2) is published.
+ * 2. The kernel writes back and drops the pages of mappings.
+ * 3. Those pages are published, and all publishes are awaited.
+ *
+ * A database writes data to one file with write(2) and then announces it in a mapped file. Others may read that file
+ * without a lock, so the data goes first. Entries of a session keep their order, so only publishes that go in
+ * several parts have to be awaited between the phases.
+ *
+ * Two kinds of changes stay unpublished, because their writers are not finished and the lock does not cover them:
+ * - a new content that another program is writing, as no reader may see half of it;
+ * - a change that is conditional on a version, or has a missing part.
+ *
+ * Invariant 1: a patch is sent at the moment of the decision to publish it. If it queued after a publish in flight,
+ * a new content could begin in it meanwhile. So the publish in flight is awaited first, and the pending patch is
+ * examined then.
+ */
+#include "fs/mount/locks/unlock_flush.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "common/check.h"
+#include "fs/mount/base/process.h"
+#include "fs/mount/files/handle.h"
+#include "fs/mount/files/mapped.h"
+#include "fs/mount/files/publish_internal.h"
+
+enum phase {
+    PHASE_WRITES,
+    PHASE_PAGES,
+    PHASE_ALL,
+    PHASE_DONE
+};
+
+/* The wait for one file. */
+struct unlock_flush_file {
+    struct publish_waiter waiter;
+    struct unlock_flush *flush;
+    struct inode *inode; /* one reference */
+    bool looks_again;    /* examine the pending patch when the wait ends */
+    struct unlock_flush_file *prev;
+    struct unlock_flush_file *next;
+};
+
+/* ---- changes that stay unpublished ---- */
+
+/* True if the process is the lock's holder, its parent or its child. All processes that the mount cannot see count
+ * as one. */
+static bool is_relative(const struct process_family *holder, pid_t tgid)
+{
+    return tgid == holder->tgid ||
+           (tgid != 0 && (tgid == holder->parent || process_parent(tgid) == holder->tgid));
+}
+
+/* The writers of a file that may still write more. The highest value found wins. */
+enum writers {
+    WRITERS_GONE,
+    WRITERS_OTHER,
+    WRITERS_RELATIVE, /* the holder, its parent or its child */
+};
+
+static enum writers writers_through(const struct handle *handle,
+                                    const struct process_family *holder)
+{
+    enum writers found = WRITERS_GONE;
+    if (!handle_has_changes(handle)) {
+        return found;
+    }
+    if (handle->writers_unknown) {
+        found = holder->tgid == 0 ? WRITERS_RELATIVE : WRITERS_OTHER;
+    }
+    for (size_t i = 0; i <= handle->writer_count && found != WRITERS_RELATIVE; i++) {
+        const struct process *writer = i == 0 ? &handle->opener : &handle->writers[i - 1];
+        if (is_relative(holder, writer->tgid)) {
+            found = WRITERS_RELATIVE;
+        } else if (!process_is_gone(writer)) {
+            found = WRITERS_OTHER;
+        }
+    }
+    return found;
+}
+
+static bool is_of_others(const struct inode *inode, const struct process_family *holder)
+{
+    const struct handle *handle = NULL;
+    enum writers found = WRITERS_GONE;
+    DL_FOREACH2(inode->handles, handle, next)
+    {
+        enum writers more = writers_through(handle, holder);
+        found = more > found ? more : found;
+    }
+    return found == WRITERS_OTHER;
+}
+
+/* True if nothing is left of the old content, or there was none. */
+static bool is_new_content(const struct publish *publish)
+{
+    return !patch_needs_base(&publish->pending.patch) || publish->inode->attr.version == 0;
+}
+
+/* True if the pending patch must stay unpublished. Call only while nothing is in flight. */
+static bool stays_unpublished(const struct unlock_flush *flush, const struct publish *publish)
+{
+    bool waits_for_pages = flush->phase <= PHASE_PAGES && mapped_is_written(publish->inode);
+    return waits_for_pages || publish->pending.precondition.is_set ||
+           publish->pending.refused.err != ERR_OK ||
+           (is_new_content(publish) && is_of_others(publish->inode, &flush->holder));
+}
+
+/* ---- phases ---- */
+
+static void go_on(struct unlock_flush *flush);
+
+static void file_free(struct unlock_flush_file *file)
+{
+    DL_DELETE(file->flush->files, file);
+    inode_unref(file->flush->mount, file->inode);
+    free(file);
+}
+
+/* Keeps invariant 1. False: there is nothing to wait for. */
+static bool file_publish(struct unlock_flush_file *file)
+{
+    const struct publish *publish = file->inode->publish;
+    if (publish == NULL || publish->in_flight) {
+        return publish_await(file->inode, &file->waiter);
+    }
+    if (stays_unpublished(file->flush, publish)) {
+        return false;
+    }
+    file->looks_again = false;
+    mapped_is_published(file->inode);
+    return publish_now(file->inode, &file->waiter);
+}
+
+static void file_done(struct publish_waiter *waiter, enum err err)
+{
+    struct unlock_flush_file *file = (struct unlock_flush_file *)(void *)waiter;
+    struct unlock_flush *flush = file->flush;
+    bool looks_again = file->looks_again;
+    (void)err;                 /* The writer gets the error. */
+    file->looks_again = false; /* Writes from before the unlock are in flight now. */
+    if (!looks_again || !file_publish(file)) {
+        file_free(file);
+        go_on(flush);
+    }
+}
+
+/* Waits for the inode's patch in flight; with `publishes`, also publishes and awaits the pending one. */
+static void wait_for(struct unlock_flush *flush, struct inode *inode, bool publishes)
+{
+    struct unlock_flush_file *file = calloc(1, sizeof *file);
+    CHECK(file != NULL); /* An early unlock would lose other programs' data. */
+    file->flush = flush;
+    file->inode = inode;
+    file->looks_again = publishes;
+    file->waiter = (struct publish_waiter){.done = file_done, .ignores_error = true};
+    inode_ref(inode);
+    DL_APPEND(flush->files, file);
+    if (publishes ? !file_publish(file) : !publish_await(inode, &file->waiter)) {
+        file_free(file);
+    }
+}
+
+static bool is_staged(const struct publish *publish)
+{
+    return patch_bytes(&publish->pending.patch) > FILE_BYTES_MAX ||
+           (publish->in_flight && patch_bytes(&publish->sent.patch) > FILE_BYTES_MAX);
+}
+
+static void publish_writes(struct unlock_flush *flush)
+{
+    struct publish *publish = NULL;
+    struct publish *next = NULL;
+    DL_FOREACH_SAFE2(flush->mount->publishes->first, publish, next, next)
+    {
+        bool is_behind_another = publish->in_flight && publish_is_pending(publish->inode);
+        if (is_behind_another || is_staged(publish)) {
+            wait_for(flush, publish->inode, true /* publishes */);
+        } else if (!publish->in_flight && !stays_unpublished(flush, publish)) {
+            (void)publish_now(publish->inode, NULL);
+        }
+    }
+}
+
+static void publish_rest(struct unlock_flush *flush)
+{
+    struct publish *publish = NULL;
+    struct publish *next = NULL;
+    DL_FOREACH_SAFE2(flush->mount->publishes->first, publish, next, next)
+    {
+        wait_for(flush, publish->inode, true /* publishes */);
+    }
+}
+
+static void pages_written_back(struct order_waiter *waiter)
+{
+    go_on((struct unlock_flush *)(void *)((char *)waiter - offsetof(struct unlock_flush, pages)));
+}
+
+static bool waits(const struct unlock_flush *flush)
+{
+    return flush->files != NULL || flush->pages.list != NULL;
+}
+
+/* Runs phases until one has to wait. True: all are done. */
+static bool run(struct unlock_flush *flush)
+{
+    flush->runs = true;
+    while (!waits(flush) && flush->phase != PHASE_DONE) {
+        switch ((enum phase)flush->phase++) {
+        case PHASE_WRITES:
+            publish_writes(flush);
+            break;
+        case PHASE_PAGES:
+            mapped_write_back(flush->mount);
+            (void)order_await(flush->mount, &flush->pages);
+            break;
+        case PHASE_ALL:
+            publish_rest(flush);
+            break;
+        case PHASE_DONE:
+            break;
+        }
+    }
+    flush->runs = false;
+    return !waits(flush);
+}
+
+static void go_on(struct unlock_flush *flush)
+{
+    /* A publish may complete inside the call that starts it; `runs` prevents re-entry. */
+    if (!flush->runs && run(flush)) {
+        flush->mount = NULL;
+        flush->done(flush);
+    }
+}
+
+bool unlock_flush_begin(struct unlock_flush *flush, struct mount *mount,
+                        struct process_family holder)
+{
+    flush->mount = mount;
+    flush->holder = holder;
+    flush->phase = PHASE_WRITES;
+    flush->pages.done = pages_written_back;
+    if (run(flush)) {
+        flush->mount = NULL;
+    }
+    return flush->mount != NULL;
+}
+
+bool unlock_flush_await_sent(struct unlock_flush *flush, struct mount *mount, struct inode *inode)
+{
+    flush->mount = mount;
+    flush->phase = PHASE_DONE;
+    wait_for(flush, inode, false /* publishes */);
+    if (!waits(flush)) {
+        flush->mount = NULL;
+    }
+    return flush->mount != NULL;
+}
+
+void unlock_flush_cancel(struct unlock_flush *flush)
+{
+    if (flush->mount == NULL) {
+        return;
+    }
+    order_leave(&flush->pages);
+    while (flush->files != NULL) {
+        publish_cancel(&flush->files->waiter);
+        file_free(flush->files);
+    }
+    flush->mount = NULL;
+}
+
+uint64_t unlock_flush_progress_ms(const struct unlock_flush *flush)
+{
+    const struct unlock_flush_file *file = NULL;
+    uint64_t progress_ms = 0;
+    DL_FOREACH(flush->files, file)
+    {
+        uint64_t ms = publish_progress_ms(file->inode);
+        progress_ms = ms > progress_ms ? ms : progress_ms;
+    }
+    return progress_ms;
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Creates and frees the modules of a mount, and connects those that do not know each other.
+ */
+#include "fs/mount/modules.h"
+
+#include <stddef.h>
+
+#include "fs/mount/files/handle.h"
+#include "fs/mount/files/publish.h"
+#include "fs/mount/files/unfinished.h"
+#include "fs/mount/kernel/order.h"
+#include "fs/mount/locks/lease.h"
+#include "fs/mount/locks/lifetime.h"
+#include "fs/mount/locks/release.h"
+#include "fs/mount/nodes/content.h"
+#include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/prefetch.h"
+#include "fs/mount/nodes/removed.h"
+#include "fs/mount/ops/ops.h"
+#include "fs/mount/replay/replay.h"
+#include "fs/mount/tasks/retry.h"
+#include "fs/mount/tasks/task.h"
+
+enum err modules_new(struct mount *mount)
+{
+    static enum err (*const news[])(struct mount * mount) = {
+        order_new, names_new,     contents_new,     removals_new, publishes_new,  tasks_new,
+        locks_new, lifetimes_new, statfs_cache_new, lease_new,    prefetches_new, unfinished_new,
+    };
+    enum err err = ERR_OK;
+    for (size_t i = 0; i < sizeof news / sizeof news[0] && err == ERR_OK; i++) {
+        err = news[i](mount);
+    }
+    if (err == ERR_OK) {
+        mount->tasks->is_dead = lease_is_dead;
+        mount->publishes->refused = lease_refused;
+        mount->publishes->published = replay_published;
+    }
+    return err;
+}
+
+void modules_end(struct mount *mount)
+{
+    task_fail_all(mount);
+    release_done(mount);
+    publish_done(mount);
+    lifetime_done(mount);
+    removed_done(mount);
+    prefetches_end(mount);
+}
+
+void modules_free(struct mount *mount)
+{
+    handle_close_all(mount);
+    retries_free(mount);
+    inode_free_all(mount);
+    lease_free(mount->lease);
+    statfs_cache_free(mount->statfs_cache);
+    lifetimes_free(mount->lifetimes);
+    locks_free(mount->locks);
+    tasks_free(mount->tasks);
+    publishes_free(mount->publishes);
+    unfinished_free(mount);
+    prefetches_free(mount->prefetches);
+    removals_free(mount->removals);
+    contents_free(mount->contents);
+    names_free(mount->names);
+    order_free(mount->order);
+}

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Checks the quota before a file grows.
+ *
+ * Invariant: events and answers arrive in one order. So the usage that a replica reports counts the file with the
+ * length that inode->attr has when the answer is handled.
+ */
+#include "fs/mount/tasks/quota.h"
+
+#include "fs/mount/files/publish.h"
+
+bool quota_may_be_full(struct mount *mount, const struct inode *inode, uint64_t length)
+{
+    struct client_status status;
+    if (length <= inode->attr.data_bytes || length <= inode->quota_length || inode->gone) {
+        return false;
+    }
+    client_status(mount->client, &status);
+    return status.quotas && !mount_is_without_replica(mount);
+}
+
+static uint64_t add(uint64_t a, uint64_t b)
+{
+    return b < UINT64_MAX - a ? a + b : UINT64_MAX;
+}
+
+static void answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    struct inode *inode = task->inode;
+    if (err == ERR_CANCELED) {
+        task_fail(task, err);
+        return;
+    }
+    const Wire__Quota *quota = err == ERR_OK ? answer->quota : NULL;
+    inode->quota_length = UINT64_MAX;
+    if (quota != NULL && quota->bytes_max != 0) {
+        uint64_t left = quota->bytes < quota->bytes_max ? quota->bytes_max - quota->bytes : 0;
+        /* Other files may be published before this one. */
+        left = add(left, publish_bytes_given_back(task->mount, inode));
+        inode->quota_length = add(inode->attr.data_bytes, left);
+    }
+    task->then(task);
+}
+
+void quota_ask(struct task *task, void (*known)(struct task *task))
+{
+    task->then = known;
+    task_call(task, REQUEST_STATFS(AT_INO(task->inode->ino)), answered);
+}

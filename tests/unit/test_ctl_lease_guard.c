@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How long a program may run that needs a session (fs/ctl/lease_guard.h), with a timeout of 16 s: a lease of
+ * 12 s, then 2 s to end by itself, 1 s more until the launcher kills, 1 s more for the session.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "fs/ctl/lease_guard.h"
+
+#define TIMEOUT_MS 16000u
+#define LEASE_MS   12000u /* three quarters of it */
+#define BEGIN_MS   1000u
+
+static struct lease_guard guard;
+
+static struct lease_guard_input seen_at(uint64_t now_ms, uint64_t lease_until_ms)
+{
+    return (struct lease_guard_input){.lease_until_ms = lease_until_ms, .now_ms = now_ms};
+}
+
+static enum lease_guard_state look_at(uint64_t now_ms, uint64_t lease_until_ms)
+{
+    const struct lease_guard_input seen = seen_at(now_ms, lease_until_ms);
+    return lease_guard_update(&guard, &seen);
+}
+
+static int begin(void **state)
+{
+    (void)state;
+    const struct lease_guard_input seen = seen_at(BEGIN_MS, BEGIN_MS + LEASE_MS);
+    lease_guard_begin(&guard, TIMEOUT_MS, &seen);
+    return 0;
+}
+
+static void firm_as_long_as_the_lease_is_renewed(void **state)
+{
+    (void)state;
+    for (uint64_t now_ms = BEGIN_MS; now_ms < 100u * TIMEOUT_MS; now_ms += LEASE_MS / 2) {
+        assert_int_equal(LEASE_VALID, look_at(now_ms, now_ms + LEASE_MS));
+        assert_int_equal(now_ms + LEASE_MS + 3000u, lease_guard_launcher_kills_ms(&guard));
+    }
+}
+
+static void lease_that_ends_gives_an_eighth_of_the_timeout_to_end(void **state)
+{
+    (void)state;
+    uint64_t until_ms = BEGIN_MS + LEASE_MS;
+
+    assert_int_equal(LEASE_VALID, look_at(until_ms - 1, until_ms));
+    assert_int_equal(LEASE_ENDED, look_at(until_ms, until_ms));
+    assert_int_equal(LEASE_ENDED, look_at(until_ms + 1999u, until_ms));
+    assert_int_equal(LEASE_LOST, look_at(until_ms + 2000u, until_ms));
+}
+
+static void all_is_over_before_the_ensemble_can_end_the_session(void **state)
+{
+    (void)state;
+    uint64_t session_ends_ms = BEGIN_MS + TIMEOUT_MS; /* counted from the touch of the lease */
+
+    assert_in_range(lease_guard_launcher_kills_ms(&guard), BEGIN_MS + LEASE_MS + 2001u,
+                    session_ends_ms - 1);
+}
+
+static void lease_that_was_revived_between_two_looks_is_firm(void **state)
+{
+    (void)state;
+    uint64_t now_ms = BEGIN_MS + LEASE_MS + 500u;
+
+    assert_int_equal(LEASE_VALID, look_at(now_ms, now_ms + LEASE_MS));
+}
+
+static void who_was_asked_to_end_is_not_asked_back(void **state)
+{
+    (void)state;
+    uint64_t until_ms = BEGIN_MS + LEASE_MS;
+
+    assert_int_equal(LEASE_ENDED, look_at(until_ms, until_ms));
+    assert_int_equal(LEASE_ENDED, look_at(until_ms + 100u, until_ms + 100u + LEASE_MS));
+    assert_int_equal(LEASE_LOST, look_at(until_ms + 2000u, until_ms + 100u + LEASE_MS));
+    assert_int_equal(LEASE_LOST, look_at(until_ms + 2001u, until_ms + 9000u + LEASE_MS));
+}
+
+static void lost_session_is_gone_at_once_and_for_good(void **state)
+{
+    (void)state;
+    struct lease_guard_input seen = seen_at(BEGIN_MS + 1, BEGIN_MS + LEASE_MS);
+
+    seen.lost = true;
+    assert_int_equal(LEASE_LOST, lease_guard_update(&guard, &seen));
+    assert_int_equal(LEASE_LOST, look_at(BEGIN_MS + 2, BEGIN_MS + 2 + LEASE_MS));
+}
+
+static void who_slept_beyond_the_lease_wakes_up_gone(void **state)
+{
+    (void)state;
+    assert_int_equal(LEASE_LOST, look_at(BEGIN_MS + 10u * TIMEOUT_MS, BEGIN_MS + LEASE_MS));
+}
+
+static void nothing_begins_without_a_lease(void **state)
+{
+    (void)state;
+    const struct lease_guard_input late = seen_at(BEGIN_MS + LEASE_MS, BEGIN_MS + LEASE_MS);
+
+    lease_guard_begin(&guard, TIMEOUT_MS, &late);
+    assert_int_equal(LEASE_LOST, guard.state);
+}
+
+/* No step of time is so small that the moves come too late or in another order. */
+static void a_short_timeout_has_room_for_each_step(void **state)
+{
+    (void)state;
+    const struct lease_guard_input seen = seen_at(BEGIN_MS, BEGIN_MS + 750u);
+
+    lease_guard_begin(&guard, 1000u, &seen);
+    assert_int_equal(LEASE_ENDED, look_at(BEGIN_MS + 750u, BEGIN_MS + 750u));
+    assert_int_equal(LEASE_LOST, look_at(BEGIN_MS + 875u, BEGIN_MS + 750u));
+    assert_int_equal(BEGIN_MS + 937u, lease_guard_launcher_kills_ms(&guard));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(firm_as_long_as_the_lease_is_renewed, begin),
+        cmocka_unit_test_setup(lease_that_ends_gives_an_eighth_of_the_timeout_to_end, begin),
+        cmocka_unit_test_setup(all_is_over_before_the_ensemble_can_end_the_session, begin),
+        cmocka_unit_test_setup(lease_that_was_revived_between_two_looks_is_firm, begin),
+        cmocka_unit_test_setup(who_was_asked_to_end_is_not_asked_back, begin),
+        cmocka_unit_test_setup(lost_session_is_gone_at_once_and_for_good, begin),
+        cmocka_unit_test_setup(who_slept_beyond_the_lease_wakes_up_gone, begin),
+        cmocka_unit_test_setup(nothing_begins_without_a_lease, begin),
+        cmocka_unit_test(a_short_timeout_has_room_for_each_step),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

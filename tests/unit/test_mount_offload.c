@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of fs/mount/base/offload: a question that gets no answer holds up nobody.
+ */
+#include "fs/mount/base/offload.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "common/clock.h"
+
+struct sum {
+    int waits_for; /* a descriptor that is read first; -1: none */
+    int asker;
+    uint64_t a;
+    uint64_t b;
+    uint64_t sum;
+};
+
+static void add(void *arg)
+{
+    struct sum *sum = arg;
+    char byte = 0;
+    if (sum->waits_for >= 0) {
+        (void)!read(sum->waits_for, &byte, 1);
+        (void)!write(sum->asker, "", 1);
+    }
+    sum->sum = sum->a + sum->b;
+}
+
+static void check_sum(uint64_t a, uint64_t b)
+{
+    struct sum sum = {.waits_for = -1, .a = a, .b = b};
+    assert_true(offload_run(add, &sum, sizeof sum));
+    assert_int_equal(sum.sum, a + b);
+}
+
+static void a_job_is_done_by_another_thread(void **state)
+{
+    (void)state;
+    for (uint64_t i = 0; i < 1000; i++) {
+        check_sum(i, 7);
+    }
+}
+
+static void a_job_that_hangs_holds_up_nobody(void **state)
+{
+    int go[2];
+    int ended[2];
+    char byte = 0;
+    (void)state;
+    assert_int_equal(pipe(go), 0);
+    assert_int_equal(pipe(ended), 0);
+    struct sum sum = {.waits_for = go[0], .asker = ended[1], .a = 1, .b = 1};
+    assert_false(offload_run(add, &sum, sizeof sum));
+    assert_int_equal(sum.sum, 0);
+    check_sum(2, 3);
+    /* It ends later; then nobody is told, and others are not disturbed. */
+    assert_int_equal(write(go[1], "", 1), 1);
+    assert_int_equal(read(ended[0], &byte, 1), 1);
+    assert_int_equal(sum.sum, 0);
+    check_sum(4, 5);
+    for (int i = 0; i < 2; i++) {
+        (void)close(go[i]);
+        (void)close(ended[i]);
+    }
+}
+
+/* Each would take OFFLOAD_MS if the caller waited for a thread that sleeps. */
+static void jobs_that_sleep_are_given_up_early(void **state)
+{
+    int go[2];
+    (void)state;
+    assert_int_equal(pipe(go), 0);
+    uint64_t begin_ms = clock_monotonic_ms();
+    for (unsigned i = 0; i < 20; i++) {
+        struct sum sum = {.waits_for = go[0], .asker = -1};
+        assert_false(offload_run(add, &sum, sizeof sum));
+    }
+    assert_true(clock_monotonic_ms() - begin_ms < 15 * OFFLOAD_MS);
+    (void)close(go[1]);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_job_is_done_by_another_thread),
+        cmocka_unit_test(a_job_that_hangs_holds_up_nobody),
+        cmocka_unit_test(jobs_that_sleep_are_given_up_early),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
