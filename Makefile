@@ -1,15 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Rooms are found by wildcard: a new .c file in a room, a new test or a new man page needs no line
-# here. Each flavour (compiler, sanitizer) has a build folder of its own.
+# Files are found by wildcard: a new .c file in a source folder, a new test or a new man page needs no line
+# here. Each flavour (compiler, sanitizer) has its own build folder.
 #
 #   make V=1 ...                    shows the commands
 #   make SAN=address,undefined ...  builds and tests with sanitizers
 #   make CC=clang ...               builds and tests with clang
 #   make ARCH=arm64 deb             builds for arm64; `unit` runs its tests under qemu-user
-#   make ROCKSDB=PREFIX ...         links in the static RocksDB that is installed there
+#   make ROCKSDB=PREFIX ...         links the static RocksDB that is installed in PREFIX
 
-# Only from the command line: other tools leave ARCH in the environment, with other names in it.
+# ARCH counts only on the command line: other tools export ARCH with different architecture names.
 ifeq ($(origin ARCH),command line)
 export QUORUMFS_CROSS := $(filter-out $(shell dpkg --print-architecture),$(ARCH))
 endif
@@ -52,12 +52,12 @@ endif
 
 # ---- Flags ----
 
-# Headers of others are system headers: their warnings are not ours.
+# Third-party headers are system headers, so that their warnings are suppressed.
 packages = $(subst -I,-isystem ,$(shell $(PKG_CONFIG) $(1) 2>/dev/null))
 ifdef ROCKSDB
 rocksdb := $(or $(firstword $(wildcard $(ROCKSDB)/lib*/pkgconfig/rocksdb.pc $(ROCKSDB)/lib/*/pkgconfig/rocksdb.pc)),\
 	$(error ROCKSDB=$(ROCKSDB): it has no lib/pkgconfig/rocksdb.pc; name the PREFIX that RocksDB was installed to))
-# RocksDB uses the libraries that its build has found, and its rocksdb.pc may not name them.
+# RocksDB depends on whichever libraries its build found, and its rocksdb.pc may not list them.
 LIBS_rocksdb := $(call packages,--libs-only-L $(rocksdb)) -l:librocksdb.a -l:libstdc++.so.6 -lm \
 	$(filter /%,$(foreach each,snappy z bz2 lz4 zstd uring,$(shell $(CC) -print-file-name=lib$(each).so)))
 else
@@ -70,7 +70,7 @@ WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Wc
 	-Wstrict-prototypes -Wmissing-prototypes -Wundef -Wvla -Wswitch-enum -Wformat=2 \
 	-Wimplicit-fallthrough -Wwrite-strings -Wno-format-zero-length
 ifdef SAN
-# The instrumentation makes gcc see null dereferences that are not there; release is the judge.
+# Instrumentation makes gcc report false null dereferences; the release build keeps this warning.
 HARDENING := -O1 -fno-omit-frame-pointer -fsanitize=$(SAN) -fno-sanitize-recover=all
 LINKING := -fsanitize=$(SAN)
 else
@@ -81,7 +81,7 @@ endif
 ifdef FUZZ
 HARDENING += -fsanitize=fuzzer-no-link
 endif
-# Bugs to be found by the simulator (common/plant.h): never in what is installed or tested else.
+# Deliberate bugs for the simulator to find (common/plant.h). No other build contains them.
 ifdef PLANTS
 HARDENING += -DQUORUMFS_PLANTS
 endif
@@ -90,13 +90,14 @@ LD_FLAGS := -pie -pthread -Wl,--as-needed $(strip $(TARGET_FLAGS) $(LINKING))
 
 LIBS_common := $(call packages,--libs libprotobuf-c libxxhash)
 LIBS_server := $(LIBS_rocksdb) $(call packages,--libs libuv openssl jansson libsystemd libsasl2 krb5 libmicrohttpd zlib)
-# Threads of a replica free what others have allocated. glibc makes them wait for each other. A sanitizer has its own.
+# A replica's threads free each other's memory, which causes lock contention in glibc's malloc.
+# Sanitizers bring their own malloc.
 LIB_malloc := $(if $(SAN),,$(call packages,--libs libtcmalloc_minimal))
 LIBS_fs := $(call packages,--libs libuv jansson openssl)
 LIBS_ctl := -lzookeeper_mt $(call packages,--libs snappy zlib)
 LIBS_fuse := $(call packages,--libs fuse3 libsystemd)
 
-# ---- What there is ----
+# ---- Sources ----
 
 in_rooms = $(wildcard $(addsuffix /*.c,$(1)))
 objects = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
@@ -107,17 +108,17 @@ SOURCES_server := $(filter-out server/host/main.c,$(call in_rooms,server server/
 SOURCES_fsclient := $(call in_rooms,fs/client)
 SOURCES_mount := $(filter-out fs/mount/main.c,$(call in_rooms,fs/mount fs/mount/*))
 SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_rooms,fs/ctl fs/migrate fs/zookeeper))
-# The stand-ins take the place of functions of the programs: only for the tests that want them.
+# Stand-ins replace functions of the programs, so they are linked only into the tests that need them.
 SOURCES_standin := tests/lib/mount_fixture.c
 SOURCES_standin_locks := tests/lib/locks.c
 SOURCES_testlib := $(filter-out $(SOURCES_standin) $(SOURCES_standin_locks),$(call in_rooms,tests/lib))
 SOURCES_sim := $(filter-out tests/sim/test_% tests/sim/sim_main.c tests/sim/sim_teeth.c,\
 	$(call in_rooms,tests/sim tests/model))
-# One program each.
+# Each of these files is a program.
 SOURCES_tests := $(wildcard tests/unit/test_*.c tests/raft/test_*.c)
 SOURCES_simtests := $(wildcard tests/sim/test_*.c)
 SOURCES_tools := $(call in_rooms,tests/cluster tests/mount tests/bench)
-# Clients of others: they link what they are made with, and nothing of ours.
+# Programs that use third-party clients link only those libraries, none of ours.
 SOURCES_clients := $(call in_rooms,tests/clients)
 SOURCES_fuzz := $(wildcard tests/fuzz/fuzz_*.c)
 
@@ -146,7 +147,7 @@ LIB_sim := $(BUILD)/libsim.a
 LIBS_all := $(LIB_testlib) $(LIB_server) $(LIB_mount) $(LIB_ctl) $(LIB_fsclient) \
 	$(LIB_net) $(LIB_common)
 
-# Scripts find the programs by these.
+# Scripts find the programs through these variables.
 export QUORUMFS_BIN := $(abspath $(BUILD)/bin)
 export QUORUMFS_TESTS := $(abspath $(BUILD)/tests)
 export QUORUMFS_SAN := $(SAN)
@@ -158,7 +159,7 @@ else
 say = @printf '  %-5s %s\n' '$(1)' '$(2)';
 MAKEFLAGS += --no-print-directory
 endif
-# A job count given by the user stays; else we use all processors.
+# Use all processors unless the user gave a job count.
 parallel = $(MAKE) $(if $(findstring -j,$(MAKEFLAGS)),,-j$(JOBS))
 
 .DELETE_ON_ERROR:
@@ -193,7 +194,7 @@ down: ## stop what `make up` started
 
 # ---- Test ----
 
-# run_tests(what to build, kinds): deps, build, then all tests of these kinds (none named: all).
+# run_tests(targets, kinds): installs dependencies, builds the targets, runs the tests of these kinds (default: all).
 define run_tests
 	@packaging/deps.sh test
 	@$(parallel) $(1) || { echo "0 passed, 1 failed"; exit 1; }
@@ -213,7 +214,7 @@ cluster-tests: ## run the tests that start replicas
 mixed-tests:
 	$(call run_tests,all $(BUILD)/tests/cluster/free_ports,mixed)
 
-soak: ## the tests that are too slow for `check`: faults, sanitizers, upgrade, Debian 13, arm64
+soak: ## run the tests that are too slow for `check`: faults, sanitizers, upgrade, Debian 13, arm64
 	@packaging/deps.sh soak
 	@$(MAKE) soak-faults
 	@$(MAKE) SAN=address,undefined mount-tests
@@ -221,7 +222,7 @@ soak: ## the tests that are too slow for `check`: faults, sanitizers, upgrade, D
 	@tests/debian13.sh
 	@tests/arm64.sh
 
-soak-faults: ## all kinds of faults at random over real replicas (SECONDS=300, SEED=n)
+soak-faults: ## inject random faults into real replicas (SECONDS=300, SEED=n)
 	@packaging/deps.sh test
 	@$(parallel) everything
 	@tests/cluster/soak.sh $(or $(SECONDS),300) $(SEED)
@@ -250,7 +251,7 @@ tidy: ## check format, layers, sizes, symbols, banned functions, scripts, lint, 
 
 objects: $(call objects,$(SOURCES_common) $(SOURCES_net) $(SOURCES_server)) $(WIRE).h
 
-analyze: ## gcc's analyzer over the programs; prints warnings
+analyze: ## run gcc's analyzer on the programs; prints warnings
 	@packaging/deps.sh test
 	@$(MAKE) CC=gcc SAN= $(WIRE).h
 	@for file in $(SOURCES_common) $(SOURCES_net) $(SOURCES_server) $(SOURCES_fsclient) $(SOURCES_mount) \
@@ -268,7 +269,7 @@ fuzzers: $(FUZZERS)
 		echo "== fuzz_$$name"; $$fuzzer -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 \
 		-artifact_prefix=$(BUILD)/$$name- $(BUILD)/corpus/$$name $$seeds || exit 1; done
 
-bench: ## measure; figures go to stdout
+bench: ## run the benchmarks; results go to stdout
 	@packaging/deps.sh test
 	@$(parallel) everything
 	@tests/bench/run.sh
@@ -299,9 +300,9 @@ image: deb ## build a container image of the packages (IMAGE=localhost/quorumfs)
 clean: ## remove all build folders
 	rm -rf build
 
-# ---- How things are made ----
+# ---- Build rules ----
 
-# Written only when the content changes: what depends on them is made anew when flags change, and
+# These files are rewritten only when their content changes. So their dependents are rebuilt when flags change, and
 # archives also when a source file disappears.
 $(BUILD)/flags: CONTENT = $(CC) $(C_FLAGS) $(WARNINGS) $(LD_FLAGS)$(ROCKSDB:%= %)
 $(BUILD)/sources: CONTENT = $(SOURCES_common) $(SOURCES_net) $(SOURCES_server) $(SOURCES_fsclient) \
@@ -311,7 +312,7 @@ $(BUILD)/flags $(BUILD)/sources $(BUILD)/version: FORCE
 	@mkdir -p $(@D)
 	@printf '%s\n' '$(CONTENT)' | cmp -s - $@ || printf '%s\n' '$(CONTENT)' > $@
 
-# Everything waits for the generated header, so a refusal comes before the first file is compiled.
+# Everything depends on the generated header, so a bad RocksDB is refused before the first file is compiled.
 rocksdb-version:
 	@case '$(call packages,--modversion $(rocksdb))' in 8.9.* | 8.1[01].* | 9.[0-4].*) \
 		echo "RocksDB $(call packages,--modversion $(rocksdb)) can lose a replica's store when the disk is full (8.9 to 9.4 can)." \
@@ -322,15 +323,15 @@ $(WIRE).c $(WIRE).h &: common/wire.proto | rocksdb-version
 	@mkdir -p $(BUILD)/gen
 	$(call say,GEN,$<) protoc --c_out=$(BUILD)/gen $<
 
-# -MD, not -MMD: the generated header is a system header and must be among the dependencies.
-# They are linked in as they are.
+# page.o embeds these files unchanged.
 $(BUILD)/obj/server/http/page.o: server/http/page.html server/http/page.js
 
+# -MD, not -MMD: the generated header is a system header and must be among the dependencies.
 $(BUILD)/obj/%.o: %.c $(BUILD)/flags | $(WIRE).h
 	@mkdir -p $(@D)
 	$(call say,CC,$<) $(CC) $(C_FLAGS) $(WARNINGS) -MD -MP -c -o $@ $<
 
-# Half of the time to compile a unit test is optimization, and none of them calculates for long.
+# Optimization takes half of a unit test's compile time, and no unit test computes for long.
 $(BUILD)/obj/tests/unit/%.o: private C_FLAGS += -O0 -U_FORTIFY_SOURCE
 
 $(WIRE).o: $(WIRE).c $(WIRE).h $(BUILD)/flags
@@ -347,16 +348,16 @@ $(LIB_sim): $(call objects,$(SOURCES_sim))
 $(BUILD)/lib%.a: $(BUILD)/sources
 	$(call say,AR,$@) rm -f $@ && ar rcs $@ $(filter %.o,$^)
 
-# Linked before the library, which then adds none of its own.
+# Linked before the library, so that the linker skips the library's own version object.
 $(BUILD)/version.o: common/version.c common/version.h $(BUILD)/version $(BUILD)/flags
 	$(call say,CC,$<) $(CC) $(C_FLAGS) $(WARNINGS) -DQUORUMFS_BUILD='"$(shell cat $(BUILD)/version)"' -c -o $@ $<
 
-# Tests are linked in a fifth of the time where there is lld. What is installed always has the same linker.
+# lld, if present, links tests in a fifth of the time. Installed programs always use the default linker.
 linker = $(if $(filter $(BUILD)/tests/%,$@),$(lld))
 lld := $(if $(QUORUMFS_CROSS),,$(if $(shell command -v ld.lld),-fuse-ld=lld -Wl$(comma)--threads=1))
 
-# link(libraries): objects and archives come from the prerequisites. A test may ask for more in
-# its source by a comment line ` * link: -Wl,--wrap=malloc`.
+# link(libraries): objects and archives come from the prerequisites. A test can add linker flags with a comment line
+# in its source: ` * link: -Wl,--wrap=malloc`.
 more_flags = $$(sed -n 's/^ \* link: //p' $(patsubst $(BUILD)/%,%.c,$@) 2>/dev/null)
 define link
 	@mkdir -p $(@D)
@@ -370,7 +371,7 @@ $(BUILD)/bin/quorumd: $(BUILD)/obj/server/host/main.o $(BUILD)/version.o $(LIB_s
 $(BUILD)/bin/quorumfs: $(BUILD)/obj/fs/mount/main.o $(BUILD)/version.o $(LIB_mount) $(LIB_fsclient) $(LIB_net) $(LIB_common)
 	$(call link,$(LIBS_fuse) $(LIBS_fs) $(LIBS_common))
 
-# Of the server it has what reads a tree, and no RocksDB.
+# quorumctl links only the server code that reads a tree, and no RocksDB.
 $(BUILD)/bin/quorumctl: $(BUILD)/obj/fs/ctl/main.o $(BUILD)/version.o $(LIB_ctl) $(LIB_server) $(LIB_fsclient) $(LIB_net) $(LIB_common)
 	$(call link,$(LIBS_ctl) $(LIBS_fs) $(LIBS_common))
 
@@ -379,7 +380,7 @@ LIBS_test := -lcmocka $(LIBS_ctl) $(LIBS_server) $(LIBS_fuse) $(LIBS_common) -lm
 $(BUILD)/tests/sim/sim: $(BUILD)/obj/tests/sim/sim_main.o $(LIB_sim) $(LIBS_all)
 	$(call link,$(LIBS_test))
 
-# Less than LIBS_all: it has all objects made once more.
+# Lists fewer libraries than LIBS_all, because this flavour compiles every object a second time.
 $(BUILD)/tests/sim/sim_teeth: $(BUILD)/obj/tests/sim/sim_teeth.o $(LIB_sim) \
 	$(call objects,tests/lib/sim_disk.c tests/lib/kv_memory.c) \
 	$(LIB_server) $(LIB_net) $(LIB_common)

@@ -8,7 +8,7 @@ set -eu
 folder=$(mkdir -p "$1" && cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 
-# dpkg writes into the source and the folder above it: it gets a copy. What is built already is shared.
+# dpkg writes into the source folder and its parent, so it works on a copy. The copy shares the existing build.
 source=$folder/source
 rm -rf "$source" "$folder"/quorumfs*
 mkdir "$source"
@@ -21,10 +21,10 @@ for each in *; do
 done
 version=$(packaging/version.sh)
 cd "$source"
-# The copy has no history.
+# The copy has no git history.
 echo "$version" >version
 sed -i "1s/(.*)/($version)/" debian/changelog
-# The libraries of another architecture are unpacked, not installed: dpkg would miss them.
+# The libraries of another architecture are unpacked, not installed, so dpkg would report them as missing.
 dpkg-buildpackage --build=binary --no-pre-clean --unsigned-changes --unsigned-buildinfo \
     ${QUORUMFS_CROSS:+"--host-arch=$QUORUMFS_CROSS" --no-check-builddeps}
 rm -rf "$source"

@@ -3,24 +3,24 @@
 #
 #   deps.sh [run|build|package|test|soak]
 #
-# Installs what quorumfs needs on Debian 12 or 13: to run, also to build, also to make packages, also to test (the
-# default), or also for `make soak`. With QUORUMFS_CROSS, which `make ARCH=arm64` sets, it adds the compiler for that
+# Installs the dependencies of quorumfs on Debian 12 or 13. Each level includes the ones before it; the default is
+# `test`, and `soak` is for `make soak`. With QUORUMFS_CROSS, which `make ARCH=arm64` sets, it adds the compiler for that
 # architecture and unpacks its libraries in QUORUMFS_SYSROOT.
-# Says nothing and changes nothing when all is there. Servers among them stay off: tests start their own.
+# Prints and changes nothing if everything is installed. Installed servers are not started: tests start their own.
 set -eu
 here=$(dirname "$0")
 cross=${QUORUMFS_CROSS:-}
 
-# Only names that all releases have. The name of a shared library changes with its version, so apt finds it.
+# Only names that exist in all releases. Shared library packages have the version in their name, so apt looks them up.
 tools="fuse3 libsasl2-modules libsasl2-modules-gssapi-mit
     attr inotify-tools" # these two: for the tour of the README
 libraries=$(sed -n '/^Build-Depends:/,/^[^ B]/s/^ \(.*-dev\),$/\1/p' "$here/../debian/control")
 to_build="gcc make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libraries
     ${cross:+crossbuild-essential-$cross}"
 to_package="build-essential debhelper po-debconf"
-# Docker brings a runc of its own, which the package would remove.
+# Docker brings a runc of its own, and installing this package would remove it.
 runc=$(command -v runc >/dev/null || echo runc)
-# Tests run on Linux 6.1 as a program, which only Debian 12 has, and not for arm64. Other releases unpack it.
+# Tests run Linux 6.1 as a process. Only Debian 12 has that package, and not for arm64; other releases unpack it.
 release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 uml='' kernel=''
 case $(uname -m)/$release in
@@ -57,7 +57,7 @@ if ! command -v dpkg-query >/dev/null; then
     exit 1
 fi
 
-# The shared libraries that the packages for building lead to. Prints nothing while apt has no lists.
+# Prints the shared libraries that the build packages depend on, or nothing if apt has no package lists yet.
 shared_libraries()
 {
     # shellcheck disable=SC2086 # the words of the list are wanted
@@ -69,7 +69,7 @@ if [ "${1:-}" = run ]; then
     packages="$packages $(shared_libraries)"
 fi
 
-# dpkg-query tells the installed ones on stdout and fails for unknown ones, which is fine.
+# dpkg-query prints the installed packages and fails for unknown ones, which is fine.
 # shellcheck disable=SC2086
 installed=$(dpkg-query -W -f '${Package} ${db:Status-Status}\n' $packages 2>/dev/null || true)
 missing=
@@ -92,7 +92,7 @@ test | soak)
     [ -z "$kernel" ] || [ -e "$kernel" ] || kernel_missing=yes
     ;;
 esac
-# Unpacked, not installed: some of these packages would remove their twins of this architecture.
+# Unpacked, not installed: some of these packages would remove their counterparts of the native architecture.
 for_sysroot="libc6-dev libcmocka-dev $libraries"
 sysroot_missing=
 if [ -n "$cross" ] && [ "$(cat "$QUORUMFS_SYSROOT/packages" 2>/dev/null)" != "$for_sysroot" ]; then
@@ -113,7 +113,7 @@ enabled_units()
     systemctl --root=/ list-unit-files --no-legend --state=enabled 2>/dev/null | cut -d ' ' -f 1
 }
 
-# Else they would start with the host.
+# Otherwise these servers would start at boot.
 disable_new_units()
 {
     for unit in $(enabled_units); do
@@ -150,7 +150,7 @@ if [ -z "$missing" ]; then
     exit 0
 fi
 echo "deps.sh: installing$missing" >&2
-export DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 # by this systemctl starts nothing
+export DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 # keeps systemctl from starting services
 before=$(enabled_units)
 trap disable_new_units EXIT
 # A fresh machine may be installing its updates.

@@ -12,7 +12,7 @@ set -eu
 cd "$(dirname "$0")/.."
 : "${BUILD:=build/release}" "${PREFIX:=/usr/local}" "${DESTDIR:=}"
 
-# Each line: a file, and where it goes below PREFIX.
+# Prints one line per file: its source, and its destination below PREFIX.
 files()
 {
     echo "$BUILD/bin/quorumd sbin/quorumd"
@@ -37,7 +37,7 @@ files()
     fi
 }
 
-# mount(8) looks for its helpers only in /sbin, which leads to /usr/sbin where packages are made.
+# mount(8) looks for its helpers only in /sbin, which is a link to /usr/sbin where packages are built.
 sbin=$DESTDIR/sbin
 [ "$PREFIX" != /usr ] || sbin=$DESTDIR/usr/sbin
 case $PREFIX in
@@ -72,12 +72,12 @@ uninstall)
         rmdir "$DESTDIR$PREFIX/share/$folder" 2>/dev/null || true
     done
     for link in "$sbin/mount.quorumfs" "$sbin/mount.fuse.quorumfs"; do
-        # They may lead to another installation.
+        # The links may point to another installation.
         if [ "$whole_machine" = yes ] && [ "$(readlink "$link")" = "$PREFIX/bin/quorumfs" ]; then
             rm "$link"
         fi
     done
-    echo "Configuration (/etc/quorumfs) and data (/var/lib/quorumfs) stay; so does what is running."
+    echo "Configuration (/etc/quorumfs) and data (/var/lib/quorumfs) are kept. Running programs are not stopped."
     ;;
 *)
     echo "install.sh: install or uninstall" >&2

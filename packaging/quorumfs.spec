@@ -34,16 +34,16 @@ BuildRequires:  pkgconfig(libxxhash)
 BuildRequires:  pkgconfig(openssl)
 BuildRequires:  pkgconfig(snappy)
 BuildRequires:  pkgconfig(zlib)
-# ZooKeeper's C client, whose package has another name in each distribution.
+# ZooKeeper's C client, whose package has a different name in each distribution.
 BuildRequires:  /usr/include/zookeeper/zookeeper.h
 Requires:       fuse3
 
 %description
 quorumfs keeps one tree of files on several hosts by consensus. Every host
-mounts it. Locks hold on all hosts, and programs that watch files are woken by
-changes of other hosts.
+mounts it. Locks apply across hosts, and programs that watch files are
+notified of changes made by other hosts.
 
-This package mounts the tree and has quorumctl, which shows and changes an
+This package mounts the tree and contains quorumctl, which manages an
 ensemble. Replicas are in the package quorumfs-server.
 
 %package server
@@ -55,7 +55,7 @@ Recommends:     %{name}
 quorumfs keeps one tree of files on several hosts by consensus. Every host
 mounts it.
 
-This package has quorumd, a replica of the tree. Three replicas survive the
+This package contains quorumd, the replica daemon. Three replicas survive the
 loss of one. ZooKeeper clients can use the same tree.
 
 %prep
@@ -66,7 +66,7 @@ loss of one. ZooKeeper clients can use the same tree.
 
 %install
 %make_install PREFIX=%{_prefix} %{?rocksdb:ROCKSDB=%{rocksdb}}
-# From Fedora 42 on, sbin is bin.
+# From Fedora 42 on, sbin is merged into bin.
 [ %{_sbindir} = %{_prefix}/sbin ] || mv %{buildroot}%{_prefix}/sbin/* %{buildroot}%{_sbindir}
 install -D -m 644 packaging/user/quorumfs.conf %{buildroot}%{_sysusersdir}/quorumfs-server.conf
 install -D -m 644 -t %{buildroot}%{_unitdir}/quorumd.service.d packaging/user/quorumd.service.d/user.conf

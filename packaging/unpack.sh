@@ -3,8 +3,8 @@
 #
 #   unpack.sh [--alone] RELEASE ARCHITECTURE FOLDER PACKAGE...
 #
-# Unpacks packages of any release and architecture of Debian into a new folder, with the packages that they depend on
-# or alone. It installs nothing and needs no root: apt works with lists of its own. The folder appears when it is whole.
+# Unpacks packages of any release and architecture of Debian into a new folder, with their dependencies unless --alone
+# is given. It installs nothing and needs no root, because apt uses private package lists. The folder appears atomically.
 set -eu
 
 fetch="install --download-only -y --no-install-recommends"
@@ -37,10 +37,10 @@ apt-get -qq -c "$work/apt.conf" -o "APT::Architectures=$architecture" $fetch "$@
 
 for package in *.deb; do
     dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$work/files"
-    # dpkg-shlibdeps reads here which package has a library.
+    # dpkg-shlibdeps looks up here which package provides a library.
     dpkg-deb --info "$package" shlibs >>"$work/files/DEBIAN/shlibs" 2>/dev/null || true
 done
-# An absolute link would lead to a file of this machine.
+# An absolute link would point to a file on this machine.
 cd "$work/files"
 find . -type l -lname '/*' | while read -r link; do
     ln -sfnr ".$(readlink "$link")" "$link"

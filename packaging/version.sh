@@ -1,8 +1,8 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# Prints the version of these sources: that of common/version.h, in a clone with the time (UTC) and the commit behind it,
-# so that a newer build is a newer package. Copies without a history have the line in the file `version`.
+# Prints the version of these sources: the release from common/version.h and, in a clone, the time (UTC) and commit,
+# so that a newer build is a newer package. A copy without git history has the version in the file `version`.
 set -eu
 cd "$(dirname "$0")/.."
 release=$(sed -n 's/^#define QUORUMFS_RELEASE "\(.*\)"/\1/p' common/version.h)

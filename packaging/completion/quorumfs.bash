@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Completion of quorumctl, quorumd and quorumfs for bash: commands, options, mount options, and paths of
-# the tree. What there is comes from the --help of the installed program; it is listed nowhere else.
+# the tree. Commands and options come from the --help of the installed program, so this file needs no list of them.
 
-# _quorumfs_help PROGRAM [COMMAND]: the first column of the help in pieces, a line each: "-w SECONDS",
+# _quorumfs_help PROGRAM [COMMAND]: prints the items in the first column of the help, one per line: "-w SECONDS",
 # "--wait SECONDS", "add", "timeo=".
 _quorumfs_help()
 {
@@ -44,8 +44,8 @@ _quorumfs()
     local words word help value='' command='' arguments=0 last i
     local ask=("$1")
 
-    # Not COMP_WORDS: they are also parted at the : and = of addresses and mount options.
-    # shellcheck disable=SC2162 # a backslash before a blank is the shell's
+    # Not COMP_WORDS: bash also splits those at the : and = of addresses and mount options.
+    # shellcheck disable=SC2162 # a backslash before a space is shell quoting
     read -a words <<<"${COMP_LINE:0:COMP_POINT}x"
     last=$((${#words[@]} - 1))
     words[last]=${words[last]%x}
@@ -53,9 +53,9 @@ _quorumfs()
     for ((i = 1; i < last; i++)); do
         word=${words[i]}
         if [ -n "$value" ]; then
-            value= # It was this word.
+            value= # This word was the option's value.
         elif [ "$word" = -- ] && [ -n "$command" ]; then
-            value=CMD # Behind it stands a program with its arguments.
+            value=CMD # A program and its arguments follow.
             break
         elif [[ $word == -* ]]; then
             value=$(awk -v name="$word" '$1 == name { print $2; exit }' <<<"$help")
@@ -71,7 +71,7 @@ _quorumfs()
     word=${words[last]}
     COMPREPLY=()
     case $value:$word in
-    OPTION*) # a list, of which the last one is completed
+    OPTION*) # a list: complete its last item
         compopt -o nospace 2>/dev/null
         mapfile -t COMPREPLY < <(compgen -W "$(grep -v '^-' <<<"$help")" -- "${word##*,}")
         COMPREPLY=("${COMPREPLY[@]/#/${word%"${word##*,}"}}")
@@ -91,10 +91,10 @@ _quorumfs()
         ;;
     esac
     if [ "${#COMPREPLY[@]}" -gt 0 ]; then
-        # Readline keeps what stands before the last : or =, and $2 is the rest.
+        # Readline keeps the text before the last : or =, and $2 is the rest.
         COMPREPLY=("${COMPREPLY[@]#"${word%"$2"}"}")
     elif [[ $value =~ ^(FILE|CMD|PATH.*)?$ ]]; then
-        compopt -o default 2>/dev/null # names of files
+        compopt -o default 2>/dev/null # file names
     fi
 }
 

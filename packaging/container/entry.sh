@@ -3,9 +3,9 @@
 #
 # The first process of a container (docs/containers.md, "The image").
 #
-#   replica [OPTION]...   writes a configuration from the environment and becomes quorumd
-#   mount [OPTION]...     becomes quorumfs, with the tree at /mnt/quorumfs/tree
-#   COMMAND...            becomes any other program, such as quorumctl
+#   replica [OPTION]...   writes a configuration from the environment and executes quorumd
+#   mount [OPTION]...     executes quorumfs, with the tree at /mnt/quorumfs/tree
+#   COMMAND...            executes any other program, such as quorumctl
 set -euo pipefail
 
 secrets=${QUORUMFS_SECRETS:-/run/secrets}
@@ -17,7 +17,7 @@ fail()
     exit 2
 }
 
-# Container tools open secrets to a group or to all, and quorumfs refuses such keys.
+# Container tools make secrets readable by a group or by everybody, and quorumfs refuses such keys.
 copy_secrets()
 {
     local file
@@ -30,7 +30,7 @@ copy_secrets()
     done
 }
 
-# Fills `members`, by id, from QUORUMFS_MEMBERS: [ID=]HOST[:PORT], ... An entry without an id follows the one before it.
+# Fills `members`, by id, from QUORUMFS_MEMBERS: [ID=]HOST[:PORT], ... An entry without an id gets the next one.
 read_members()
 {
     local entries entry id=0
@@ -72,7 +72,7 @@ default()
     grep -qiE "^[[:space:]]*$1[[:space:]]*=" <<<"${QUORUMFS_SETTINGS:-}" || echo "$1 = $2"
 }
 
-# configuration ID. The settings come first, so that quorumd's messages have their line numbers.
+# configuration ID. The settings come first, so that line numbers in quorumd's errors match them.
 configuration()
 {
     local id host=${members[$1]} port=2888

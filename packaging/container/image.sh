@@ -4,7 +4,7 @@
 # image.sh FOLDER
 #
 # Builds the container image from the Debian packages in FOLDER, for `make image`. Environment: IMAGE, its name; BASE, the
-# image to begin with; ENGINE, podman or docker.
+# base image; ENGINE, podman or docker.
 set -eu
 here=$(dirname "$0")
 architecture=${QUORUMFS_CROSS:-$(dpkg --print-architecture)}

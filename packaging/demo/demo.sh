@@ -1,9 +1,9 @@
 # shellcheck shell=sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# What up.sh and down.sh share. A part is a replica (1 2 3: files in $RUN/1) or a mount (a b: files
+# Functions for up.sh and down.sh. A part is a replica (1 2 3: files in $RUN/1) or a mount (a b: files
 # beside its folder). A part's pid file holds the pid and the start time of the process, so that a
-# number that the system has used again is never taken for ours.
+# reused pid is never mistaken for ours.
 
 fail()
 {
@@ -19,8 +19,8 @@ file_of()
     esac
 }
 
-# The start time of a process in clock ticks; nothing if there is no such process, or if it has
-# ended and nobody has asked for its status.
+# The start time of a process in clock ticks; nothing if there is no such process, or if it is
+# a zombie.
 started()
 {
     # The name, which may hold blanks, ends at the last parenthesis.
@@ -32,19 +32,19 @@ is_running()
     pid_file=$(file_of "$1" pid)
     [ -s "$pid_file" ] || return 1
     pid=$(sed -n 1p "$pid_file")
-    # Nothing was noted of one that had ended by then.
+    # The start time is empty if the process had already exited when it was recorded.
     begun=$(sed -n 1p "$(file_of "$1" started)")
     [ -n "$pid" ] && [ -n "$begun" ] && [ "$(started "$pid")" = "$begun" ]
 }
 
 is_mounted()
 {
-    # Octal escapes as in /proc/mounts; looks at no file of the mount, which might hang.
+    # Octal escapes as in /proc/mounts; does not access the mount, which might hang.
     point=$(printf '%s/%s' "$RUN" "$1" | sed 's/\\/\\134/g; s/ /\\040/g; s/\t/\\011/g')
     cut -d ' ' -f 2,3 /proc/mounts | grep -qxF "$point fuse.quorumfs"
 }
 
-# Takes RUN, which exists, as a whole path; waits for another `make up` or `make down` on it.
+# Makes RUN, which must exist, an absolute path. Waits until no other `make up` or `make down` is using it.
 enter_run()
 {
     RUN=$(cd "$RUN" && pwd)
@@ -52,7 +52,7 @@ enter_run()
     flock 9
 }
 
-# start PART COMMAND...: in the background, in a session of its own.
+# start PART COMMAND...: runs the command in the background, in its own session.
 start()
 {
     part=$1
@@ -62,8 +62,8 @@ start()
     started $! >"$(file_of "$part" started)"
 }
 
-# wait_until PART COMMAND...: until the command succeeds, for a minute, as long as that part and the
-# replicas run.
+# wait_until PART COMMAND...: waits up to a minute for the command to succeed, as long as that part
+# and the replicas are running.
 wait_until()
 {
     awaited=$1
@@ -87,7 +87,7 @@ did_not_come_up()
     esac
 }
 
-# Asks to end, insists after 5 s, and gives up after 10 s.
+# Sends SIGTERM, then SIGKILL after 5 s, and gives up after 10 s.
 stop()
 {
     pid=$(sed -n 1p "$(file_of "$1" pid)")
@@ -98,7 +98,7 @@ stop()
         if [ "$tries" -eq 100 ]; then
             kill -9 "$pid" 2>/dev/null || return 0
         elif [ "$tries" -eq 200 ]; then
-            echo "process $pid does not end" >&2
+            echo "process $pid did not exit" >&2
             return 1
         fi
         sleep 0.05

@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# Ends what up.sh started, and nothing else, for `make down`. Environment: RUN (run).
+# Stops what up.sh started, and nothing else, for `make down`. Environment: RUN (run).
 set -eu
 
 : "${RUN:=run}"
@@ -33,7 +33,7 @@ for part in a b 1 2 3; do
     rm -f "$(file_of "$part" pid)" "$(file_of "$part" started)"
 done
 if [ "$ended" -eq 1 ]; then
-    echo "ended; the data stays in $RUN"
+    echo "stopped; the data stays in $RUN"
 else
     echo "nothing runs in $RUN"
 fi

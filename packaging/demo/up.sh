@@ -3,7 +3,7 @@
 #
 # Starts three replicas and two mounts on this machine, for `make up`. Environment: QUORUMFS_BIN
 # (folder of the programs), RUN (run), PORT (2181, the first client port; the replicas use
-# PORT+707 and the two behind it among themselves, and the three behind those for browsers).
+# PORT+707 and the next two ports among themselves, and the three after those for browsers).
 set -eu
 
 : "${QUORUMFS_BIN:?}" "${RUN:=run}" "${PORT:=2181}"
@@ -17,14 +17,14 @@ esac
 if [ "$PORT" -lt 1 ] || [ "$PORT" -gt 64000 ]; then
     fail "PORT=$PORT: must be from 1 to 64000"
 fi
-mkdir -p "$RUN" || fail "RUN=$RUN: cannot be made"
+mkdir -p "$RUN" || fail "RUN=$RUN: cannot be created"
 enter_run
 case $RUN in
-# What parts servers in a list, and what begins a comment in a configuration.
-*[,\;]*) fail "RUN=$RUN: must hold no comma and no semicolon" ;;
+# A comma separates servers in a list, and a semicolon begins a comment in a configuration.
+*[,\;]*) fail "RUN=$RUN: must not contain a comma or a semicolon" ;;
 esac
 if [ "$(printf '%s' "$RUN" | wc -c)" -gt 100 ]; then
-    fail "RUN=$RUN: must be at most 100 bytes, as a unix socket below it has no more room"
+    fail "RUN=$RUN: must be at most 100 bytes, because the path of a unix socket is limited"
 fi
 
 found=0
@@ -38,7 +38,7 @@ if [ "$found" -eq 5 ]; then
     exit 0
 fi
 
-# Parts that were killed are started again. When nothing ran before, nothing stays after a failure.
+# Parts that were killed are started again. If nothing was running before, a failure stops everything again.
 clean_up()
 {
     if [ "$1" -ne 0 ] && [ "$found" -eq 0 ]; then
@@ -92,7 +92,7 @@ is_running b || start b "$QUORUMFS_BIN/quorumfs" -f "$(servers 2 3 1)" "$RUN/b"
 wait_until a is_mounted a
 wait_until b is_mounted b
 
-# A word as a shell takes it.
+# Quotes a word for the shell.
 quoted()
 {
     case $1 in

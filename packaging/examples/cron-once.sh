@@ -7,7 +7,7 @@
 #
 #     0 3 * * *  root  cron-once.sh /cluster/cron/backup /usr/local/sbin/backup
 #
-# FILE is in a mounted tree. It is the lock of the job, and contains the last minute that was done.
+# FILE is in a mounted tree. It is the lock of the job, and records the minute of the last completed run.
 #
 # - Never two hosts at once: all wait in a queue. The first one runs the job, the others see that it is done.
 # - If the job fails or its host dies, the next host in the queue runs it: within a second if only the
@@ -27,7 +27,7 @@ minute=${MINUTE:-$(date -u +%Y-%m-%dT%H:%MZ)}
 exec quorumctl lock "$file" -- sh -c '
     file=$1 minute=$2
     shift 2
-    sync "$file" # The mount has seen what the one before us wrote.
+    sync "$file" # Wait until this mount sees the writes of the previous holder.
     if expr "x$(cat "$file")" ">=" "x$minute" >/dev/null; then
         exit 0
     fi

@@ -6,14 +6,14 @@
 # Runs a service on one of several hosts, and on another one when that fails:
 #
 #     leader.sh /cluster/election/scheduler /usr/sbin/scheduler
-#     quorumctl elect /cluster/election/scheduler      # on any host: who leads
+#     quorumctl elect /cluster/election/scheduler      # on any host: shows the leader
 #
 # FOLDER is in a mounted tree.
 #
 # - Never two at once: a service that may have lost the leadership is killed before the next one starts.
 # - The next one starts within a second if the service or quorumctl is killed, and after the session
 #   timeout (here 5 seconds) if the host dies or is cut off.
-# - FOLDER/fence has the number of the newest leader, which is higher than all before. Each leader writes it
+# - FOLDER/fence holds the fencing token of the newest leader, higher than all earlier ones. Each leader writes it
 #   before the service starts. So a leader that was frozen finds a higher number there than its
 #   $QUORUMFS_FENCE: check this before important writes.
 # - A service that ends by itself, with any status, is started again, here or on another host.

@@ -10,7 +10,7 @@
 # FILE is in a mounted tree; it is the semaphore.
 #
 # - At most N hosts at a time restart the service or wait until it is healthy.
-# - The next host starts when CHECK has succeeded on one before it. If it does not succeed within 60 seconds
+# - The next host starts when CHECK has succeeded on an earlier one. If it does not succeed within 60 seconds
 #   ($PATIENCE), FILE.failed names the host, and no other host starts; remove that file to continue.
 # - If a host dies during its turn, the turn ends after the session timeout.
 set -eu
@@ -20,7 +20,7 @@ set -eu
 # shellcheck disable=SC2016 # to be expanded by the inner shell
 exec quorumctl lock --slots "$2" "$1" -- sh -c '
     failed=$1.failed left=${PATIENCE:-60}
-    sync "$(dirname "$1")" # The mount has seen what the one before us wrote.
+    sync "$(dirname "$1")" # Wait until this mount sees the writes of the previous holder.
     if [ -e "$failed" ]; then
         echo "not restarted: $(cat "$failed")" >&2
         exit 1

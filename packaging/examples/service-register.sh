@@ -6,7 +6,7 @@
 # Keeps a service in a registry of files as long as it runs:
 #
 #     service-register.sh /cluster/services/web "$(uname -n)" 10.0.0.1:80 /usr/sbin/web
-#     cat /cluster/services/web/*          # on any host: who serves
+#     cat /cluster/services/web/*          # on any host: lists the services
 #
 # FOLDER is in a mounted tree. Files made in it exist as long as the descriptor that made them is open.
 #

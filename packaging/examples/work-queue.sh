@@ -14,7 +14,7 @@
 # - A job is done once: one worker at a time has it, and it is removed when the command has ended with 0. If the
 #   command fails, the job stays, and the next worker tries it again.
 # - If a host is cut off for longer than the session timeout of its mount, another worker gets the job while the
-#   command still runs. To prevent that, run the command by `quorumctl lock`, which ends it before others get
+#   command still runs. To prevent that, run the command with `quorumctl lock`, which stops it before others get
 #   the lock.
 # - If a worker dies, another one does the job again, so the command must be safe to repeat. The command inherits
 #   the descriptor with the lock, so nobody starts the job again while it still runs.
@@ -40,9 +40,9 @@ work)
     status=0
     sync "$folder" 2>/dev/null || : # This mount may not have seen the new job yet.
     for job in "$folder"/job-*; do
-        command exec 8<"$job" || continue # Done by another one, or there is none at all.
-        flock --nonblock 8 || continue    # Being done.
-        [ -e "$job" ] || continue         # Done between the opening and the lock.
+        command exec 8<"$job" || continue # Another worker finished it, or the queue is empty.
+        flock --nonblock 8 || continue    # Another worker has it.
+        [ -e "$job" ] || continue         # Finished between the open and the lock.
         if "$@" <&8; then
             rm "$job"
         else

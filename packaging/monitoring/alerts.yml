@@ -1,26 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Alerts for Prometheus. Each replica is a target: HOST:8080, with `http = HOST:8080` in its configuration. The figures
+# Alerts for Prometheus. Each replica is a target: HOST:8080, with `http = HOST:8080` in its configuration. The metrics
 # of mounts come through node_exporter: docs/operations.md, "Monitoring".
 groups:
   - name: quorumfs
     rules:
       - alert: QuorumfsTakesNoChanges
-        # A replica that does not answer has no such figure: without any, max() finds nothing to compare.
+        # absent() covers the case that no replica answers, in which max() returns nothing.
         expr: max(quorumfs_ready) == 0 or absent(quorumfs_ready)
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: No replica takes changes
-          description: No majority of the members reach each other, or their disks are full. `quorumctl status` says which; see docs/operations.md, "Health".
+          summary: No replica accepts changes
+          description: No majority of the members is connected, or their disks are full. `quorumctl status` says which; see docs/operations.md, "Health".
       - alert: QuorumfsReplicaDown
         expr: up{job="quorumfs"} == 0 or quorumfs_up == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The replica {{ $labels.instance }} does not serve
+          summary: The replica {{ $labels.instance }} is not serving clients
           description: One more lost replica may stop all changes. Look at its log.
-      # Every replica reports on all members, so these rules also cover a member that is no target.
+      # Every replica reports on all members, so these rules also cover a member that Prometheus does not scrape.
       - alert: QuorumfsMemberUnreachable
         expr: max by (job, member) (quorumfs_member_risk{reason="unreachable"} and on (job, instance) quorumfs_ready == 1) == 1
         for: 1m
@@ -81,11 +81,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The mount {{ $labels.mountpoint }} of {{ $labels.instance }} has no replica that knows a leader
+          summary: The mount {{ $labels.mountpoint }} of {{ $labels.instance }} cannot reach a replica that has a leader
           description: Programs can read cached data; writes fail with EROFS.
       - alert: QuorumfsMountLost
         expr: increase(quorumfs_mount_lost_locks_total[10m]) > 0 or increase(quorumfs_mount_lost_nodes_total[10m]) > 0 or increase(quorumfs_mount_lost_closes_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: Programs below {{ $labels.mountpoint }} of {{ $labels.instance }} lost locks, nodes or the content of a file
-          description: The host was paused or cut off for longer than its session. They got EIO. See the log of the mount.
+          description: The host was paused or cut off for longer than its session timeout. The programs got EIO. See the log of the mount.

@@ -16,7 +16,7 @@ tests:
       - eval_time: 1m
         alertname: QuorumfsTakesNoChanges
         exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: &none
-          {summary: No replica takes changes, description: 'No majority of the members reach each other, or their disks are full. `quorumctl status` says which; see docs/operations.md, "Health".'}}]
+          {summary: No replica accepts changes, description: 'No majority of the members is connected, or their disks are full. `quorumctl status` says which; see docs/operations.md, "Health".'}}]
   - name: they run, and no majority reaches each other
     interval: 10s
     input_series:
@@ -37,7 +37,7 @@ tests:
         alertname: QuorumfsReplicaDown
         exp_alerts:
           - exp_labels: {severity: warning, job: quorumfs, instance: 'host1:8080'}
-            exp_annotations: {summary: 'The replica host1:8080 does not serve', description: One more lost replica may stop all changes. Look at its log.}
+            exp_annotations: {summary: 'The replica host1:8080 is not serving clients', description: One more lost replica may stop all changes. Look at its log.}
   - name: each trouble of a member sounds once, however many replicas report it
     interval: 1m
     input_series:

@@ -16,7 +16,7 @@ spec:
     - {name: clients, port: 2181}
     - {name: peers, port: 2888}
 ---
-# Any replica that serves, for ZooKeeper clients and browsers.
+# Routes ZooKeeper clients and browsers to any ready replica.
 apiVersion: v1
 kind: Service
 metadata:
