@@ -27,7 +27,7 @@ static bool is_open(int fd, struct buffer *error)
     if (fstat(fd, &attr) != 0 || !S_ISREG(attr.st_mode) || (attr.st_mode & 077) == 0) {
         return false;
     }
-    (void)buffer_printf(error, "mode %04o is open to others, wanted 0600",
+    (void)buffer_printf(error, "mode %04o lets other users access it: run chmod 600",
                         (unsigned)(attr.st_mode & 07777));
     return true;
 }
@@ -44,7 +44,7 @@ static enum err read_all(const char *path, bool is_secret, struct buffer *to, st
     while (len > 0) {
         uint8_t *room = to->len <= TEXT_BYTES_MAX ? buffer_reserve(to, FILE_BYTES_READ) : NULL;
         if (room == NULL) {
-            (void)buffer_printf(error, "is too long for a configuration");
+            (void)buffer_printf(error, "is too large for a configuration file");
             break;
         }
         len = read(fd, room, FILE_BYTES_READ);
@@ -161,7 +161,7 @@ static enum err refuse_zeros(struct ini *text, struct buffer *error)
     for (const uint8_t *at = bytes; at < zero; at++) {
         text->line += *at == '\n' ? 1 : 0;
     }
-    (void)buffer_printf(error, "a zero byte: this is no text");
+    (void)buffer_printf(error, "found a zero byte: this is not a text file");
     return ERR_CONFIG;
 }
 
@@ -246,7 +246,7 @@ static char *unquote(char *value, struct buffer *error)
         return NULL;
     }
     if (*behind != '\0' && *behind != '#' && *behind != ';') {
-        (void)buffer_printf(error, "%s: there is text behind the closing quote", value);
+        (void)buffer_printf(error, "%s: unexpected text after the closing quote", value);
         return NULL;
     }
     *end = '\0';
@@ -277,7 +277,7 @@ static bool take_section(char *line, struct ini_line *out, struct buffer *error)
     char *end = strchr(line, ']');
 
     if (end == NULL) {
-        (void)buffer_printf(error, "neither KEY = VALUE nor [SECTION]");
+        (void)buffer_printf(error, "expected KEY = VALUE or [SECTION]");
         return false;
     }
     *end = '\0'; /* the rest of the line is ignored */
@@ -293,7 +293,7 @@ static bool take_line(struct ini *text, char *line, struct ini_line *out, struct
         return take_section(line, out, error);
     }
     if (*sign == '\0') {
-        (void)buffer_printf(error, "neither KEY = VALUE nor [SECTION]");
+        (void)buffer_printf(error, "expected KEY = VALUE or [SECTION]");
         return false;
     }
     *sign = '\0';

@@ -42,26 +42,26 @@ static bool take_secret(const char *text, uint8_t secret[KEY_SECRET_BYTES])
 static const char *take_line(struct key *key, const struct ini_line *line)
 {
     if (line->section != NULL) {
-        return "a key file has no sections";
+        return "a key file cannot have sections";
     }
     if (strcasecmp(line->key, "name") == 0) {
         if (key->name[0] != '\0') {
-            return "there are two names";
+            return "the name is given twice";
         }
         if (!parse_is_key_name(line->value, strlen(line->value))) {
-            return "the name of a key has 1 to 64 letters, digits and .-_@";
+            return "the name of a key must be 1 to 64 letters, digits or .-_@";
         }
         memcpy(key->name, line->value, strlen(line->value) + 1);
         return NULL;
     }
     if (strcasecmp(line->key, "secret") == 0) {
         if (key->has_secret) {
-            return "there are two secrets";
+            return "the secret is given twice";
         }
         key->has_secret = take_secret(line->value, key->secret);
-        return key->has_secret ? NULL : "the secret is damaged: copy the file once more";
+        return key->has_secret ? NULL : "the secret is damaged: copy the file again";
     }
-    return "neither the name nor the secret of a key";
+    return "expected 'name' or 'secret'";
 }
 
 /* Returns a description of the file's fault, or NULL. text->line is the faulty line, or 0. */
@@ -75,13 +75,13 @@ static const char *take_lines(struct ini *text, struct key *key)
         wrong = take_line(key, &line);
     }
     if (wrong == NULL && unfit.len > 0) {
-        wrong = "neither KEY = VALUE nor a comment";
+        wrong = "expected KEY = VALUE or a comment";
     }
     buffer_done(&unfit);
     if (wrong == NULL && (key->name[0] == '\0' || !key->has_secret)) {
         text->line = 0;
         wrong = key->has_secret ? "the name of the key is missing"
-                                : "this is no key file: quorumctl key add prints one";
+                                : "this is not a key file: create one with quorumctl key add";
     }
     return wrong;
 }

@@ -170,7 +170,7 @@ static size_t cut_frames(struct stream *stream, const uint8_t *bytes, size_t len
         case FRAME_PARTIAL:
             return offset;
         case FRAME_MALFORMED:
-            stream_give_up(stream, STREAM_MALFORMED, "bytes that are no frame");
+            stream_give_up(stream, STREAM_MALFORMED, "received an invalid frame");
             return offset;
         case FRAME_WHOLE:
             offset += frame.total_len;
@@ -190,7 +190,7 @@ static void take_shared(struct stream *stream, const uint8_t *bytes, size_t len)
 
     if (!stream_is_over(stream) && !stream->ending && taken < len &&
         buffer_append(&stream->in, bytes + taken, len - taken) != ERR_OK) {
-        stream_give_up(stream, STREAM_NO_MEMORY, "no memory");
+        stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
     }
 }
 
@@ -281,7 +281,7 @@ static void cross_over(struct stream *stream)
     struct buffer rest = stream->in;
 
     if (stream->tls == NULL) {
-        stream_give_up(stream, STREAM_NO_MEMORY, "no memory");
+        stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
         return;
     }
     stream->is_tls_next = false;
@@ -299,7 +299,7 @@ static void decide_tls(struct stream *stream, uint8_t first)
     if (first == TLS_FIRST_BYTE) {
         stream->tls = tls_new_server(server);
         if (stream->tls == NULL) {
-            stream_give_up(stream, STREAM_NO_MEMORY, "no memory");
+            stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
         }
     }
 }
@@ -337,11 +337,11 @@ static void on_read_end(struct stream *stream, ssize_t status)
     if (status == UV_EOF && stream->tls != NULL && !stream->is_secured) {
         stream_give_up(stream, STREAM_CLOSED, "closed during the TLS handshake");
     } else if (status == UV_EOF && stream->in.len != 0) {
-        stream_give_up(stream, STREAM_MALFORMED, "ends within a frame");
+        stream_give_up(stream, STREAM_MALFORMED, "closed in the middle of a frame");
     } else if (status == UV_EOF) {
         stream_give_up(stream, STREAM_CLOSED, "closed by the other side");
     } else if (status == UV_ENOBUFS) {
-        stream_give_up(stream, STREAM_NO_MEMORY, "no memory");
+        stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
     } else {
         stream_give_up(stream, STREAM_LOST, uv_strerror((int)status));
     }

@@ -116,7 +116,7 @@ static struct buffer *find_next(struct stream *stream)
         return &stream->out;
     }
     if (stream->sealed.len == 0 && stream->is_secured && stream->out.len != 0 && !seal(stream)) {
-        stream_give_up(stream, STREAM_NO_MEMORY, "no memory");
+        stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
     }
     return &stream->sealed;
 }
@@ -221,7 +221,7 @@ void stream_flush(struct stream *stream)
         return;
     }
     if (stream->no_memory) {
-        stream_give_up(stream, STREAM_NO_MEMORY, "no memory");
+        stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
         return;
     }
     write_all(stream);
@@ -229,7 +229,7 @@ void stream_flush(struct stream *stream)
         return;
     }
     if (stream->is_full || is_overfull(stream)) {
-        stream_give_up(stream, STREAM_FULL, "does not read what is sent to it");
+        stream_give_up(stream, STREAM_FULL, "the other side does not read its messages");
         return;
     }
     if (stream->ending && stream_unsent_bytes(stream) == 0) {

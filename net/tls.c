@@ -257,13 +257,14 @@ static const struct cause {
 } causes[] = {
     {SSL_R_TLSV1_ALERT_UNKNOWN_PSK_IDENTITY, "it does not know the key", true},
     {SSL_R_CERTIFICATE_VERIFY_FAILED, "it does not know the key", true},
-    {SSL_R_BINDER_DOES_NOT_VERIFY, "it has another secret for the key", true},
-    {SSL_R_SSLV3_ALERT_ILLEGAL_PARAMETER, "it has another secret for the key", true},
+    {SSL_R_BINDER_DOES_NOT_VERIFY, "it has a different secret for the key", true},
+    {SSL_R_SSLV3_ALERT_ILLEGAL_PARAMETER, "it has a different secret for the key", true},
     /* OpenSSL 3.5 sends this alert in place of the one above. */
-    {SSL_R_TLSV1_ALERT_DECRYPT_ERROR, "it has another secret for the key", true},
+    {SSL_R_TLSV1_ALERT_DECRYPT_ERROR, "it has a different secret for the key", true},
     {SSL_R_NO_SUITABLE_SIGNATURE_ALGORITHM, "it offers no key", false},
     {SSL_R_NO_SHARED_CIPHER, "it offers no key", false},
-    {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, "it shows neither a key nor a certificate", false},
+    {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, "it presented neither a key nor a certificate",
+     false},
     {SSL_R_UNSUPPORTED_PROTOCOL, "it does not speak TLS 1.3", false},
     {SSL_R_TLSV1_ALERT_PROTOCOL_VERSION, "it does not speak TLS 1.3", false},
     {SSL_R_WRONG_VERSION_NUMBER, "it does not speak TLS", false},
@@ -286,9 +287,9 @@ static void refuse_unknown(struct tls *tls)
 
     (void)buffer_append(tls->to, unknown_psk_identity, sizeof(unknown_psk_identity));
     if (tls->psk.name[0] != '\0') {
-        fail(tls, "there is no key", true);
+        fail(tls, "unknown key", true);
     } else {
-        fail(tls, "the name of its key is none", false);
+        fail(tls, "its key has an invalid name", false);
     }
 }
 
@@ -312,7 +313,7 @@ static void explain(struct tls *tls)
             return;
         }
     }
-    fail(tls, text != NULL ? text : "no memory", false);
+    fail(tls, text != NULL ? text : "out of memory", false);
 }
 
 /* Handles an unsuccessful OpenSSL call. */
@@ -356,7 +357,7 @@ static void take_records(struct tls *tls, struct buffer *plain)
         int count = 0;
 
         if (room == NULL) {
-            fail(tls, "no memory", false);
+            fail(tls, "out of memory", false);
             return;
         }
         count = SSL_read(tls->ssl, room, RECORD_BYTES);
@@ -400,7 +401,7 @@ enum err tls_send(struct tls *tls, const void *bytes, size_t len, struct buffer 
     ERR_clear_error();
     tls->to = out;
     if (SSL_write_ex(tls->ssl, bytes, len, &written) != 1) {
-        fail(tls, "no memory", false);
+        fail(tls, "out of memory", false);
     }
     tls->to = NULL;
     return tls->state != TLS_FAILED ? ERR_OK : ERR_MEMORY;

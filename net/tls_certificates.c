@@ -56,7 +56,8 @@ static enum err read_key(SSL_CTX *context, const char *key, struct buffer *error
                             key, key);
         return ERR_CONFIG;
     }
-    return is_read ? ERR_OK : complain(key, "no key of the certificate can be read", error);
+    return is_read ? ERR_OK
+                   : complain(key, "cannot read a private key that matches the certificate", error);
 }
 
 static enum err read_files(SSL_CTX *context, const char *certificate, const char *key,
@@ -67,7 +68,7 @@ static enum err read_files(SSL_CTX *context, const char *certificate, const char
     ERR_clear_error();
     SSL_CTX_set_default_passwd_cb(context, refuse_pass_phrase);
     if (SSL_CTX_use_certificate_chain_file(context, certificate) != 1) {
-        return complain(certificate, "no certificate can be read", error);
+        return complain(certificate, "cannot read a certificate", error);
     }
     enum err err = read_key(context, key, error);
     if (err != ERR_OK) {
@@ -76,7 +77,7 @@ static enum err read_files(SSL_CTX *context, const char *certificate, const char
     names = SSL_load_client_CA_file(authorities);
     if (names == NULL || SSL_CTX_load_verify_file(context, authorities) != 1) {
         sk_X509_NAME_pop_free(names, X509_NAME_free);
-        return complain(authorities, "no certificates can be read", error);
+        return complain(authorities, "cannot read any certificates", error);
     }
     SSL_CTX_set_client_CA_list(context, names);
     return ERR_OK;

@@ -31,16 +31,16 @@ enum err losses_check(const struct replica *replica, const struct log_state *sta
     }
     if (state->vote_is_lost) {
         log_error("replica", "vote_lost",
-                  "last_index=%" PRIu64 " action=\"continues, as no other replica votes\"",
+                  "last_index=%" PRIu64 " action=\"continues, because it is the only voter\"",
                   state->last_index);
     }
     if (lacks_entries(state)) {
         log_error("replica", "entries_lost",
                   "last_index=%" PRIu64 " acknowledged=%" PRIu64 " action=\"%s\"",
                   state->last_index, state->lost_index,
-                  is_alone
-                      ? "continues without them, as no other replica votes"
-                      : "votes only for replicas that have them, until the leader has sent them");
+                  is_alone ? "continues without the lost entries, because it is the only voter"
+                           : "votes only for replicas that have the lost entries, until the leader "
+                             "has sent them");
     }
     start->lost_index = is_alone ? 0 : state->lost_index;
     start->lost_term = is_alone ? 0 : state->lost_term;
@@ -52,11 +52,12 @@ void losses_log_reported(const struct replica *replica, const struct raft_effect
     struct raft_status status;
 
     raft_status(replica->raft, &status);
-    log_error("replica", "entries_lost",
-              "last_index=%" PRIu64 " acknowledged=%" PRIu64 " leader=%" PRIu64
-              " reason=\"the disk is older than what the leader knows\""
-              " action=\"votes only for replicas that have them, until the leader has sent them\"",
-              status.durable_index, effects->lost_index, status.leader);
+    log_error(
+        "replica", "entries_lost",
+        "last_index=%" PRIu64 " acknowledged=%" PRIu64 " leader=%" PRIu64
+        " reason=\"the disk lacks entries that this replica had acknowledged\" action=\"votes only "
+        "for replicas that have the lost entries, until the leader has sent them\"",
+        status.durable_index, effects->lost_index, status.leader);
 }
 
 bool losses_end_older_copy(const struct replica *replica, const struct replica_hello *hello)

@@ -22,9 +22,9 @@
 
 /* Why a replica is refused, and what its operator can do. */
 #define ID_IS_OURS "it has the id of another replica: give it one of its own"
-#define ID_IS_USED                                                                    \
-    "the replica of this id runs already: if its host was replaced, wait; else give " \
-    "it another id, then 'quorumctl members add'"
+#define ID_IS_USED                                                                             \
+    "a replica with this id is already running: if its host was replaced, wait; else give it " \
+    "another id, then 'quorumctl members add'"
 #define OTHER_ENSEMBLE "it belongs to another ensemble"
 #define NO_MEMBER      "it is not among the members: start it with --join, then 'quorumctl members add'"
 

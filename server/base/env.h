@@ -83,7 +83,7 @@ struct save_state {
     char path[SAVE_PATH_BYTES];
 };
 
-#define PEER_HAS_OTHER_KEY "it has another key" /* a peer_trouble */
+#define PEER_HAS_OTHER_KEY "it has a different key" /* a peer_trouble */
 
 /* The callbacks of the environment. None calls back into the replica. */
 struct replica_env {
@@ -135,7 +135,7 @@ struct replica_env {
     enum err (*save)(void *context, const Wire__Save *wanted, struct save_state *out);
     /* `count` random bytes. */
     void (*random)(void *context, void *to, size_t count);
-    /* CLOCK_MONOTONIC in microseconds, only for struct figures. NULL: the time of the turn is used. */
+    /* CLOCK_MONOTONIC in microseconds, only for struct stats. NULL: the time of the turn is used. */
     uint64_t (*clock_us)(void *context);
     /* Processes one SASL token of a client; *login is NULL at the first step. ERR_ACCESS: refused; ERR_MEMORY.
      * NULL: SASL is not set up. */

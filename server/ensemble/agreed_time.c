@@ -125,7 +125,7 @@ static void log_clock_state(struct agreed_time *time, const struct raft_members 
         logging_write(has_agreed ? LOG_LEVEL_INFO : LOG_LEVEL_WARN, "replica",
                       has_agreed ? "clocks_agree" : "clocks_disagree", "action=\"%s\"",
                       has_agreed ? "files get the time of the majority"
-                                 : "time goes on from the last date that a majority agreed on");
+                                 : "time continues from the last date that a majority agreed on");
     }
     for (size_t i = 0; i < time->report_count && has_agreed; i++) {
         struct clock_report *told = &time->told[i];

@@ -105,7 +105,8 @@ static void compare_digest(const struct replica *replica, struct peer *peer, uin
         log_warn("replica", "peer_diverged", "peer=%" PRIu64 " index=%" PRIu64, peer->id, index);
     } else {
         log_error("replica", "states_differ",
-                  "peer=%" PRIu64 " index=%" PRIu64 " action=\"no majority says yet who is right\"",
+                  "peer=%" PRIu64 " index=%" PRIu64
+                  " action=\"waits until a majority shows which replica is right\"",
                   peer->id, index);
     }
 }

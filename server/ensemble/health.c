@@ -140,7 +140,7 @@ static void say_unreachable(const struct replica *replica, const struct health_m
     struct tm date = {.tm_year = 0};
 
     (void)gmtime_r(&since, &date);
-    SAY(text, "member %" PRIu64 " is unreachable since ", member->id);
+    SAY(text, "member %" PRIu64 " has been unreachable since ", member->id);
     if (replica->time_ns / 1000000000 - since >= DAY_S) {
         SAY(text, "%04d-%02d-%02d ", date.tm_year + 1900, date.tm_mon + 1, date.tm_mday);
     }
@@ -244,7 +244,7 @@ static void say_forming(const struct replica *replica, struct health *health)
         has_ensemble |= replica->peers->peer[i].known && !replica->peers->peer[i].empty;
     }
     if (replica->options.join || has_ensemble) {
-        SAY(health->refusal, "this replica is empty and waits until the leader takes it in; a new "
+        SAY(health->refusal, "this replica is empty and waits for the leader to add it; a new "
                              "member needs 'quorumctl members add'");
         return;
     }
@@ -317,7 +317,7 @@ static void say_election(const struct replica *replica, struct health *health)
         any_is_away |= is_away[i];
     }
     if (!any_lacks) {
-        SAY(text, "an election is under way; if it lasts, see the log");
+        SAY(text, "an election is in progress; if it does not end, see the log");
         return;
     }
     size_t count = say_voters(health, lacks, text);
@@ -352,7 +352,7 @@ static void say_refusal(const struct replica *replica, struct health *health)
     } else if (upkeep_refuses_growth(replica)) {
         SAY(text, "the disk of a member is nearly full");
     } else if (reports_commits_hang(replica)) {
-        SAY(text, "no majority of the members saves changes: their disks are full or hang");
+        SAY(text, "a majority of the members cannot save changes: their disks are full or stalled");
     }
 }
 

@@ -180,8 +180,7 @@ static void leave(const struct replica *replica, uint64_t index)
     if (replica->members->has_left) {
         return;
     }
-    log_warn("replica", "removed", "index=%" PRIu64 " action=\"serves no clients any more\"",
-             index);
+    log_warn("replica", "removed", "index=%" PRIu64 " action=\"stops serving clients\"", index);
     replica->members->has_left = true;
     replica->members->peers_changed = true; /* Nobody is dialed any more. */
 }

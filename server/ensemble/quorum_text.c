@@ -123,17 +123,17 @@ static enum err take_server(const char *text, struct quorum_server *out, struct 
     }
     len = rest[0] == ':' ? strcspn(rest + 1, ":") : 0;
     if (len == 0 || len >= sizeof port) {
-        return bad(error, text, "has no second port, that for elections");
+        return bad(error, text, "the second port (for elections) is missing");
     }
     memcpy(port, rest + 1, len);
     port[len] = '\0';
     if (parse_u64(port, 0, UINT16_MAX, &number) != ERR_OK) {
-        return bad(error, text, "its second port is none");
+        return bad(error, text, "the second port is not a valid port");
     }
     rest += 1 + len;
     out->voter = rest[0] == '\0';
     if (rest[0] == ':' && !take_role(rest + 1, &out->voter)) {
-        return bad(error, text, "its role is neither participant nor observer");
+        return bad(error, text, "the role must be participant or observer");
     }
     return ERR_OK;
 }
@@ -149,8 +149,9 @@ static enum err take_clients(const char *text, struct quorum_server *out, struct
         return ERR_OK;
     }
     rest = take_address(text, out->clients);
-    return rest != NULL && rest[0] == '\0' ? ERR_OK
-                                           : bad(error, text, "is no PORT or HOST:PORT of clients");
+    return rest != NULL && rest[0] == '\0'
+               ? ERR_OK
+               : bad(error, text, "the client address must be PORT or HOST:PORT");
 }
 
 /* Parses one line and modifies it. */
@@ -162,11 +163,11 @@ static enum err take_line(char *line, struct quorum_server *out, struct buffer *
 
     *out = (struct quorum_server){.id = 0};
     if (equals == NULL || strncmp(line, SERVER_KEY, strlen(SERVER_KEY)) != 0) {
-        return bad(error, line, "is not server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
+        return bad(error, line, "expected server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
     }
     *equals = '\0';
     if (parse_u64(line + strlen(SERVER_KEY), 1, INT64_MAX, &out->id) != ERR_OK) {
-        return bad(error, line, "its id is not a number from 1 on");
+        return bad(error, line, "the id must be a positive number");
     }
     if (clients != NULL) {
         *clients = '\0';
@@ -180,11 +181,11 @@ static enum err add(struct quorum_servers *to, const struct quorum_server *serve
 {
     for (size_t i = 0; i < to->count; i++) {
         if (to->server[i].id == server->id || strcmp(to->server[i].address, server->address) == 0) {
-            return bad(error, server->address, "its id or its address is there twice");
+            return bad(error, server->address, "this id or address is given twice");
         }
     }
     if (to->count == MEMBERS_MAX) {
-        return bad(error, server->address, "more servers than an ensemble has");
+        return bad(error, server->address, "too many servers for one ensemble");
     }
     to->server[to->count++] = *server;
     return ERR_OK;
@@ -223,7 +224,7 @@ enum err quorum_text_read_ids(const uint8_t *text, size_t len, uint64_t *out, si
     *out_count = 0;
     while (next_piece(&pieces, piece, sizeof piece, &fits)) {
         if (!fits || *out_count == MEMBERS_MAX) {
-            return bad(error, piece, "too long, or more ids than an ensemble has");
+            return bad(error, piece, "too long, or too many ids for one ensemble");
         }
         if (parse_u64(piece, 1, INT64_MAX, &out[*out_count]) != ERR_OK) {
             return bad(error, piece, "is not the id of a server");

@@ -149,9 +149,11 @@ static void follow_space(const struct replica *replica, bool low)
     upkeep->low_space = low;
     reports_send_soon(replica);
     if (low) {
-        log_error("replica", "disk_low",
-                  "applied=%" PRIu64 " action=\"a leader hands over or refuses writes that grow\"",
-                  replica->applied_index);
+        log_error(
+            "replica", "disk_low",
+            "applied=%" PRIu64
+            " action=\"a leader hands over, or refuses writes that need space; free disk space\"",
+            replica->applied_index);
     } else {
         log_info("replica", "disk_has_space", "applied=%" PRIu64, replica->applied_index);
     }

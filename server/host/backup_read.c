@@ -41,7 +41,7 @@ static enum err read_head(const struct reading *reading)
     char line[LINE_BYTES] = "";
 
     if (gzgets(reading->file, line, sizeof(line)) == NULL || strcmp(line, BACKUP_FIRST_LINE) != 0) {
-        return refuse(reading, ERR_UNSUPPORTED, "not a snapshot, or one of a newer release");
+        return refuse(reading, ERR_UNSUPPORTED, "not a snapshot, or saved by a newer release");
     }
     for (unsigned i = 0; i < HEAD_LINES_MAX; i++) {
         if (gzgets(reading->file, line, sizeof(line)) == NULL) {
@@ -52,10 +52,11 @@ static enum err read_head(const struct reading *reading)
         }
         if (strncmp(line, level, strlen(level)) == 0 &&
             strtoul(line + strlen(level), NULL, 10) > FEATURE_LEVEL_MAX) {
-            return refuse(reading, ERR_UNSUPPORTED, "of a newer release: install that one");
+            return refuse(reading, ERR_UNSUPPORTED,
+                          "saved by a newer release: upgrade quorumfs to read it");
         }
     }
-    return refuse(reading, ERR_CORRUPT, "its head is damaged");
+    return refuse(reading, ERR_CORRUPT, "its header is damaged");
 }
 
 /* Reads one row into `to`. False: the end of the rows, or an error in *out_err. */
@@ -104,7 +105,7 @@ static enum err read_rows(const struct reading *reading, const struct kv *to,
             each_mib(arg);
         }
     }
-    return err == ERR_OK ? err : refuse(reading, err, "damaged, or not whole");
+    return err == ERR_OK ? err : refuse(reading, err, "damaged or incomplete");
 }
 
 enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(void *arg), void *arg,

@@ -167,8 +167,8 @@ static enum err check_key_file(struct reading *reading, const struct key_file *f
         return complain(reading, "%s = %s: not a file", file->name, file->path);
     }
     if ((attr->st_mode & 077) != 0) {
-        return complain(reading, "%s = %s: mode %04o is open to others, wanted 0600", file->name,
-                        file->path, (unsigned)(attr->st_mode & 07777));
+        return complain(reading, "%s = %s: mode %04o lets other users access it: run chmod 600",
+                        file->name, file->path, (unsigned)(attr->st_mode & 07777));
     }
     if (attr->st_size < (off_t)KEY_BYTES_MIN || attr->st_size > (off_t)KEY_BYTES_MAX) {
         return complain(reading, "%s = %s: %lld bytes, wanted %u to %u", file->name, file->path,
@@ -186,11 +186,12 @@ static void warn_of_editors(const struct key_file *file)
     if (memcmp(file->key, "\xEF\xBB\xBF", 3) == 0 || memcmp(file->key, "\xFF\xFE", 2) == 0) {
         what = "it begins with a byte order mark";
     } else if (memcmp(file->key + *file->len - 2, "\r\n", 2) == 0) {
-        what = "it has the line ends of Windows";
+        what = "it has Windows line endings";
     }
     if (what != NULL) {
         log_warn("config", "key_file_was_edited",
-                 "path=\"%s\" reason=\"%s\" action=\"needs the same bytes on all hosts\"",
+                 "path=\"%s\" reason=\"%s\" action=\"make sure that the file is identical on all "
+                 "hosts\"",
                  file->path, what);
     }
 }
@@ -238,7 +239,8 @@ static enum err read_key_files(struct reading *reading)
     enum err err = read_key_file(reading, &newest);
 
     if (err == ERR_OK && config->old_key_file[0] != '\0' && config->key_len == 0) {
-        return complain(reading, "old_key_file = %s: there is no key_file", config->old_key_file);
+        return complain(reading, "old_key_file = %s: key_file must be set too",
+                        config->old_key_file);
     }
     return err == ERR_OK ? read_key_file(reading, &old) : err;
 }
@@ -319,7 +321,7 @@ static enum err check_all(struct reading *reading)
     }
     if ((config->tls_cert[0] == '\0') != (config->tls_key[0] == '\0') ||
         (config->tls_cert[0] == '\0') != (config->tls_ca[0] == '\0')) {
-        return complain(reading, "tls_cert, tls_key and tls_ca belong together: one is missing");
+        return complain(reading, "tls_cert, tls_key and tls_ca must be set together");
     }
     reading->config->zookeeper.has_certificates = config->tls_cert[0] != '\0';
     err = check_members(reading);

@@ -239,7 +239,8 @@ static bool take_words(const struct config_key *key, const char *value, struct c
         size_t len = strcspn(at, ", ");
         if (!(len == 1 && *at == '*') &&
             !(len == 4 && strspn(at, "abcdefghijklmnopqrstuvwxyz") >= 4)) {
-            return bad(error, key->name, value, "must be four-letter words with commas, or *");
+            return bad(error, key->name, value,
+                       "must be four-letter words separated by commas, or *");
         }
         at += len;
         at += strspn(at, ", ");
@@ -347,7 +348,7 @@ bool config_take_member(const char *name, const char *value, struct config *conf
     size_t at = 0;
 
     if (parse_u64(name, 1, ID_MAX, &id) != ERR_OK) {
-        return bad(error, name, value, "a member's key is its id, a number from 1 to 65535");
+        return bad(error, name, value, "a member's id must be a number from 1 to 65535");
     }
     if (members->count == MEMBERS_MAX) {
         return bad(error, name, value, "too many members");

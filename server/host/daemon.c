@@ -215,7 +215,7 @@ static void env_diverged(void *context, uint64_t index)
     if (identity_note_diverged(((struct daemon *)context)->config->data, index, &error) != ERR_OK) {
         log_error(
             "daemon", "diverged_not_noted",
-            "reason=\"%s\" action=\"do not start this replica before its data folder is empty\"",
+            "reason=\"%s\" action=\"empty the data folder before you start this replica again\"",
             error.data != NULL ? (const char *)error.data : err_text(ERR_MEMORY));
     }
     buffer_done(&error);
@@ -259,7 +259,7 @@ static void snapshot_complete(void *arg)
 {
     struct daemon *daemon = arg;
 
-    log_info("daemon", "begins_anew", "reason=\"a snapshot is to be installed\"");
+    log_info("daemon", "begins_anew", "reason=\"installing a snapshot\"");
     daemon->begin_anew = true;
     uv_async_send(&daemon->woken);
 }
@@ -459,7 +459,7 @@ static void renew_certificates(struct daemon *daemon)
         tls_certificates_replace(daemon->certificates, fresh);
     } else {
         log_error("config", "certificates_refused",
-                  "reason=\"%s\" action=\"the old ones stay in use\"",
+                  "reason=\"%s\" action=\"the old certificates stay in use\"",
                   error.data != NULL ? (const char *)error.data : err_text(ERR_MEMORY));
     }
     buffer_done(&error);

@@ -40,7 +40,7 @@ static enum err open_log(struct data *data, struct buffer *error)
                  data->log_state.torn_bytes, data->log_state.last_index);
     }
     if (data->identity.formed && data->log_state.last_index == 0) {
-        (void)buffer_printf(error, "%s is empty, but the identity beside it says that it was not",
+        (void)buffer_printf(error, "%s is empty, but the identity file says that it held data",
                             folder);
         return ERR_CORRUPT;
     }

@@ -29,19 +29,18 @@ static enum err check_tree(const struct config *config, const struct tree *tree,
     uint64_t term = 0;
 
     if (level > config->feature_level) {
-        (void)buffer_printf(
-            error,
-            "%s has feature level %u, and this program, or its configuration, knows "
-            "%u: a newer quorumd is needed",
-            config->data, (unsigned)level, (unsigned)config->feature_level);
+        (void)buffer_printf(error,
+                            "%s has feature level %u, but this program or its configuration allows "
+                            "only %u: a newer quorumd is needed",
+                            config->data, (unsigned)level, (unsigned)config->feature_level);
         return ERR_UNSUPPORTED;
     }
     if (state->first_index > applied + 1 || state->last_index < applied ||
         (applied >= state->first_index &&
          (log_term(log, applied, &term) != ERR_OK || term != tree_applied_term(tree)))) {
         (void)buffer_printf(error,
-                            "log and tree in %s do not fit: applied %" PRIu64 ", log from %" PRIu64
-                            " to %" PRIu64,
+                            "log and tree in %s do not match: applied %" PRIu64
+                            ", log from %" PRIu64 " to %" PRIu64,
                             config->data, applied, state->first_index, state->last_index);
         return ERR_CORRUPT;
     }
@@ -71,11 +70,11 @@ enum err data_inspect_vote(const char *folder, const struct replica_identity *id
                        : ERR_MEMORY;
     tree_free(tree);
     if (err == ERR_OK && !newest_members_is_alone(&newest, state, identity)) {
-        (void)buffer_printf(error,
-                            "%s/log/vote is missing or damaged: this replica does not know whom it "
-                            "voted for; move the data folder away and start again, and the other "
-                            "replicas rebuild this one",
-                            folder);
+        (void)buffer_printf(
+            error,
+            "%s/log/vote is missing or damaged: this replica has lost its vote; move the data "
+            "folder away and start again, and the other replicas rebuild this one",
+            folder);
         err = ERR_CORRUPT;
     }
     return err;
@@ -121,8 +120,7 @@ enum err data_inspect(const struct config *config, const struct replica_identity
     err = err == ERR_OK ? log_inspect_open(config, /* give_up_damaged */ false, &log, &state, error)
                         : err;
     if (err == ERR_OK && identity->formed && state.last_index == 0) {
-        (void)buffer_printf(error,
-                            "%s/log is empty, but the identity beside it says that it was not",
+        (void)buffer_printf(error, "%s/log is empty, but the identity file says that it held data",
                             config->data);
         err = ERR_CORRUPT;
     }

@@ -491,7 +491,7 @@ static enum err refuse_commented_name(const char *data, struct buffer *error)
         if (has_comment(entry->d_name, name) && access(path, F_OK) == 0) {
             (void)buffer_printf(error,
                                 "%s holds no replica, but \"%s\" beside it does: an older release "
-                                "took a comment for a part of the name; rename that folder",
+                                "read a comment as part of the name; rename that folder",
                                 data, entry->d_name);
             err = ERR_CONFIG;
         }

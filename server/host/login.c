@@ -67,7 +67,7 @@ static enum err add_user(const struct ini_line *line, struct buffer *error)
     if (line->section != NULL || service.user_count == USERS_MAX ||
         find_user(line->key, strlen(line->key)) != NULL) {
         (void)buffer_printf(error, "%s: %s", line->section != NULL ? line->section : line->key,
-                            line->section != NULL             ? "there are no sections"
+                            line->section != NULL             ? "this file cannot have sections"
                             : service.user_count == USERS_MAX ? "too many users"
                                                               : "this user is given twice");
         return ERR_CONFIG;
@@ -184,7 +184,7 @@ static enum err read_keytab(const char *path, struct buffer *error)
         krb5_free_default_realm(krb5, realm);
     }
     if (krb5_kt_resolve(krb5, path, &keytab) != 0 || !find_host(krb5, keytab)) {
-        (void)buffer_printf(error, "%s: it has no key of " SERVICE "/HOST@REALM", path);
+        (void)buffer_printf(error, "%s: it has no key for " SERVICE "/HOST@REALM", path);
         err = ERR_CONFIG;
     }
     if (keytab != NULL) {
@@ -394,7 +394,7 @@ enum err login_begin(const struct config *config, struct buffer *error)
     }
     if (err == ERR_OK && (sasl_server_init(callbacks, LOOKUP) != SASL_OK ||
                           sasl_auxprop_add_plugin(LOOKUP, on_lookup_begin) != SASL_OK)) {
-        (void)buffer_printf(error, "libsasl2 does not start");
+        (void)buffer_printf(error, "cannot initialize libsasl2");
         err = ERR_CONFIG;
     }
     return err;

@@ -30,15 +30,15 @@ static const char usage[] =
     "  -c, --config FILE  the configuration, see quorumd(8)\n"
     "  -j, --join         with an empty data folder: wait to be added to the ensemble\n"
     "                     of the other members (quorumctl members add)\n"
-    "  -n, --check        report what a start would refuse, change nothing, and exit\n"
+    "  -n, --check        report errors that would prevent a start, and exit\n"
     "      --restore FILE\n"
     "                     with an empty data folder: load the tree of a snapshot,\n"
     "                     as a new ensemble of one replica, and exit\n"
     "      --recover-alone\n"
-    "                     when a majority is lost for good: make this replica, which\n"
-    "                     is stopped, an ensemble of its own. Without --yes it only\n"
-    "                     shows what that means\n"
-    "      --yes          with --recover-alone: do it\n"
+    "                     after a majority is lost permanently: turn this stopped\n"
+    "                     replica into an ensemble of one. Without --yes, only show\n"
+    "                     the consequences\n"
+    "      --yes          confirm --recover-alone\n"
     "      --give-to USER\n"
     "                     make USER the owner of the data folder, and of the keys and\n"
     "                     certificates beside FILE, and exit\n"
@@ -66,9 +66,9 @@ static bool fit_together(const struct arguments *arguments)
     const char *wrong = NULL;
 
     if (tasks > 1) {
-        wrong = "only one of --join, --check, --restore, --recover-alone and --give-to";
+        wrong = "give only one of --join, --check, --restore, --recover-alone and --give-to";
     } else if (arguments->yes && !arguments->recover_alone) {
-        wrong = "--yes goes with --recover-alone";
+        wrong = "--yes needs --recover-alone";
     } else if (arguments->give_to != NULL && arguments->config == NULL) {
         wrong = "--give-to needs --config";
     }
@@ -160,7 +160,8 @@ static int recover(const struct config *config, bool yes)
     }
     buffer_done(&error);
     if (result == RECOVER_NEEDED) {
-        (void)fputs("quorumd: nothing was changed; to do it: --recover-alone --yes\n", stderr);
+        (void)fputs("quorumd: nothing was changed; to proceed, use --recover-alone --yes\n",
+                    stderr);
         return EXIT_USAGE;
     }
     return EXIT_SUCCESS;

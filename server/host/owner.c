@@ -137,8 +137,8 @@ static enum err refuse_running(const struct config *config)
         return ERR_OK;
     }
     (void)buffer_printf(walk.error,
-                        "the replica on %s (pid %" PRIu64 ") does not run as the user %s yet: "
-                        "end or restart it first",
+                        "the replica on %s (pid %" PRIu64
+                        ") does not run as the user %s yet: stop or restart it first",
                         config->data, found.pid, walk.user->pw_name);
     return ERR_BUSY;
 }

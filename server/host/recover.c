@@ -62,8 +62,8 @@ static enum err check_folder(const struct survivor *survivor, struct buffer *err
     path_of(path, survivor, "incoming.complete");
     if (access(path, F_OK) == 0) {
         (void)buffer_printf(error,
-                            "a snapshot waits in %s: start this replica, end it when it has "
-                            "installed that, and ask again",
+                            "a snapshot waits in %s: start this replica, stop it after it has "
+                            "installed the snapshot, and try again",
                             survivor->config->data);
         return ERR_INVALID;
     }
@@ -88,7 +88,7 @@ static enum err new_ensemble(struct survivor *survivor, struct buffer *error)
     struct replica_identity *identity = &survivor->identity;
 
     if (getrandom(identity->ensemble, ENSEMBLE_ID_BYTES, 0) != (ssize_t)ENSEMBLE_ID_BYTES) {
-        (void)buffer_printf(error, "no random bytes for the id of the ensemble");
+        (void)buffer_printf(error, "cannot get random bytes for the id of the ensemble");
         return ERR_IO;
     }
     return identity_save(survivor->config->data, identity, error);
@@ -171,8 +171,8 @@ static enum err check_fit(struct survivor *survivor, struct buffer *error)
         log_term(survivor->log, applied, &term) != ERR_OK ||
         term != tree_applied_term(survivor->tree)) {
         (void)buffer_printf(error,
-                            "log and tree in %s do not fit: applied %" PRIu64 ", log from %" PRIu64
-                            " to %" PRIu64,
+                            "log and tree in %s do not match: applied %" PRIu64
+                            ", log from %" PRIu64 " to %" PRIu64,
                             survivor->config->data, applied, state->first_index, state->last_index);
         return ERR_CORRUPT;
     }
@@ -267,9 +267,9 @@ static void say_what_is(struct buffer *text, const struct survivor *survivor)
                         survivor->applied_index, survivor->state.last_index,
                         survivor->state.last_term, survivor->newest.index);
     if (survivor->state.lost_index != 0) {
-        (void)buffer_printf(text,
-                            "lost from log  all behind that, up to %" PRIu64 ", term %" PRIu64 "\n",
-                            survivor->state.lost_index, survivor->state.lost_term);
+        (void)buffer_printf(
+            text, "lost from log  all later entries, up to %" PRIu64 ", term %" PRIu64 "\n",
+            survivor->state.lost_index, survivor->state.lost_term);
     }
     say_members(text, survivor);
 }
@@ -279,23 +279,23 @@ static void say_what_comes(struct buffer *text, const struct survivor *survivor)
     const struct raft_member *self = find_self(survivor);
 
     if (self == NULL) {
-        (void)buffer_printf(text, "This replica was not a member any more: what was changed since "
-                                  "then is not in its log.\n");
+        (void)buffer_printf(
+            text, "This replica was removed from the ensemble: its log lacks all later changes.\n");
     } else if (!self->voter) {
-        (void)buffer_printf(text, "This replica was a learner: a majority may have had more than "
-                                  "its log.\n");
+        (void)buffer_printf(text,
+                            "This replica was a learner: its log may lack committed entries.\n");
     }
     if (identity_is_diverged(survivor->config->data)) {
         (void)buffer_printf(text,
                             "The tree of this replica differed from that of the majority: choose "
                             "another one if you can.\n");
     }
-    (void)buffer_printf(text,
-                        "All entries up to %" PRIu64 " will count as committed; what others had "
-                        "beyond that is lost.\n"
-                        "The other members will be strangers: never start them again on their "
-                        "folders.\n",
-                        survivor->state.last_index);
+    (void)buffer_printf(
+        text,
+        "All entries up to %" PRIu64
+        " will count as committed; later entries of other members are lost.\n"
+        "The other members will be refused: never start them again with their old data folders.\n",
+        survivor->state.last_index);
 }
 
 /* ---- the recovery ---- */
@@ -382,14 +382,13 @@ static enum err carry_out(struct survivor *survivor, struct buffer *text, struct
     }
     err = append_members(survivor);
     if (err != ERR_OK) {
-        (void)buffer_printf(
-            error,
-            "cannot write the log in %s: %s; this replica has left its ensemble and "
-            "is not yet one by itself: ask again",
-            survivor->config->data, err_text(err));
+        (void)buffer_printf(error,
+                            "cannot write the log in %s: %s; this replica has left its ensemble "
+                            "but has not formed a new one: run the command again",
+                            survivor->config->data, err_text(err));
         return err;
     }
-    say_ensemble(text, "This replica is now by itself the ensemble ", survivor);
+    say_ensemble(text, "This replica is now the only member of the ensemble ", survivor);
     return identity_clear_diverged(survivor->config->data, error);
 }
 
@@ -408,7 +407,8 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
     }
     say_what_is(text, &survivor);
     if (survivor.state.gave_up) {
-        (void)buffer_printf(text, "The log was damaged: what was behind its last entry is lost.\n");
+        (void)buffer_printf(
+            text, "The log was damaged: everything after its last intact entry is lost.\n");
     }
     /* A diverged single voter is an older copy from a larger ensemble, and has to leave it. */
     is_alone = newest_members_is_alone(&survivor.newest, &survivor.state, &survivor.identity) &&
@@ -420,8 +420,8 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
     }
     if (is_alone) {
         *out = RECOVER_NOT_NEEDED;
-        (void)buffer_printf(text, "This replica is the only voter: it needs no other. Nothing was "
-                                  "changed.\n");
+        (void)buffer_printf(
+            text, "This replica is the only voter: it needs no recovery. Nothing was changed.\n");
         goto out;
     }
     say_what_comes(text, &survivor);
@@ -432,7 +432,7 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
 out:
     close_all(&survivor);
     if (err != ERR_OK && error->len == 0) {
-        (void)buffer_printf(error, "cannot look into %s: %s", config->data, err_text(err));
+        (void)buffer_printf(error, "cannot inspect %s: %s", config->data, err_text(err));
     }
     return err;
 }

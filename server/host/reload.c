@@ -73,7 +73,8 @@ bool reload_config(const char *path, struct config *config)
         take(config, fresh);
         log_info("config", "reloaded", "path=\"%s\"", path);
     } else {
-        log_error("config", "refused", "reason=\"%s\" action=\"the old one stays in use\"",
+        log_error("config", "refused",
+                  "reason=\"%s\" action=\"the old configuration stays in use\"",
                   error.data != NULL ? (const char *)error.data : err_text(ERR_MEMORY));
     }
     buffer_done(&error);

@@ -105,7 +105,7 @@ static enum err make_identity(const struct config *config, const struct restored
     } random;
 
     if (getrandom(&random, sizeof(random), 0) != (ssize_t)sizeof(random)) {
-        (void)buffer_printf(error, "no random bytes");
+        (void)buffer_printf(error, "cannot get random bytes");
         return ERR_IO;
     }
     identity.id = config->id;
@@ -125,9 +125,9 @@ static enum err check_empty(const struct config *config, struct buffer *error)
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         (void)snprintf(path, sizeof(path), "%s/%s", config->data, names[i]);
         if (access(path, F_OK) == 0) {
-            (void)buffer_printf(
-                error, "%s holds a replica, or the beginning of one: restore into an empty folder",
-                config->data);
+            (void)buffer_printf(error,
+                                "%s already holds data of a replica: restore into an empty folder",
+                                config->data);
             return ERR_EXISTS;
         }
     }

@@ -157,22 +157,22 @@ static enum err find_answer(struct http *http, struct question *question, const 
 
     if (host != NULL && !http_host_is_known(&http->names, host)) {
         return refuse(answer, MHD_HTTP_MISDIRECTED_REQUEST,
-                      "unknown host name: ask by an address, or set `http = NAME:PORT`");
+                      "unknown host name: use an IP address, or set `http = NAME:PORT`");
     }
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
-        return refuse(answer, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET: nothing can be changed here");
+        return refuse(answer, MHD_HTTP_METHOD_NOT_ALLOWED,
+                      "only GET is allowed: this port is read-only");
     }
     for (size_t i = 0; i < sizeof(pages) / sizeof(pages[0]); i++) {
         question->rest = rest_of(&pages[i], path);
         if (question->rest != NULL) {
             bool is_late = pages[i].is_long && uv_hrtime() - http->run_ns > RUN_NS;
-            return is_late ? refuse(answer, MHD_HTTP_SERVICE_UNAVAILABLE, "busy: ask again")
+            return is_late ? refuse(answer, MHD_HTTP_SERVICE_UNAVAILABLE, "busy: try again")
                            : pages[i].answer(question, answer);
         }
     }
-    return refuse(
-        answer, MHD_HTTP_NOT_FOUND,
-        "no such page: /, /health, /ready, /metrics, /status, /tree and /commands are there");
+    return refuse(answer, MHD_HTTP_NOT_FOUND,
+                  "no such page: try /, /health, /ready, /metrics, /status, /tree or /commands");
 }
 
 static enum MHD_Result send_answer(struct MHD_Connection *connection, struct answer *answer)

@@ -70,31 +70,33 @@ VALUE(get_files_max, sources->host.files_max)
 VALUE(get_uptime, (sources->replica->now_ms - sources->replica->started_ms) / 1000)
 
 static const struct metric metrics[] = {
-    {"up", "gauge", "1: this replica answers reads", get_up},
-    {"ready", "gauge", "1: it takes changes", get_ready},
-    {"is_leader", "gauge", "1: it is the leader", get_is_leader},
-    {"term", "gauge", "term of consensus; each election begins a new one", get_term},
-    {"commit_index", "gauge", "last entry that a majority has", get_commit},
-    {"applied_index", "gauge", "last entry that is in the tree", get_applied},
+    {"up", "gauge", "1 if this replica answers reads", get_up},
+    {"ready", "gauge", "1 if this replica accepts changes", get_ready},
+    {"is_leader", "gauge", "1 if this replica is the leader", get_is_leader},
+    {"term", "gauge", "Raft term; each election begins a new one", get_term},
+    {"commit_index", "gauge", "index of the last entry that a majority has on disk", get_commit},
+    {"applied_index", "gauge", "index of the last entry applied to the tree", get_applied},
     {"apply_lag_entries", "gauge", "committed entries that are not applied yet", get_lag},
-    {"feature_level", "gauge", "of the ensemble", get_level},
-    {"nodes", "gauge", "in the tree", get_nodes},
-    {"data_bytes", "gauge", "of all nodes", get_data},
-    {"sessions", "gauge", "of the ensemble", get_sessions},
-    {"locks", "gauge", "of the ensemble, held and waited for", get_locks},
-    {"promises", "gauge", "changes that mounts of this replica are to be told of", get_promises},
-    {"connections", "gauge", "of clients of this replica", get_connections},
-    {"pending_changes", "gauge", "of clients of this replica, without an outcome", get_pending},
-    {"pending_bytes", "gauge", "of these", get_pending_bytes},
-    {"reads_total", "counter", "requests of clients that changed nothing", get_reads},
-    {"watch_events_total", "counter", "sent to ZooKeeper clients", get_events},
-    {"store_bytes", "gauge", "files of the tree on disk", get_store_bytes},
-    {"log_bytes", "gauge", "files of the log on disk", get_log_bytes},
+    {"feature_level", "gauge", "feature level of the ensemble", get_level},
+    {"nodes", "gauge", "nodes in the tree", get_nodes},
+    {"data_bytes", "gauge", "bytes of data in all nodes", get_data},
+    {"sessions", "gauge", "sessions in the ensemble", get_sessions},
+    {"locks", "gauge", "held locks and waiting lock requests in the ensemble", get_locks},
+    {"promises", "gauge", "nodes cached by mounts, whose changes this replica must report",
+     get_promises},
+    {"connections", "gauge", "client connections of this replica", get_connections},
+    {"pending_changes", "gauge", "changes from clients of this replica that are not applied yet",
+     get_pending},
+    {"pending_bytes", "gauge", "bytes of the pending changes", get_pending_bytes},
+    {"reads_total", "counter", "read requests of clients", get_reads},
+    {"watch_events_total", "counter", "watch events sent to ZooKeeper clients", get_events},
+    {"store_bytes", "gauge", "size of the tree's files on disk", get_store_bytes},
+    {"log_bytes", "gauge", "size of the log's files on disk", get_log_bytes},
     {"disk_bytes", "gauge", "size of the file system of the data folder", get_disk},
-    {"disk_free_bytes", "gauge", "free there", get_disk_free},
-    {"open_files", "gauge", "descriptors of the process", get_files},
-    {"open_files_max", "gauge", "how many it may have", get_files_max},
-    {"uptime_seconds", "gauge", "since the start of the process", get_uptime},
+    {"disk_free_bytes", "gauge", "free space in the file system of the data folder", get_disk_free},
+    {"open_files", "gauge", "open file descriptors of the process", get_files},
+    {"open_files_max", "gauge", "limit of open file descriptors", get_files_max},
+    {"uptime_seconds", "gauge", "time since the start of the process", get_uptime},
 };
 
 /* ---- text ---- */
@@ -120,14 +122,16 @@ static enum err put_kinds(struct buffer *out, const char *name,
 static enum err put_requests(struct buffer *out, const struct stats *stats)
 {
     enum err err = prometheus_head(out, "change_seconds", "histogram",
-                                   "from the arrival of a change to its answer");
+                                   "time from the arrival of a change to its answer");
 
     err = err == ERR_OK ? put_kinds(out, "change_seconds", &wire__op__descriptor, stats->operation,
                                     STATS_OPERATIONS)
                         : err;
-    err = err == ERR_OK ? prometheus_head(out, "read_seconds", "histogram",
-                                          "the same of reads, of which one in 16 is measured")
-                        : err;
+    err = err == ERR_OK
+              ? prometheus_head(
+                    out, "read_seconds", "histogram",
+                    "time from the arrival of a read to its answer; one read in 16 is measured")
+              : err;
     return err == ERR_OK ? put_kinds(out, "read_seconds", &wire__request__descriptor, stats->read,
                                      STATS_READS)
                          : err;
@@ -140,10 +144,10 @@ static enum err put_latencies(struct buffer *out, const struct stats *stats)
         const char *help;
         const struct histogram *from;
     } rows[] = {
-        {"log_sync_seconds", "writing a group of entries to the disk", &stats->sync},
-        {"commit_seconds", "on the leader: from the append of an entry to a majority",
+        {"log_sync_seconds", "time to write and sync a group of log entries", &stats->sync},
+        {"commit_seconds", "time on the leader from appending an entry to committing it",
          &stats->commit},
-        {"apply_seconds", "applying a group of committed entries", &stats->apply},
+        {"apply_seconds", "time to apply a group of committed entries", &stats->apply},
     };
     enum err err = ERR_OK;
 

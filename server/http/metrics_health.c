@@ -30,11 +30,12 @@ static const struct figure {
     const char *help;
     figure_fn *get;
 } stats[] = {
-    {"member_up", "1: this replica and the leader reach the member", get_up},
-    {"member_disk_bytes", "size of the file system of its data folder", get_disk},
-    {"member_disk_free_bytes", "free there", get_disk_free},
-    {"member_clock_ahead_seconds", "of the time that the ensemble agrees on", get_clock},
-    {"member_lag_entries", "entries of the log that a member lacks, as the leader knows", get_lag},
+    {"member_up", "1 if both this replica and the leader reach the member", get_up},
+    {"member_disk_bytes", "size of the file system of the member's data folder", get_disk},
+    {"member_disk_free_bytes", "free space in the file system of the data folder", get_disk_free},
+    {"member_clock_ahead_seconds", "how far the member's clock is ahead of the agreed time",
+     get_clock},
+    {"member_lag_entries", "log entries that the member lacks, according to the leader", get_lag},
 };
 
 static enum err put_figure(struct buffer *out, const struct health *health,
@@ -55,7 +56,7 @@ static enum err put_figure(struct buffer *out, const struct health *health,
 static enum err put_versions(struct buffer *out, const struct health *health)
 {
     enum err err = prometheus_head(out, "member_info", "gauge",
-                                   "version of a member that is up; unknown: it reports none");
+                                   "version of a member that is up, or unknown if it reports none");
 
     for (size_t i = 0; i < health->member_count && err == ERR_OK; i++) {
         const struct health_member *member = &health->member[i];
@@ -70,7 +71,7 @@ static enum err put_versions(struct buffer *out, const struct health *health)
 
 static enum err put_risks(struct buffer *out, const struct health *health)
 {
-    enum err err = prometheus_head(out, "member_risk", "gauge", "1: the member has this trouble");
+    enum err err = prometheus_head(out, "member_risk", "gauge", "1 if the member has this problem");
 
     for (size_t i = 0; i < health->member_count * HEALTH_RISKS && err == ERR_OK; i++) {
         const struct health_member *member = &health->member[i / HEALTH_RISKS];
@@ -83,7 +84,8 @@ static enum err put_risks(struct buffer *out, const struct health *health)
 
 static enum err put_state(struct buffer *out, const struct health *health)
 {
-    enum err err = prometheus_head(out, "health", "gauge", "1: this replica sees this state");
+    enum err err = prometheus_head(out, "health", "gauge",
+                                   "1 if this replica sees the ensemble in this state");
 
     for (unsigned i = 0; i < HEALTH_STATES && err == ERR_OK; i++) {
         err = buffer_printf(out, "quorumfs_health{state=\"%s\"} %d\n",
@@ -91,7 +93,7 @@ static enum err put_state(struct buffer *out, const struct health *health)
     }
     if (err == ERR_OK) {
         err = prometheus_head(out, "spare_voters", "gauge",
-                              "voters that may still fail; negative: no majority works");
+                              "voters that may still fail; negative if there is no majority");
     }
     if (err != ERR_OK) {
         return err;

@@ -11,7 +11,7 @@ const PLOT_MS = 10 * 60 * 1000;
 const TICK_MS = 2 * 60 * 1000;
 const PLOT_HEIGHT = 110;
 const STATES = { works: ['works', 'good'], at_risk: ['at risk', 'risk'], no_changes: ['no changes', 'bad'] };
-const HIDDEN = '(not for everybody)';
+const HIDDEN = '(not public)';
 
 const byId = (id) => document.getElementById(id);
 const number = (value) => value.toLocaleString('en');
@@ -161,7 +161,7 @@ function showLists(status) {
     ['address', (s) => s.address ?? 'at another replica', 'text'],
     ['changes', (s) => number(s.changes), 'number'],
     ['session', (s) => sessionId(s.id)],
-    ['temporary nodes', (s) => number(s.ephemerals), 'number'],
+    ['ephemeral nodes', (s) => number(s.ephemerals), 'number'],
     ['locks', (s) => number(s.locks), 'number'],
   ], status.sessions, 'There are no clients.');
   table('slow', [
@@ -222,7 +222,7 @@ async function browse() {
     table('children', [], [], `${where}: ${node.error}`);
     return;
   }
-  data.textContent = node.data ?? `${number(node.bytes)} bytes that are no text, or that not everybody may read`;
+  data.textContent = node.data ?? `${number(node.bytes)} bytes, not shown: the data is binary or not public`;
   if (node.data !== null && node.shown_bytes < node.bytes) {
     data.append(make('p', `Only the first ${number(node.shown_bytes)} of ${number(node.bytes)} bytes are shown.`, 'soft'));
   }
@@ -233,7 +233,7 @@ async function browse() {
     ['kind', (c) => c.kind],
     ['bytes', (c) => number(c.bytes), 'number'],
     ['children', (c) => c.children ? number(c.children) : '', 'number'],
-  ], node.children, node.is_readable ? 'There is nothing below it.' : 'Not everybody may list it.');
+  ], node.children, node.is_readable ? 'This node has no children.' : 'The children of this node are not public.');
   if (node.after) byId('children').append(make('p', `Only the first ${node.children.length} are shown.`, 'soft'));
 }
 

@@ -45,10 +45,10 @@ static enum err corrupt(struct recovery *recovery, uint64_t offset, const char *
     if (recovery->error != NULL) {
         (void)buffer_printf(recovery->error,
                             "%s/%s: %s at offset %" PRIu64 " (found %" PRIu64 ", expected %" PRIu64
-                            "): the log is damaged behind entry %" PRIu64
+                            "): the log is damaged after entry %" PRIu64
                             "; move the data folder away and start again, and the other replicas "
-                            "rebuild this one; if there is no other one, restore a copy of the "
-                            "folder, or give up what is lost: --recover-alone",
+                            "rebuild this one; if there is no other replica, restore a copy of the "
+                            "folder, or accept the loss with --recover-alone",
                             log->folder, name, what, offset, found, expected, log->last.index);
     }
     return ERR_CORRUPT;
@@ -191,7 +191,7 @@ static enum err check_rest(struct recovery *recovery)
             return err;
         }
         if (is_whole) {
-            return damaged(recovery, "a damaged group with a whole one behind it", at);
+            return damaged(recovery, "a damaged group followed by an intact one", at);
         }
     }
     if (rest.bytes > 0 && !recovery->is_last) {
@@ -251,10 +251,10 @@ static enum err take_header(struct recovery *recovery, const struct log_header *
         log->before = *before;
         log->last = *before;
     } else if (before->index != log->last.index) {
-        return corrupt(recovery, 0, "a hole in front of the first index", before->index + 1,
+        return corrupt(recovery, 0, "a gap before the first index", before->index + 1,
                        log->last.index + 1);
     } else if (before->term != log->last.term) {
-        return corrupt(recovery, 0, "another term in front of the first index", before->term,
+        return corrupt(recovery, 0, "a different term before the first index", before->term,
                        log->last.term);
     }
     err = log_segments_reserve(log);

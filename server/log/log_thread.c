@@ -236,7 +236,7 @@ static void look_for_space(struct log_thread *thread)
     enum err err = log_check_space(thread->log, &low);
 
     if (err != ERR_OK) {
-        give_up(thread, &nothing, "looking for space", err);
+        give_up(thread, &nothing, "checking free space", err);
     }
     tell_low_space(thread, low);
 }
@@ -266,7 +266,7 @@ static void sync_end(struct log_thread *thread)
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     err = log_sync_end(thread->log);
     if (err != ERR_OK) {
-        give_up(thread, &nothing, "syncing the second place of the end", err);
+        give_up(thread, &nothing, "syncing the end record", err);
     }
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     end_busy_time(thread);
@@ -349,7 +349,7 @@ static bool write_batch(struct log_thread *thread, struct batch *batch)
             err = log_save_end(thread->log, save->lost_index, save->lost_term);
         } while (err == ERR_NO_SPACE && wait_for_space(thread));
         if (err != ERR_OK && err != ERR_NO_SPACE) {
-            give_up(thread, save, "saving what was lost", err);
+            give_up(thread, save, "recording lost entries", err);
         }
     }
     if (err == ERR_OK && save->truncate) {

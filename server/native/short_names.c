@@ -135,6 +135,6 @@ void short_names_send(struct replica *replica, struct client *client, const Wire
         free(text);
     }
     if (texts.err != ERR_OK) { /* The client was sent a name that is too long for it. */
-        replica->env.client_close(replica->env.context, client->conn, "no memory for names");
+        replica->env.client_close(replica->env.context, client->conn, "out of memory for names");
     }
 }

@@ -482,7 +482,7 @@ static struct client *open_client(struct client_conn *conn)
         if (TAILQ_EMPTY(&conns->silent)) {
             return NULL;
         }
-        refuse(TAILQ_FIRST(&conns->silent), "silent, and there are too many connections");
+        refuse(TAILQ_FIRST(&conns->silent), "idle while there are too many connections");
     }
     return client_opened(conns->replica, conn, &conn->origin);
 }
@@ -581,7 +581,8 @@ void client_conns_sweep(struct client_conns *conns, uint64_t now_ms)
         if (conn->has_left) {
             drop(conn);
         } else {
-            refuse(conn, conn->client != NULL ? "silent, or does not read" : "does not read");
+            refuse(conn, conn->client != NULL ? "the client is silent or does not read its answers"
+                                              : "the client does not read its answers");
         }
     }
 }

@@ -661,7 +661,7 @@ uint64_t peer_conns_turn(struct peer_conns *conns, uint64_t now_ms)
             note_trouble(conn, NO_ANSWER);
             give_up(conn);
         } else {
-            refuse(conn, conn->is_plain ? NOT_ENCRYPTED : "it did not introduce itself in time");
+            refuse(conn, conn->is_plain ? NOT_ENCRYPTED : "its handshake timed out");
         }
     }
     for (size_t i = 0; i < MEMBERS_MAX; i++) {

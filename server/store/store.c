@@ -530,7 +530,8 @@ void store_close(struct store *store)
     /* Nobody else writes now. */
     if (!store->only_looks &&
         (!is_written || database_flush(store->database, /* wait */ true) != ERR_OK)) {
-        log_warn("store", "closed_on_full_disk", "action=\"the log has what is missing\"");
+        log_warn("store", "closed_on_full_disk",
+                 "action=\"the next start applies the missing entries from the log\"");
     }
     database_close(store->database);
     overlay_done(&store->overlay);

@@ -144,7 +144,7 @@ static bool try_again(struct store_thread *thread, enum err err)
 
     if (err != ERR_NO_SPACE) {
         if (thread->is_full) {
-            log_info("store", "disk_has_space", "action=\"goes on writing\"");
+            log_info("store", "disk_has_space", "action=\"resumes writing\"");
         }
         thread->is_full = false;
         thread->retries_with_space = 0;
@@ -159,7 +159,7 @@ static bool try_again(struct store_thread *thread, enum err err)
         atomic_load(&thread->disk_free) < ENOUGH_SPACE_BYTES ? 0 : thread->retries_with_space + 1;
     if (thread->retries_with_space > RETRIES_WITH_SPACE_MAX) {
         if (has_space(thread)) {
-            store_die("write_failed", "RocksDB finds no space, but there is");
+            store_die("write_failed", "RocksDB reports a full disk although there is free space");
         }
         thread->retries_with_space = 0;
     }
@@ -182,7 +182,7 @@ static enum err write_map(struct store_thread *thread, const struct omap *map)
     for (uint64_t retries = 0; err == ERR_BUSY; retries++) {
         if (retries == STALL_RETRIES_LONG) {
             log_warn("store", "write_stalled",
-                     "reason=\"RocksDB is behind with its files\" action=retry");
+                     "reason=\"RocksDB is behind with flushes or compactions\" action=retry");
         }
         lock(thread);
         bool gives_up = thread->closing && retries >= STALL_RETRIES_LONG;

@@ -224,7 +224,7 @@ static bool read_in_turn(struct replica *replica, struct client *client, struct 
     hold_writes(zk, call);
     call->state = CALL_LISTING;
     if (zk_list_begin(replica->zk, client, call) != ERR_OK) {
-        zk_client_end(replica, client, "no memory for an answer");
+        zk_client_end(replica, client, "out of memory for an answer");
     }
     return false;
 }
@@ -251,7 +251,7 @@ static void close_session(struct replica *replica, struct client *client, struct
     call->state = CALL_PROPOSED;
     zk_of(client)->proposed++;
     if (command_close(replica, client, /* call */ 0) != ERR_OK) {
-        zk_client_end(replica, client, "no memory");
+        zk_client_end(replica, client, "out of memory");
     }
 }
 
@@ -259,7 +259,7 @@ static void reconfigure(struct replica *replica, struct client *client, struct z
 {
     call->state = CALL_RECONFIG;
     if (zk_reconfig_begin(replica, client, call) != ERR_OK) {
-        zk_client_end(replica, client, "no memory");
+        zk_client_end(replica, client, "out of memory");
     }
 }
 
@@ -379,7 +379,7 @@ static void propose_deferred(struct replica *replica, struct client *client)
     }
     zk->barrier = call;
     if (err != ERR_OK) {
-        zk_client_end(replica, client, "no memory");
+        zk_client_end(replica, client, "out of memory");
     } else if (call != NULL && bytes >= DEFERRED_BYTES_TURN) {
         stall(replica->zk, zk);
         replica->zk->has_deferred = true;
@@ -435,7 +435,7 @@ void zk_applied_call(struct replica *replica, struct client *client, uint64_t nu
         run_calls(replica, client);
     }
     if (result->err == ERR_SESSION_EXPIRED || result->err == ERR_SESSION_MOVED) {
-        zk_client_end(replica, client, "the session is gone");
+        zk_client_end(replica, client, "the session has ended");
     }
 }
 

@@ -228,10 +228,10 @@ static void give_up(struct replica *replica, struct client *client, enum err err
 {
     if (err == ERR_TOO_BIG) {
         refusal_log("zk", "client_refused", "client", client->origin.address,
-                    "it asks for too much at once", "action=closed");
+                    "the client has too many requests waiting", "action=closed");
     }
     zk_client_end(replica, client,
-                  err == ERR_TOO_BIG ? "an answer is too large" : "no memory for an answer");
+                  err == ERR_TOO_BIG ? "an answer is too large" : "out of memory for an answer");
 }
 
 void zk_answer_send(struct replica *replica, struct client *client, struct jute_out *out)

@@ -68,7 +68,7 @@ void zk_pieces_drop(struct replica *replica, struct client *client, const struct
         stage.stage = data;
         stage.drop = true;
         if (propose_stage(replica, client, &stage, /* is_checked */ false) != ERR_OK) {
-            zk_client_end(replica, client, "no memory");
+            zk_client_end(replica, client, "out of memory");
             return;
         }
     }

@@ -79,8 +79,8 @@ static enum err check_joining(const struct wish *wish, struct buffer *error)
         const struct quorum_server *server = &wish->joining.server[i];
         if (server->clients[0] == '\0' || leaves(wish, server->id)) {
             (void)buffer_printf(error, "server %" PRIu64 " %s", server->id,
-                                server->clients[0] == '\0' ? "has no port for clients"
-                                                           : "joins and leaves");
+                                server->clients[0] == '\0' ? "has no client port"
+                                                           : "is both joining and leaving");
             return ERR_INVALID;
         }
     }
@@ -172,13 +172,13 @@ static const char *check_server(const struct wish *wish, const struct quorum_ser
     const struct quorum_server *known = quorum_servers_find(now, wanted->id);
 
     if (known != NULL && strcmp(known->address, wanted->address) != 0) {
-        return "the address of a member cannot change: it is removed, and added with a new id";
+        return "the address of a member cannot change: remove it, then add it with a new id";
     }
     for (size_t i = 0; i < now->count; i++) {
         const struct quorum_server *other = &now->server[i];
         if (other->id != wanted->id && strcmp(other->address, wanted->address) == 0 &&
             !leaves(wish, other->id)) {
-            return "its address is that of another member";
+            return "another member has this address";
         }
     }
     return NULL;
@@ -217,7 +217,7 @@ static enum err make_plan(const struct wish *wish, const struct quorum_servers *
     }
     /* Leaving servers still count: for a moment the ensemble has both the old and the new members. */
     if (count > MEMBERS_MAX) {
-        (void)buffer_printf(error, "more members than %u", MEMBERS_MAX);
+        (void)buffer_printf(error, "more than %u members", MEMBERS_MAX);
         return ERR_INVALID;
     }
     for (size_t i = 0; i < now->count; i++) {
@@ -400,7 +400,8 @@ static void look_for_end(struct replica *replica, struct zk_reconfig *reconfig, 
     if (err != ERR_OK || is_fulfilled(&reconfig->wish, &now, /* in_full */ true)) {
         end(replica, reconfig, err);
     } else if (is_late && is_fulfilled(&reconfig->wish, &now, /* in_full */ false)) {
-        log_warn("zk", "reconfig_late", "client=%s reason=\"who joins has not caught up yet\"",
+        log_warn("zk", "reconfig_late",
+                 "client=%s reason=\"a joining member has not caught up yet\"",
                  reconfig->client->origin.address);
         end(replica, reconfig, ERR_OK);
     } else if (is_late) {

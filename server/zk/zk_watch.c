@@ -282,7 +282,7 @@ static bool has_room(const struct zk_watches *watches, struct zk_watcher *watche
     if (!watcher->is_full) {
         watcher->is_full = true;
         log_warn("zk", "watches_full",
-                 "client=%s bytes=%zu bytes_of_all=%zu action=\"new ones are refused\"",
+                 "client=%s bytes=%zu bytes_of_all=%zu action=\"new watches are refused\"",
                  watcher->client->origin.address, watcher->watches_bytes, watches->bytes);
     }
     return false;
@@ -620,7 +620,7 @@ static void lose_watchers(struct replica *replica)
     LIST_FOREACH(zk, &replica->zk->clients, link)
     {
         if (!LIST_EMPTY(&zk->watcher.watches)) {
-            zk_client_end(replica, zk->client, "no memory for events");
+            zk_client_end(replica, zk->client, "out of memory for events");
         }
     }
 }

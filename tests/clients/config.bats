@@ -99,7 +99,7 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     # An id that was used, no port for clients, no id, nobody left.
     [ "$(grep -c 'Arguments are not valid' "$T/out")" = 4 ]
     grep -h 'err=MEMBER_USED' "$T"/*/log
-    grep -q 'reason="server 5 has no port for clients"' "$T/1/log"
+    grep -q 'reason="server 5 has no client port"' "$T/1/log"
     local i
     for i in 1 2 3; do
         wait_for 10 shows "$i" 1 2 3

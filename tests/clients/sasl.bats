@@ -136,7 +136,7 @@ accepts() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
     run "$QUORUMFS_BIN/quorumd" --check --config "$T/1/conf"
     echo "$output"
     [ "$status" = 2 ]
-    [[ $output == *"$T/users"*"open to others"* ]]
+    [[ $output == *"$T/users"*"lets other users access it"* ]]
     chmod 600 "$T/users"
     printf 'bob = a\nbob = b\n' >"$T/users"
     run "$QUORUMFS_BIN/quorumd" --check --config "$T/1/conf"
@@ -145,5 +145,5 @@ accepts() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
     sed -i "s|zk_sasl_users = .*|zk_sasl_keytab = $T/users|" "$T/1/conf"
     run "$QUORUMFS_BIN/quorumd" --check --config "$T/1/conf"
     [ "$status" = 2 ]
-    [[ $output == *"$T/users: it has no key of zookeeper/HOST@REALM"* ]]
+    [[ $output == *"$T/users: it has no key for zookeeper/HOST@REALM"* ]]
 }

@@ -106,11 +106,11 @@ PYTHON
     sed -i '/^tls_key/d' 1/conf
     run "$QUORUMFS_BIN/quorumd" --check --config 1/conf
     [ "$status" = 2 ]
-    [[ $output == *"tls_cert, tls_key and tls_ca belong together"* ]]
+    [[ $output == *"tls_cert, tls_key and tls_ca must be set together"* ]]
     sed -i "1i tls_key = $T/web1.key" 1/conf
     run "$QUORUMFS_BIN/quorumd" --check --config 1/conf
     [ "$status" = 2 ]
-    [[ $output == *"web1.key: no key of the certificate"* ]]
+    [[ $output == *"web1.key: cannot read a private key"* ]]
 }
 
 @test "no file of certificates is replaced, and only their owner reads the keys" {

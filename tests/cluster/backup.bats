@@ -108,7 +108,7 @@ tree_of()
     done
     restore "$T/good" # the others have left nothing in its way
     run -1 "$QUORUMFS_BIN/quorumd" --config "$T/1/conf" --restore "$T/good"
-    [[ $output == *"holds a replica"* ]]
+    [[ $output == *"already holds data of a replica"* ]]
     [ "$(ctl 1 get /a)" = x ]
     run -1 ctl 1 snapshot save "$T/no/such/folder"
     [[ $output == *"No such file"* ]]

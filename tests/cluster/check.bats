@@ -87,7 +87,7 @@ left_replica()
     quorumd --config "$T/1/conf" --check # A single replica needs no vote.
     again
     rm "$data"/log/*
-    refuses "is empty, but the identity beside it says that it was not"
+    refuses "is empty, but the identity file says that it held data"
     again
     segment=$(find "$data/log" -name '*.log')
     printf x | dd of="$segment" bs=1 seek=600 conv=notrunc status=none
@@ -125,7 +125,7 @@ refuses_tree()
     kill "${PIDS[1]}"
     wait "${PIDS[1]}"
     rm -rf "$data/log" && cp -a "$T/good/log" "$data/log"
-    refuses_tree "do not fit"
+    refuses_tree "do not match"
 }
 
 @test "addresses that others have, that are not ours or cannot be made" {
@@ -200,10 +200,10 @@ check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - "$QUORUMFS
     with socket none
     quorumd --config "$T/bad" --check
     "$QUORUMFS_BIN/quorumctl" ca server db1 -d "$T" | cat - "$T/bad" >"$T/tls"
-    refuses "db1.key: no key of the certificate can be read: Permission denied" "$T/tls"
+    refuses "db1.key: cannot read a private key that matches the certificate: Permission denied" "$T/tls"
     rm "$T/ca.pem"
     chown 65534 "$T/db1.key"
-    refuses "ca.pem: no certificates can be read: No such file" "$T/tls"
+    refuses "ca.pem: cannot read any certificates: No such file" "$T/tls"
 }
 
 @test "beside the replica that runs: its own addresses are no error, those of others are" {
@@ -224,5 +224,5 @@ check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - "$QUORUMFS
     ctl 1 create /still x
     stop_replica 1
     truncate -s 0 "$T/1/data/log/vote"
-    refuses "does not know whom it voted for"
+    refuses "has lost its vote"
 }

@@ -105,9 +105,9 @@ grow_to_three()
     [ "$(vote 2)" = "$before" ]
     truncate -s 0 "$T/2/data/log/vote"
     truncate -s 1024 "$T/2/data/log/vote"
-    refused 2 "does not know whom it voted for; move the data folder away"
+    refused 2 "has lost its vote; move the data folder away"
     rm "$T/2/data/log/vote"
-    refused 2 "does not know whom it voted for; move the data folder away"
+    refused 2 "has lost its vote; move the data folder away"
     # The others rebuild it.
     rm -r "$T/2/data"
     start_replica 1
@@ -162,7 +162,7 @@ grow_to_three()
     groups 1 $(($(groups 1) - 1))
     start_replica 1
     wait_for 20 serves 1
-    grep "level=error .*event=entries_lost .*continues without them" "$T/1/log"
+    grep "level=error .*event=entries_lost .*continues without the lost entries" "$T/1/log"
     ctl 1 create /b x
     kill_replica 1
     : >"$T/1/log"

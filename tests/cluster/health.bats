@@ -69,15 +69,15 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
         has_metric 2 "member_${i/\{/\\\{}"
     done
     kill_replica 1
-    says 2 at_risk 'at risk: member 1 is unreachable since ..:.. UTC .connection refused.: one more failure stops all changes$'
+    says 2 at_risk 'at risk: member 1 has been unreachable since ..:.. UTC .connection refused.: one more failure stops all changes$'
     shows 2 '.members[0] | .is_up == false and .version == null and now - .unreachable_since_s < 60'
     has_metric 2 'member_risk\{member="1",reason="unreachable"\} 1'
     get 2 /metrics | promtool check metrics
     ctl 2 status
     [ "$(get 2 /ready)" = ok ]
-    logs 2 'level=warn .*event=health state=at_risk .*member 1 is unreachable'
+    logs 2 'level=warn .*event=health state=at_risk .*member 1 has been unreachable'
     kill_replica 3
-    says 2 no_changes 'no changes: there is no leader: no majority.*member 1 is unreachable.*member 3 is unreachable'
+    says 2 no_changes 'no changes: there is no leader: no majority.*member 1 has been unreachable.*member 3 has been unreachable'
     run -1 ctl 2 status
     start_replica 1
     start_replica 3
@@ -90,8 +90,8 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
     ctl 1 members transfer 1
     wait_for 10 shows 2 '.members[2].version'
     kill -STOP "${PIDS[3]}"
-    says 1 at_risk 'at risk: member 3 is unreachable'
-    says 2 at_risk 'at risk: member 3 is unreachable'
+    says 1 at_risk 'at risk: member 3 has been unreachable'
+    says 2 at_risk 'at risk: member 3 has been unreachable'
     run -1 ctl 2 members transfer 3
     [[ $output == *MEMBER_AWAY* ]]
     kill -CONT "${PIDS[3]}"
@@ -130,8 +130,8 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
     says 2 at_risk 'at risk: member 3 is behind by [0-9]+ entries: one more failure stops all changes$'
     fsfreeze --freeze "$T/disk2"
     run -1 ctl 1 --timeout 1 create /b
-    says 1 no_changes 'no changes: no majority of the members saves changes'
-    says 2 no_changes 'no changes: no majority of the members saves changes'
+    says 1 no_changes 'no changes: a majority of the members cannot save changes'
+    says 2 no_changes 'no changes: a majority of the members cannot save changes'
     fsfreeze --unfreeze "$T/disk2"
     fsfreeze --unfreeze "$T/disk3"
     says 3 works 'works$'
@@ -173,7 +173,7 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
     start_replica 3
     says 3 no_changes 'no changes: this replica and other members have different keys'
     [[ $(get 3 /health) == *"different keys"* ]]
-    says 1 at_risk 'at risk: member 3 is unreachable since .* .it has another key.'
+    says 1 at_risk 'at risk: member 3 has been unreachable since .* .it has a different key.'
     ctl 1 members remove 3
     ctl 2 members remove 3
     says 1 works 'works$'

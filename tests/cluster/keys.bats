@@ -39,7 +39,7 @@ name = web1" ]
 
     # What is refused names the cause.
     run -1 ctl 1 key add web1
-    [[ $output == *"web1: there is a key of this name (KEY_EXISTS)" ]]
+    [[ $output == *"web1: a key with this name already exists (KEY_EXISTS)" ]]
     run -1 ctl 1 key add web2 --path /nowhere
     [[ $output == *"/nowhere: no such node (NO_NODE)" ]]
     run -1 ctl 1 key rm web2
@@ -83,9 +83,9 @@ name = web1" ]
     start_replicas
     ctl 1 create /a x
     run -1 ctl 1 key add web
-    [[ $output == *"needs all replicas to be upgraded first (OLD_REPLICAS)" ]]
+    [[ $output == *"all replicas must be upgraded first (OLD_REPLICAS)" ]]
     run -1 ctl 1 key ls
-    [[ $output == *"needs all replicas to be upgraded first (OLD_REPLICAS)" ]]
+    [[ $output == *"all replicas must be upgraded first (OLD_REPLICAS)" ]]
     stop_replica 2
     sed -i '/^feature_level/d' "$T/2/conf"
     start_replica 2

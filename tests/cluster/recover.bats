@@ -176,7 +176,7 @@ new_member()
     run -0 recover 2 --yes
     [[ $output == *"was a learner"* ]]
     run -0 recover 3 --yes
-    [[ $output == *"not a member any more"* ]]
+    [[ $output == *"was removed from the ensemble"* ]]
     start_replica 2
     start_replica 3
     wait_for 20 serves 2
@@ -214,7 +214,7 @@ new_member()
     rm "$T/1/data/incoming.complete"
     sed -i "s|^data = .*|data = $T/1/data|" "$T/2/conf"
     refused 2 "belongs to replica 1" recover 2 --yes
-    refused 2 "goes with" "$QUORUMFS_BIN/quorumd" --yes
+    refused 2 "--yes needs" "$QUORUMFS_BIN/quorumd" --yes
     refused 2 "only one of" recover 1 --join
     refused 2 "only one of" recover 1 --check
 }

@@ -144,7 +144,7 @@ expect()
     expect 2 "must be an address that clients can connect to" "$QUORUMD" --config "$T/bad"
     expect 2 "No such file" "$QUORUMD" --config "$T/nothing"
     chmod 644 "$T/key"
-    expect 2 "open to others" "$QUORUMD" --config "$conf"
+    expect 2 "lets other users access it" "$QUORUMD" --config "$conf"
     for wrong in more --colour; do
         run "$QUORUMD" --config "$conf" $wrong
         [ "$status" -eq 2 ]
@@ -268,7 +268,7 @@ agree()
         [ "$status" -eq 1 ]
         [ "${#lines[@]}" -eq 1 ]
         [[ $output == *"$log"* ]]
-        [[ $output == *offset*"behind entry"* ]]
+        [[ $output == *offset*"after entry"* ]]
     done
     # Who gives up what is damaged goes on with all that was before it.
     "$QUORUMD" --config "$T/1/conf" --recover-alone --yes

@@ -185,7 +185,7 @@ is_clean() { ! ctl 1 ls / | grep restore; }
     run -1 getfattr --absolute-names -n user.znode.writer "$T/a/file"
     ctl 1 snapshot save "$T/snapshot"
     run -1 ctl 1 restore "$T/snapshot" /file /copy
-    [[ $output == *"needs all replicas to be upgraded first"* ]]
+    [[ $output == *"all replicas must be upgraded first"* ]]
     ls -A "$T/a"
     [ "$(ls -A "$T/a")" = file ]
 }

@@ -82,11 +82,11 @@ refused()
     touch "$A/q/f"
     refused "create /q/f" "error EEXIST the node exists"
     grep -q "File exists" "$T/error"
-    refused "set -v 7 /q/f x" "error ESTALE the version is another"
-    refused "delete -v 7 /q/f" "error ESTALE the version is another"
+    refused "set -v 7 /q/f x" "error ESTALE the node has a different version"
+    refused "delete -v 7 /q/f" "error ESTALE the node has a different version"
     refused "delete /q/none" "error ENOENT no such node"
     refused "delete /q" "error ENOTEMPTY the directory is not empty"
-    refused "check -v 7 /q/f" "error ESTALE the version is another"
+    refused "check -v 7 /q/f" "error ESTALE the node has a different version"
     refused "create /none/x" "error ENOENT no such node"
     refused "create /q/f/x" "error ENOTDIR not a directory"
     refused "jump /q" "error EINVAL unknown command: create set delete check link multi commit abort sync"
@@ -120,7 +120,7 @@ value_of_version() { getfattr --absolute-names --only-values -n user.znode.versi
     ask "delete /q/n-0000000001"
     ask "check -v 0 /q/f"
     ask "create /q/newer"
-    refused commit "error ESTALE line 3: the version is another"
+    refused commit "error ESTALE line 3: the node has a different version"
     [ ! -e "$A/q/new" ] && [ -e "$A/q/n-0000000001" ]
     # It is over: the next line stands for itself.
     [ "$(ask "create /q/new")" = "ok /q/new" ]

@@ -174,7 +174,7 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     refused 6 ro "not encrypted: other hosts need a key"
     chmod 644 "$T/wrong"
     run -1 ctl_at 4 --server 10.77.0.1 --key "$T/wrong" status
-    [ "$output" = "quorumctl: $T/wrong: mode 0644 is open to others, wanted 0600" ]
+    [ "$output" = "quorumctl: $T/wrong: mode 0644 lets other users access it: run chmod 600" ]
     # Nobody is asked in a hurry: some attempts within the ten seconds of each mount.
     [ "$(grep -c event=client_refused "$T/1/log")" -lt 30 ]
 }

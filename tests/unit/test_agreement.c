@@ -479,7 +479,7 @@ static void nobody_takes_the_place_of_a_member_that_is_connected(void **state)
 
     fixture->connected = 3;
     assert_int_equal(replica_peer_hello(fixture->replica, &hello, &why), ERR_STRANGER);
-    assert_non_null(strstr(why, "the replica of this id runs already"));
+    assert_non_null(strstr(why, "a replica with this id is already running"));
     assert_int_equal(agreement_common_level(fixture->replica), FEATURE_LEVEL_MAX);
     fixture->connected = 0;
     assert_int_equal(replica_peer_hello(fixture->replica, &hello, &why), ERR_OK);

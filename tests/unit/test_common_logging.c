@@ -226,7 +226,7 @@ static void who_is_refused_again_and_again_makes_one_line(void **state)
     /* However many reasons a stranger makes up. */
     capture_open(&capture);
     for (int i = 0; i < 1000; i++) {
-        (void)snprintf(reason, sizeof(reason), "there is no key 'x%d'", i);
+        (void)snprintf(reason, sizeof(reason), "unknown key 'x%d'", i);
         refusal_log("net", "client_refused", "client", "192.0.2.3:1", reason, "action=%s",
                     "closed");
     }

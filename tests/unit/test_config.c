@@ -443,15 +443,15 @@ static void a_folder_whose_name_holds_the_comment_stays_in_use(void **state)
 static void a_line_that_is_no_line_is_refused(void **state)
 {
     static const struct refusal refusals[] = {
-        {"id = 1\nnonsense\n", 2, "neither KEY = VALUE nor [SECTION]"},
-        {"[members\n", 1, "neither KEY = VALUE nor [SECTION]"},
+        {"id = 1\nnonsense\n", 2, "expected KEY = VALUE or [SECTION]"},
+        {"[members\n", 1, "expected KEY = VALUE or [SECTION]"},
         {HEAD "[peers]\n", 3, "unknown section [peers]"},
         {HEAD "[peers]\n1 = a\n", 3, "unknown section [peers]"},
         {HEAD "[]\n", 3, "unknown section []"},
         {"\xEF\xBB\xBF[peers]\nid = 1\n", 1, "unknown section [peers]"},
         {HEAD "colour = red\n", 3, "colour = red: unknown key"},
         {HEAD "socket = \"/s\n", 3, "\"/s: the closing quote is missing"},
-        {HEAD "socket = '/s' /t\n", 3, "'/s' /t: there is text behind the closing quote"},
+        {HEAD "socket = '/s' /t\n", 3, "'/s' /t: unexpected text after the closing quote"},
         {HEAD " = 1\n", 3, " = 1: unknown key"},
     };
 
@@ -461,7 +461,7 @@ static void a_line_that_is_no_line_is_refused(void **state)
 static void the_first_error_of_a_file_is_the_one_that_is_told(void **state)
 {
     static const struct refusal refusals[] = {
-        {"id = 1\nnonsense\nid = x\n[foo]\n", 2, "neither KEY = VALUE nor [SECTION]"},
+        {"id = 1\nnonsense\nid = x\n[foo]\n", 2, "expected KEY = VALUE or [SECTION]"},
         {"id = x\nnonsense\n[foo]\n", 1, "id = x: must be a number from 1 to 65535"},
         {"[foo]\nnonsense\nid = x\n", 1, "unknown section [foo]"},
     };
@@ -491,7 +491,7 @@ static void a_zero_byte_is_refused(void **state)
     static const char text[] = "id = 1\nda\0ta = /d\n";
 
     assert_int_equal(read_bytes(fixture, text, sizeof(text) - 1), ERR_CONFIG);
-    expect_sentence(fixture, 2, "a zero byte: this is no text");
+    expect_sentence(fixture, 2, "found a zero byte: this is not a text file");
 }
 
 static void a_file_that_cannot_be_read_is_told(void **state)
@@ -615,8 +615,8 @@ static void a_bad_address_is_refused(void **state)
 static void a_bad_member_is_refused(void **state)
 {
     static const struct refusal refusals[] = {
-        {"[members]\none = a\n", 2, "one = a: a member's key is its id, a number from 1 to 65535"},
-        {"[members]\n0 = a\n", 2, "0 = a: a member's key is its id, a number from 1 to 65535"},
+        {"[members]\none = a\n", 2, "one = a: a member's id must be a number from 1 to 65535"},
+        {"[members]\n0 = a\n", 2, "0 = a: a member's id must be a number from 1 to 65535"},
         {"[members]\n1 = a:b\n", 2, "1 = a:b: must be HOST, HOST:PORT or [IPV6]:PORT"},
         {"[members]\n1 =\n", 2, "1 = : must be HOST, HOST:PORT or [IPV6]:PORT"},
         {"[members]\n1 = unix\n", 2, "1 = unix: must be HOST, HOST:PORT or [IPV6]:PORT"},
@@ -705,9 +705,9 @@ static void a_key_file_open_to_others_is_refused(void **state)
     struct fixture *fixture = *state;
 
     write_key(fixture, 32, 0640);
-    expect_key_refused(fixture, "mode 0640 is open to others, wanted 0600");
+    expect_key_refused(fixture, "mode 0640 lets other users access it: run chmod 600");
     write_key(fixture, 32, 0604);
-    expect_key_refused(fixture, "mode 0604 is open to others, wanted 0600");
+    expect_key_refused(fixture, "mode 0604 lets other users access it: run chmod 600");
 }
 
 static void a_key_must_have_16_to_1024_bytes(void **state)

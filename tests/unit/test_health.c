@@ -144,7 +144,7 @@ static void a_member_that_goes_back_to_an_older_release_may_be_silent_again(void
     begin(/* is_formed */ true);
     report_disk(3, GIB, GIB);
     turn_at(60);
-    assert_non_null(strstr(summary(), "member 3 is unreachable"));
+    assert_non_null(strstr(summary(), "member 3 has been unreachable"));
     replica_peer_closed(fixture.replica, 3);
     turn_at(61);
     assert_string_equal(summary(), "works");
@@ -156,13 +156,14 @@ static void the_summary_counts_spare_voters_and_names_the_day_of_an_old_failure(
     begin(/* is_formed */ true);
     fixture.is_cut[3] = true;
     turn_at(120);
-    assert_string_equal(summary(),
-                        "at risk: member 3 is unreachable since 07:46 UTC: 1 more voter may fail");
+    assert_string_equal(
+        summary(), "at risk: member 3 has been unreachable since 07:46 UTC: 1 more voter may fail");
     turn_at(86400);
     fixture.is_cut[4] = true;
-    assert_string_equal(summary(),
-                        "at risk: member 3 is unreachable since 2026-12-23 07:46 UTC; member 4 is "
-                        "unreachable since 07:46 UTC: one more failure stops all changes");
+    assert_string_equal(
+        summary(),
+        "at risk: member 3 has been unreachable since 2026-12-23 07:46 UTC; member 4 has been "
+        "unreachable since 07:46 UTC: one more failure stops all changes");
 }
 
 static void a_member_that_only_the_leader_misses_is_unreachable(void **state)
@@ -182,10 +183,10 @@ static void a_member_that_only_the_leader_misses_is_unreachable(void **state)
     assert_int_equal(report(3, &body), ERR_OK);
     assert_string_equal(summary(), "works");
     assert_int_equal(report(2, &body), ERR_OK);
-    assert_non_null(strstr(summary(), "member 4 is unreachable since 07:51 UTC"));
+    assert_non_null(strstr(summary(), "member 4 has been unreachable since 07:51 UTC"));
     row.silent_ms = 3600000; /* longer than this machine has been running */
     assert_int_equal(report(2, &body), ERR_OK);
-    assert_non_null(strstr(summary(), "member 4 is unreachable since 06:56 UTC"));
+    assert_non_null(strstr(summary(), "member 4 has been unreachable since 06:56 UTC"));
     body.n_progress = MEMBERS_MAX + 1;
     assert_int_equal(report(2, &body), ERR_MALFORMED);
 }

@@ -123,25 +123,25 @@ static void a_damaged_file_is_refused_without_showing_the_secret(void **state)
         int line; /* 0: the file as a whole */
         const char *sentence;
     } refusals[] = {
-        {"", 0, "this is no key file: quorumctl key add prints one"},
-        {"name = web1\n", 0, "this is no key file: quorumctl key add prints one"},
+        {"", 0, "this is not a key file: create one with quorumctl key add"},
+        {"name = web1\n", 0, "this is not a key file: create one with quorumctl key add"},
         {"secret = " SECRET "\n", 0, "the name of the key is missing"},
-        {"name = web1\nsecret = AAEC\n", 2, "the secret is damaged: copy the file once more"},
-        {"secret = " SECRET "A\n", 1, "the secret is damaged: copy the file once more"},
-        {"secret = !" SECRET "\n", 1, "the secret is damaged: copy the file once more"},
+        {"name = web1\nsecret = AAEC\n", 2, "the secret is damaged: copy the file again"},
+        {"secret = " SECRET "A\n", 1, "the secret is damaged: copy the file again"},
+        {"secret = !" SECRET "\n", 1, "the secret is damaged: copy the file again"},
         {"secret = AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHv9=\n", 1,
-         "the secret is damaged: copy the file once more"},
+         "the secret is damaged: copy the file again"},
         {"secret = AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHv8A\n", 1,
-         "the secret is damaged: copy the file once more"},
-        {"secret = \"" SECRET "\n", 1, "neither KEY = VALUE nor a comment"},
-        {"secret = \"" SECRET "\" web1\n", 1, "neither KEY = VALUE nor a comment"},
-        {SECRET "\n", 1, "neither the name nor the secret of a key"},
-        {"secret = " SECRET "\nsecret = " SECRET "\n", 2, "there are two secrets"},
-        {"name = a\nname = b\n", 2, "there are two names"},
-        {"name = web 1\n", 1, "the name of a key has 1 to 64 letters, digits and .-_@"},
-        {"name =\n", 1, "the name of a key has 1 to 64 letters, digits and .-_@"},
-        {"[web1]\n", 1, "a key file has no sections"},
-        {"path = /config\n", 1, "neither the name nor the secret of a key"},
+         "the secret is damaged: copy the file again"},
+        {"secret = \"" SECRET "\n", 1, "expected KEY = VALUE or a comment"},
+        {"secret = \"" SECRET "\" web1\n", 1, "expected KEY = VALUE or a comment"},
+        {SECRET "\n", 1, "expected 'name' or 'secret'"},
+        {"secret = " SECRET "\nsecret = " SECRET "\n", 2, "the secret is given twice"},
+        {"name = a\nname = b\n", 2, "the name is given twice"},
+        {"name = web 1\n", 1, "the name of a key must be 1 to 64 letters, digits or .-_@"},
+        {"name =\n", 1, "the name of a key must be 1 to 64 letters, digits or .-_@"},
+        {"[web1]\n", 1, "a key file cannot have sections"},
+        {"path = /config\n", 1, "expected 'name' or 'secret'"},
     };
     struct fixture *fixture = *state;
 
@@ -167,8 +167,9 @@ static void a_file_that_others_can_open_is_refused(void **state)
 
     for (size_t i = 0; i < sizeof modes / sizeof modes[0]; i++) {
         assert_int_equal(chmod(fixture->path, modes[i]), 0);
-        (void)snprintf(wanted, sizeof wanted, "%s: mode %04o is open to others, wanted 0600",
-                       fixture->path, (unsigned)modes[i]);
+        (void)snprintf(wanted, sizeof wanted,
+                       "%s: mode %04o lets other users access it: run chmod 600", fixture->path,
+                       (unsigned)modes[i]);
         assert_int_equal(read_bytes(fixture, "", 0), ERR_CONFIG);
         assert_string_equal((const char *)fixture->error.data, wanted);
     }

@@ -320,7 +320,7 @@ static void missing_segment_between_others_is_refused(void **state)
     (void)snprintf(path, sizeof(path), "%s/%020" PRIu64 ".log", LOG_FIXTURE_FOLDER, second);
     assert_int_equal(io->unlink(io->context, path), 0);
     check_refused(&fixture);
-    assert_non_null(strstr((const char *)fixture.error.data, "hole"));
+    assert_non_null(strstr((const char *)fixture.error.data, "gap"));
 }
 
 static void segment_under_the_name_of_another_is_refused(void **state)

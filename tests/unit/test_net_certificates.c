@@ -231,7 +231,7 @@ static void others_are_refused_with_the_reason(void **state)
     const struct fixture *fixture = *state;
     struct identity other;
 
-    expect_refused(fixture, NULL, "it shows neither a key nor a certificate");
+    expect_refused(fixture, NULL, "it presented neither a key nor a certificate");
     make(&other, fixture->folder, "old", -2, &fixture->authority);
     expect_refused(fixture, &other, "its certificate: certificate has expired");
     drop(&other);
@@ -367,7 +367,7 @@ static void keys_are_accepted_beside_certificates(void **state)
     (void)tls_take(client, NULL, 0, &plain, &to_server);
     assert_int_equal(tls_take(server, to_server.data, to_server.len, &plain, &to_client),
                      TLS_FAILED);
-    assert_string_equal(tls_reason(server), "there is no key 'web2'");
+    assert_string_equal(tls_reason(server), "unknown key 'web2'");
     buffer_done(&plain);
     buffer_done(&to_server);
     buffer_done(&to_client);
@@ -387,7 +387,7 @@ static void a_file_that_cannot_be_used_is_named(void **state)
         tls_certificates_read("/none.pem", replica->key_file, authority, &certificates, &error),
         ERR_CONFIG);
     assert_ptr_equal(
-        strstr((const char *)error.data, "/none.pem: no certificate can be read: No such file"),
+        strstr((const char *)error.data, "/none.pem: cannot read a certificate: No such file"),
         error.data);
     buffer_clear(&error);
     assert_int_equal(tls_certificates_read(replica->certificate_file, fixture->client.key_file,
@@ -432,7 +432,7 @@ static void a_key_with_which_no_service_works_is_refused(void **state)
     EVP_PKEY *of_another_algorithm = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
 
     expect_bad_key(fixture, fixture->replica.key, EVP_aes_128_cbc(), "the key is encrypted");
-    expect_bad_key(fixture, of_another_algorithm, NULL, "no key of the certificate");
+    expect_bad_key(fixture, of_another_algorithm, NULL, "cannot read a private key");
     EVP_PKEY_free(of_another_algorithm);
 }
 

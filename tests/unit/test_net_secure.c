@@ -233,8 +233,8 @@ static void both_ends_say_what_is_wrong_with_a_key(void **state)
     TURN_UNTIL(fixture, fixture->client.closed && fixture->server.closed);
     assert_int_equal(fixture->client.what, STREAM_INSECURE);
     assert_int_equal(fixture->server.what, STREAM_INSECURE);
-    assert_string_equal(fixture->client.reason, "it has another secret for the key 'web1'");
-    assert_string_equal(fixture->server.reason, "it has another secret for the key 'web1'");
+    assert_string_equal(fixture->client.reason, "it has a different secret for the key 'web1'");
+    assert_string_equal(fixture->server.reason, "it has a different secret for the key 'web1'");
     assert_false(fixture->client.connected);
 }
 

@@ -151,10 +151,10 @@ static void both_sides_say_which_key_was_wrong(void **state)
     begin(&pair, &wrong);
     carry(&pair, 4096);
     assert_int_equal(pair.server_state, TLS_FAILED);
-    assert_string_equal(tls_reason(pair.server), "it has another secret for the key 'web1'");
+    assert_string_equal(tls_reason(pair.server), "it has a different secret for the key 'web1'");
     assert_string_equal(tls_key_name(pair.server), "");
     assert_int_equal(pair.client_state, TLS_FAILED);
-    assert_string_equal(tls_reason(pair.client), "it has another secret for the key 'web1'");
+    assert_string_equal(tls_reason(pair.client), "it has a different secret for the key 'web1'");
     assert_int_equal(tls_send(pair.client, "x", 1, &pair.to_server), ERR_CLOSED);
     done(&pair);
 
@@ -162,7 +162,7 @@ static void both_sides_say_which_key_was_wrong(void **state)
     begin(&pair, &unknown);
     carry(&pair, 4096);
     assert_int_equal(pair.server_state, TLS_FAILED);
-    assert_string_equal(tls_reason(pair.server), "there is no key 'web2'");
+    assert_string_equal(tls_reason(pair.server), "unknown key 'web2'");
     assert_int_equal(pair.client_state, TLS_FAILED);
     assert_string_equal(tls_reason(pair.client), "it does not know the key 'web2'");
     done(&pair);
@@ -179,7 +179,7 @@ static void a_name_that_no_key_can_have_is_not_looked_for(void **state)
     carry(&pair, 4096);
     assert_int_equal(pair.asked, 0);
     assert_int_equal(pair.server_state, TLS_FAILED);
-    assert_string_equal(tls_reason(pair.server), "the name of its key is none");
+    assert_string_equal(tls_reason(pair.server), "its key has an invalid name");
     done(&pair);
 }
 

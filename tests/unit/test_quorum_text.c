@@ -101,27 +101,26 @@ static void what_was_written_is_read_again(void **state)
 static void each_bad_line_has_its_sentence(void **state)
 {
     (void)state;
-    expect_bad("foo", "'foo': is not server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
-    expect_bad("group.1=1:2", "'group.1=1:2': is not server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
-    expect_bad("server.1", "'server.1': is not server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
-    expect_bad("server.x=h:1:2", "'server.x': its id is not a number from 1 on");
-    expect_bad("server.0=h:1:2", "'server.0': its id is not a number from 1 on");
+    expect_bad("foo", "'foo': expected server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
+    expect_bad("group.1=1:2", "'group.1=1:2': expected server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
+    expect_bad("server.1", "'server.1': expected server.ID=HOST:PORT:PORT:ROLE;HOST:PORT");
+    expect_bad("server.x=h:1:2", "'server.x': the id must be a positive number");
+    expect_bad("server.0=h:1:2", "'server.0': the id must be a positive number");
     expect_bad("server.1=h", "'h': does not begin with HOST:PORT");
     expect_bad("server.1=h:0:2", "'h:0:2': does not begin with HOST:PORT");
     expect_bad("server.1=:1:2", "':1:2': does not begin with HOST:PORT");
     expect_bad("server.1=[::1:1:2", "'[::1:1:2': does not begin with HOST:PORT");
-    expect_bad("server.1=a:1:2|b:1:2", "'a:1:2|b:1:2': its second port is none");
-    expect_bad("server.1=h:1", "'h:1': has no second port, that for elections");
-    expect_bad("server.1=h:1:", "'h:1:': has no second port, that for elections");
-    expect_bad("server.1=h:1:65536", "'h:1:65536': its second port is none");
-    expect_bad("server.1=h:1:2:leader",
-               "'h:1:2:leader': its role is neither participant nor observer");
-    expect_bad("server.1=h:1:2:", "'h:1:2:': its role is neither participant nor observer");
-    expect_bad("server.1=h:1:2;", "'': is no PORT or HOST:PORT of clients");
-    expect_bad("server.1=h:1:2;h:1:2", "'h:1:2': is no PORT or HOST:PORT of clients");
-    expect_bad("server.1=h:1:2;3;4", "'3;4': is no PORT or HOST:PORT of clients");
-    expect_bad("server.1=h:1:2\nserver.1=i:1:2", "'i:1': its id or its address is there twice");
-    expect_bad("server.1=h:1:2\nserver.2=h:1:3", "'h:1': its id or its address is there twice");
+    expect_bad("server.1=a:1:2|b:1:2", "'a:1:2|b:1:2': the second port is not a valid port");
+    expect_bad("server.1=h:1", "'h:1': the second port (for elections) is missing");
+    expect_bad("server.1=h:1:", "'h:1:': the second port (for elections) is missing");
+    expect_bad("server.1=h:1:65536", "'h:1:65536': the second port is not a valid port");
+    expect_bad("server.1=h:1:2:leader", "'h:1:2:leader': the role must be participant or observer");
+    expect_bad("server.1=h:1:2:", "'h:1:2:': the role must be participant or observer");
+    expect_bad("server.1=h:1:2;", "'': the client address must be PORT or HOST:PORT");
+    expect_bad("server.1=h:1:2;h:1:2", "'h:1:2': the client address must be PORT or HOST:PORT");
+    expect_bad("server.1=h:1:2;3;4", "'3;4': the client address must be PORT or HOST:PORT");
+    expect_bad("server.1=h:1:2\nserver.1=i:1:2", "'i:1': this id or address is given twice");
+    expect_bad("server.1=h:1:2\nserver.2=h:1:3", "'h:1': this id or address is given twice");
 }
 
 static void a_line_that_is_too_long_or_has_a_zero_is_refused(void **state)
@@ -158,7 +157,7 @@ static void an_ensemble_has_no_more_than_its_members(void **state)
     assert_int_equal(servers.count, MEMBERS_MAX);
     assert_int_equal(buffer_printf(&text, "server.99=h:99:1\n"), ERR_OK);
     assert_int_equal(read_text((const char *)text.data, &servers, &error), ERR_INVALID);
-    assert_string_equal((const char *)error.data, "'h:99': more servers than an ensemble has");
+    assert_string_equal((const char *)error.data, "'h:99': too many servers for one ensemble");
     buffer_done(&text);
     buffer_done(&error);
 }
@@ -176,9 +175,9 @@ static void ids_are_read_with_commas_between_them(void **state)
         {"0", "'0': is not the id of a server"},
         {"1,,2", "'': is not the id of a server"},
         {"1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17",
-         "'17': too long, or more ids than an ensemble has"},
+         "'17': too long, or too many ids for one ensemble"},
         {"1234567890123456789012345678901234567890",
-         "'1234567890123456789012345678901': too long, or more ids than an ensemble has"},
+         "'1234567890123456789012345678901': too long, or too many ids for one ensemble"},
     };
 
     (void)state;

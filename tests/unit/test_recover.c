@@ -277,7 +277,7 @@ static void a_log_that_does_not_reach_the_tree_is_refused(void **state)
     assert_int_equal(log_reset(fixture->log, 50, 4), ERR_OK);
     close_folder(fixture);
     assert_int_equal(recover(fixture, true, &result), ERR_CORRUPT);
-    assert_non_null(strstr((const char *)fixture->error.data, "do not fit"));
+    assert_non_null(strstr((const char *)fixture->error.data, "do not match"));
     struct replica_identity identity = identity_now(fixture);
     assert_true(is_same_ensemble(&identity, &fixture->before));
 }
