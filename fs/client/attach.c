@@ -112,7 +112,7 @@ static void send_open(struct client *client)
     uint8_t nonce[NONCE_BYTES] = {0};
 
     if (getrandom(nonce, sizeof nonce, 0) != (ssize_t)sizeof nonce) {
-        attach_lost(client, "no random bytes", false);
+        attach_lost(client, "cannot get random bytes", false);
         return;
     }
     size_t password_len = client->session != 0 ? sizeof client->password : 0;
@@ -320,7 +320,7 @@ static void set_leader(struct client *client, uint64_t leader)
         }
         return;
     }
-    server_note(&client->servers.list[client->server], "it knows no leader");
+    server_note(&client->servers.list[client->server], "the replica has no leader");
     stale_begins(client);
     if (client->leaderless_ms == 0) {
         client->leaderless_ms = now_ms;
@@ -346,9 +346,10 @@ bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *w
          memcmp(client->ensemble, welcome->ensemble.data, ENSEMBLE_ID_BYTES) == 0)) {
         return true;
     }
-    server_note(&client->servers.list[server], "it belongs to another ensemble");
+    server_note(&client->servers.list[server], "the replica belongs to another ensemble");
     if (!client->other_ensemble_logged) {
-        log_error("client", "another_ensemble", "server=%s action=\"not used; mount anew\"",
+        log_error("client", "another_ensemble",
+                  "server=%s action=\"this server is skipped; mount again to use its ensemble\"",
                   client->servers.list[server].address);
     }
     client->other_ensemble_logged = true;
@@ -364,11 +365,11 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
     if (welcome->version != PROTOCOL_VERSION) {
         log_warn("client", "protocol_version", "server=%s version=%u", server_text(client),
                  welcome->version);
-        attach_refused(client, "it speaks another version of the protocol");
+        attach_refused(client, "the replica uses another version of the protocol");
         return;
     }
     if (!attach_is_ours(client, client->server, welcome)) {
-        attach_refused(client, "it belongs to another ensemble");
+        attach_refused(client, "the replica belongs to another ensemble");
         return;
     }
     phase_set(client, PHASE_WELCOMED);
@@ -417,7 +418,7 @@ static void mark_take(struct client *client, uint64_t zxid, uint64_t mark)
 static void state_restored(struct client *client, const Wire__Opened *opened)
 {
     log_error("client", "ensemble_restored",
-              "zxid_seen=%llu zxid=%llu action=\"goes on with the older data\"",
+              "zxid_seen=%llu zxid=%llu action=\"continuing with the older data\"",
               (unsigned long long)client->zxid_seen, (unsigned long long)opened->zxid);
     client->restores++;
     client->zxid_seen = opened->zxid;
@@ -460,7 +461,7 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     enum err err = err_from_number(opened->err);
 
     if (client->phase != PHASE_OPENING) {
-        attach_lost(client, "unexpected answer to an open", false);
+        attach_lost(client, "unexpected answer to a session request", false);
     } else if (err == ERR_SESSION_EXPIRED || err == ERR_BAD_PASSWORD) {
         /* Our password is right, so a bad password means that the session id now belongs to another
          * client. */
@@ -471,7 +472,7 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     } else if (err != ERR_OK) {
         attach_lost(client, err_text(err), false);
     } else if (!opened_is_valid(client, opened)) {
-        attach_lost(client, "malformed answer to an open", false);
+        attach_lost(client, "malformed answer to a session request", false);
     } else if (opened->restored && client->session != 0) {
         state_restored(client, opened);
         phase_set(client, PHASE_OPENED);
@@ -544,7 +545,7 @@ void attach_adopt(struct client *client, struct link *link, size_t server,
 {
     log_info("client", "replica_left", "server=%s replica=%llu reason=\"%s\"", server_text(client),
              (unsigned long long)client->replica,
-             client->is_pong_overdue ? "no answer to a ping" : "it knows no leader");
+             client->is_pong_overdue ? "no answer to a ping" : "the replica has no leader");
     client->reconnects++;
     link_drop(client);
     client->link = link;
@@ -692,7 +693,7 @@ static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
     if (client->probe == NULL) { /* A running probe keeps its deadline. */
         client->probe_next_ms = now_ms + jitter_below(spread_ms + 1);
     }
-    log_info("client", "replica_silent", "server=%s replica=%llu action=\"asks others\"",
+    log_info("client", "replica_silent", "server=%s replica=%llu action=\"trying other replicas\"",
              server_text(client), (unsigned long long)client->replica);
     server_note(&client->servers.list[client->server], "no answer to a ping");
     stale_begins(client);
@@ -707,7 +708,7 @@ static void welcomed_tick(struct client *client, uint64_t now_ms)
         return;
     }
     if (client->phase == PHASE_OPENING && client->leader != 0 && now_ms >= client->deadline_ms) {
-        attach_lost(client, "no session within the time", false);
+        attach_lost(client, "timed out while opening a session", false);
         return;
     }
     if (now_ms >= ping_due_ms(client)) {

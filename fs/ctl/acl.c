@@ -26,7 +26,7 @@ static void print(const struct ctl *ctl, const Wire__Answer *answer)
         (void)putchar('\n');
     }
     if (answer->acl_of_mode && !ctl->json && isatty(STDOUT_FILENO) == 1) {
-        (void)printf("None is set: the mode of the node, %03o, binds ZooKeeper's clients.\n",
+        (void)printf("No ACL is set: the mode of the node, %03o, applies to ZooKeeper clients.\n",
                      answer->attr->mode & 0777u);
     }
     buffer_done(&text);
@@ -64,12 +64,12 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     (void)argc;
 
     if (ctl->given['s'] && ctl->given['d']) {
-        return ctl_usage(ctl, "--set and --default exclude each other");
+        return ctl_usage(ctl, "--set and --default cannot be used together");
     }
     if (ctl->given['s'] && acl_parse(text, strlen(text), &acl) != ERR_OK) {
         code = ctl_usage(ctl,
-                         "'%s' is not an ACL: SCHEME:ID:PERMISSIONS of world, digest, ip, sasl or "
-                         "x509, separated by commas",
+                         "'%s' is not an ACL: use SCHEME:ID:PERMISSIONS, separated by commas; "
+                         "SCHEME is world, digest, ip, sasl or x509",
                          text);
     } else if (ctl_open(ctl, argv[0], /* session */ changes)) {
         code = ctl_end(ctl, argv[0], changes ? change(ctl, &acl) : show(ctl));
@@ -84,11 +84,11 @@ const struct command command_acl = {
     .summary = "show or set what ZooKeeper clients may do with a node",
     .help = "Show the ACL of a node as SCHEME:ID:PERMISSIONS, separated by commas. Schemes\n"
             "are world, digest, ip, sasl and x509; permissions are some of cdrwa (create,\n"
-            "delete, read, write, admin). An ACL binds ZooKeeper clients. All others are\n"
-            "bound by the mode of the node.\n"
+            "delete, read, write, admin). An ACL applies to ZooKeeper clients. The mode of\n"
+            "the node applies to all other clients.\n"
             "\n"
-            "  -s, --set ACL          set it; only for the owner of the node and root\n"
-            "  -d, --default          remove it: the node has what a new node has\n",
+            "  -s, --set ACL          set the ACL; only the node's owner and root may do so\n"
+            "  -d, --default          reset the ACL to that of a new node\n",
     .options = {{'s', "set", true}, {'d', "default", false}},
     .arguments_min = 1,
     .arguments_max = 1,

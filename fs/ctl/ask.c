@@ -39,7 +39,8 @@ bool ctl_connect_as(struct ctl *ctl, const struct client_options *wanted)
     ctl->loop_open = true;
     enum err err = client_new(&ctl->loop, &options, &ctl->client, &error);
     if (err == ERR_INVALID) { /* The fsname of a mount may be anything. */
-        (void)fprintf(stderr, "quorumctl: the servers of the mount: %s\n",
+        (void)fprintf(stderr,
+                      "quorumctl: the mount's list of servers is invalid: %s; use --server\n",
                       error.data != NULL ? (const char *)error.data : err_text(err));
     } else if (err != ERR_OK) {
         (void)ctl_fail(ctl, NULL, err);

@@ -22,7 +22,7 @@
 #include "fs/ctl/ctl.h"
 
 #define AUTHORITY     "ca" /* its files are ca.pem and ca.key */
-#define CANNOT        "OpenSSL cannot make a certificate"
+#define CANNOT        "OpenSSL failed to create a certificate"
 #define VALID_S       (365L * 24 * 3600)
 #define WRONG_CLOCK_S (24L * 3600) /* tolerated clock skew */
 
@@ -66,8 +66,10 @@ static FILE *open_file(const char *name, int flags)
     FILE *file = fd >= 0 ? fdopen(fd, makes ? "w" : "r") : NULL;
 
     if (file == NULL) {
-        (void)complain(name, makes && errno == EEXIST ? "it is there and is not replaced"
-                                                      : strerror(errno));
+        (void)complain(name,
+                       makes && errno == EEXIST
+                           ? "the file exists and is not replaced; remove it or use --directory"
+                           : strerror(errno));
     }
     return file;
 }
@@ -76,7 +78,7 @@ static bool close_written(FILE *file, const char *name, bool is_written)
 {
     is_written = fclose(file) == 0 && is_written;
     if (!is_written) {
-        (void)complain(name, "it cannot be written");
+        (void)complain(name, "cannot write the file");
         (void)unlink(name);
     }
     return is_written;
@@ -119,7 +121,8 @@ static bool read_identity(const char *name, struct identity *out)
         (void)fclose(certificate);
         is_read = (out->key != NULL && out->certificate != NULL &&
                    X509_check_private_key(out->certificate, out->key) == 1) ||
-                  complain(files[1].text, "it and the key beside it do not fit");
+                  complain(files[1].text, "the certificate does not match its key file; restore "
+                                          "both from a backup, or use another --directory");
     }
     if (key != NULL) {
         (void)fclose(key);
@@ -229,10 +232,10 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
     bool is_server = strcmp(argv[0], "server") == 0;
 
     if (!is_server && strcmp(argv[0], "client") != 0) {
-        return ctl_usage(ctl, "server or client, not '%s'", argv[0]);
+        return ctl_usage(ctl, "expected server or client, not '%s'", argv[0]);
     }
     if (!is_server && argc > 2) {
-        return ctl_usage(ctl, "a client has one name");
+        return ctl_usage(ctl, "client takes exactly one name");
     }
     for (int i = 1; i < argc; i++) {
         size_t len = strlen(argv[i]);
@@ -308,8 +311,8 @@ const struct command command_ca = {
             "configuration. Clients may connect to it as NAME, localhost and each ADDRESS.\n"
             "client: make them for a ZooKeeper client.\n"
             "The first call also makes the authority: ca.pem and ca.key. All certificates are\n"
-            "valid for a year. No file is replaced. Only its owner may read a key; root gives\n"
-            "that of a replica to the user of the packaged service.\n"
+            "valid for a year. No file is replaced. Only its owner may read a key. Run as\n"
+            "root, the command gives a replica's key to the user of the packaged service.\n"
             "\n"
             "  -d, --directory DIR    the folder of the files (default: the current one)\n",
     .options = {{'d', "directory", true}},

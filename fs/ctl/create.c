@@ -93,13 +93,14 @@ static Wire__Kind kind_of(const struct ctl *ctl)
 static enum ctl_exit check_options(const struct ctl *ctl, bool has_data)
 {
     if (ctl->given['d'] && ctl->given['l']) {
-        return ctl_usage(ctl, "--dir and --plain exclude each other");
+        return ctl_usage(ctl, "--dir and --plain cannot be used together");
     }
     if (ctl->given['e'] + ctl->given['c'] + ctl->given['t'] > 1) {
-        return ctl_usage(ctl, "--ephemeral, --container and --ttl exclude each other");
+        return ctl_usage(ctl, "only one of --ephemeral, --container and --ttl can be used");
     }
     if (has_data && kind_of(ctl) == WIRE__KIND__KIND_DIR) {
-        return ctl_usage(ctl, "a directory has no data");
+        return ctl_usage(
+            ctl, "a directory cannot have data; use --plain for a node with data and children");
     }
     return CTL_OK;
 }
@@ -118,7 +119,7 @@ static enum ctl_exit take_node(struct ctl *ctl, int argc, char **argv, struct no
     node->sequential = ctl->given['s'];
     node->container = ctl->given['c'];
     if (ctl->given['m'] && parse_mode(ctl->value['m'], &node->mode) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a mode", ctl->value['m']);
+        return ctl_usage(ctl, "'%s' is not an octal mode", ctl->value['m']);
     }
     if (ctl->given['t'] && parse_u64(ctl->value['t'], 1, TTL_MS_MAX, &node->ttl_ms) != ERR_OK) {
         return ctl_usage(ctl, "'%s' is not a number of milliseconds", ctl->value['t']);
@@ -187,7 +188,7 @@ const struct command command_create = {
             "      --dir              create a directory\n"
             "      --plain            a node as ZooKeeper clients create it, with data and\n"
             "                         children. A mount shows it as a file if it has data,\n"
-            "                         else as a directory, and for good as a directory once\n"
+            "                         else as a directory, and always as a directory once\n"
             "                         it has had children\n",
     .options = {{'e', "ephemeral", false},
                 {'s', "sequential", false},

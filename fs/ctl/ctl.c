@@ -115,7 +115,7 @@ static enum err failure_text(const struct ctl *ctl, const char *path, enum err e
         return ERR_OK;
     }
     if (err == ERR_BAD_NAME && path != NULL && path[0] != '/') {
-        return buffer_printf(out, "not a path: a path begins with /, or lies in a mount");
+        return buffer_printf(out, "invalid path: it must begin with / or be inside a mount");
     }
     return buffer_printf(out, "%s", err_text(err));
 }
@@ -184,7 +184,7 @@ bool ctl_version(const struct ctl *ctl, protobuf_c_boolean *out_given, uint32_t 
 
     *out_given = ctl->given['v'];
     if (ctl->given['v'] && parse_u64(ctl->value['v'], 0, UINT32_MAX, &version) != ERR_OK) {
-        (void)ctl_usage(ctl, "'%s' is not a version", ctl->value['v']);
+        (void)ctl_usage(ctl, "'%s' is not a version number", ctl->value['v']);
         return false;
     }
     *out_version = (uint32_t)version;
@@ -357,7 +357,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
         return code;
     }
     if (first == argc) {
-        return ctl_usage(ctl, "a command is needed");
+        return ctl_usage(ctl, "missing command");
     }
     argc -= first;
     argv += first;

@@ -63,7 +63,7 @@ static enum ctl_exit campaign_and_run(struct keeper *keeper)
         code = keeper_run(keeper);
     }
     if (code == CTL_LOST) {
-        (void)fprintf(stderr, "quorumctl: elect %s: a candidate again\n", keeper->path);
+        (void)fprintf(stderr, "quorumctl: elect %s: joining the queue again\n", keeper->path);
         return code;
     }
     keeper_begin_cleanup(keeper);
@@ -121,7 +121,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     enum ctl_exit code = keeper_take_options(&electing.keeper, ctl, SESSION_TIMEOUT);
 
     if (code == CTL_OK && argc > 1 && !ctl->dashes) {
-        code = ctl_usage(ctl, "the program stands behind --");
+        code = ctl_usage(ctl, "put -- before the program");
     }
     if (code != CTL_OK) {
         return code;
@@ -147,12 +147,12 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
 const struct command command_elect = {
     .name = "elect",
     .arguments = "PATH [-- PROGRAM [ARGUMENT]...]",
-    .summary = "run a program as the elected leader, or show who leads",
+    .summary = "run a program as the elected leader, or show the leader",
     .help = "Wait in a fair queue until no other candidate leads at PATH, a directory that is\n"
             "created if it is missing; then run a program. While it runs, the ephemeral node\n"
             "PATH/leader names the leader: host, process, and a number that grows with each\n"
             "leader. The program has this number in QUORUMFS_FENCE.\n"
-            "Without a program: print that line. Exit status 1 if nobody leads.\n"
+            "Without a program, print that line; the exit status is 1 if there is no leader.\n"
             "\n"
             "      --session-timeout S\n"
             "                         how long a disconnected leader keeps others waiting\n"

@@ -90,7 +90,7 @@ const struct command command_get = {
     .name = "get",
     .arguments = "PATH",
     .summary = "print the data of a node",
-    .help = "Write the data of a node to standard output, without any addition.\n"
+    .help = "Write the data of a node to standard output, unchanged.\n"
             "With --json: the data as text if it is UTF-8, else in hexadecimal as data_hex.\n",
     .arguments_min = 1,
     .arguments_max = 1,

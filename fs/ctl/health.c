@@ -17,7 +17,7 @@ void health_print_summary(const Wire__Health *health)
 {
     (void)printf("%-14s ", "health");
     if (health == NULL) {
-        (void)printf("not reported: this replica is of an older release");
+        (void)printf("not reported: this replica runs an older release");
     } else if (health->summary.len != 0) {
         ctl_print_name(health->summary.data, health->summary.len);
     } else {

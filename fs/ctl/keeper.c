@@ -180,7 +180,7 @@ static void notify_launcher(struct keeper *keeper, uint64_t kill_at_ms)
 static void report_loss(struct keeper *keeper, const char *why)
 {
     keeper->asked = true;
-    (void)fprintf(stderr, "quorumctl: %s %s: lost: %s; the program is ended\n",
+    (void)fprintf(stderr, "quorumctl: %s %s: lost: %s; terminating the program\n",
                   keeper->ctl->command->name, keeper->path, why);
 }
 
@@ -197,7 +197,7 @@ static void check_lease(struct keeper *keeper)
         return;
     }
     if (!keeper->asked) {
-        report_loss(keeper, seen.lost ? "the session is gone" : "the ensemble does not answer");
+        report_loss(keeper, seen.lost ? "the session has ended" : "the ensemble does not answer");
         (void)kill(-keeper->family.head, SIGTERM);
         (void)kill(-keeper->family.head, SIGCONT);
     }

@@ -201,7 +201,7 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
     bool has_limit = ctl->given[PATH] || ctl->given[READ_ONLY] || ctl->given[NO_ROOT];
 
     if (!adds && !lists && strcmp(argv[0], "rm") != 0) {
-        return ctl_usage(ctl, "add, ls or rm, not '%s'", argv[0]);
+        return ctl_usage(ctl, "expected add, ls or rm, not '%s'", argv[0]);
     }
     if (argc != (lists ? 1 : 2)) {
         return ctl_usage(ctl, lists ? "too many arguments" : "%s needs the name of a key", argv[0]);
@@ -210,7 +210,7 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
         return ctl_usage(ctl, "%s takes no options", argv[0]);
     }
     if (ctl->given[ADMIN] && has_limit) {
-        return ctl_usage(ctl, "--admin excludes --path, --read-only and --no-root");
+        return ctl_usage(ctl, "--admin cannot be used with --path, --read-only or --no-root");
     }
     size_t name_len = lists ? 1 : strlen(argv[1]);
     if (!lists && (name_len == 0 || name_len > KEY_NAME_BYTES_MAX ||
@@ -254,11 +254,11 @@ const struct command command_key = {
             "rm: remove a key. Its connections and sessions end.\n"
             "Needs root on the host of a replica, or a key with --admin.\n"
             "\n"
-            "      --path PATH        the key reaches nothing outside of this directory\n"
-            "      --read-only        the key changes nothing\n"
-            "      --no-root          root of the host counts as nobody\n"
-            "      --admin            the key manages members, sessions and keys\n"
-            "      --file FILE        add the key in FILE, which a host has already: after a\n"
+            "      --path PATH        confine the key to this directory\n"
+            "      --read-only        allow the key only to read\n"
+            "      --no-root          treat root on the host as the user nobody\n"
+            "      --admin            allow the key to manage members, sessions and keys\n"
+            "      --file FILE        add the existing key in FILE, for example after a\n"
             "                         restore from a snapshot without keys\n",
     .options = {{PATH, "path", true},
                 {READ_ONLY, "read-only", false},

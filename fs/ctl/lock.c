@@ -29,7 +29,7 @@ static enum ctl_exit not_acquired(const struct locking *locking, enum err err)
         return CTL_NOT_ACQUIRED;
     }
     if (stops == CTL_NOT_ACQUIRED) {
-        (void)fprintf(stderr, "quorumctl: lock %s: not got in %llu s\n", keeper->path,
+        (void)fprintf(stderr, "quorumctl: lock %s: timed out after %llu s\n", keeper->path,
                       (unsigned long long)locking->wait_s);
     }
     return stops != CTL_OK ? stops : ctl_fail(keeper->ctl, keeper->path, err);
@@ -71,10 +71,10 @@ static enum ctl_exit take_options(struct ctl *ctl, struct locking *locking)
         return ctl_usage(ctl, "'%s' is not a number of seconds", ctl->value['w']);
     }
     if (ctl->given['n'] && ctl->given['s']) {
-        return ctl_usage(ctl, "--shared and --slots exclude each other");
+        return ctl_usage(ctl, "--shared and --slots cannot be used together");
     }
     if (ctl->given['w'] && ctl->given[NOWAIT]) {
-        return ctl_usage(ctl, "--wait and --nowait exclude each other");
+        return ctl_usage(ctl, "--wait and --nowait cannot be used together");
     }
     /* As with flock(1), a wait of 0 means to try once. */
     wanted->nowait = ctl->given[NOWAIT] || (ctl->given['w'] && locking->wait_s == 0);
@@ -95,7 +95,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     enum ctl_exit code = take_options(ctl, &locking);
 
     if (code == CTL_OK && (!ctl->dashes || argc < 2)) {
-        code = ctl_usage(ctl, "a program is needed behind --");
+        code = ctl_usage(ctl, "missing program after --");
     }
     if (code != CTL_OK) {
         return code;

@@ -143,7 +143,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
 const struct command command_locks = {
     .name = "locks",
     .arguments = "PATH",
-    .summary = "show who holds a node, and who waits for it",
+    .summary = "show the holders of a node's locks and their waiters",
     .help = "Show a line for each lock on a node, held or waited for, in the order of the\n"
             "queue. KIND is flock (also of 'quorumctl lock'), fcntl (with its bytes) or slot\n"
             "(of a semaphore). PID is the process on HOST; for a ZooKeeper client HOST is its\n"

@@ -248,20 +248,20 @@ static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
         }
         if (clock_monotonic_ms() >= wanted->until_ms) {
             (void)fprintf(stderr,
-                          "quorumctl: members %s: it has begun, but has not ended in the time of "
-                          "--wait; it goes on\n",
+                          "quorumctl: members %s: --wait timed out, but the change continues; see "
+                          "quorumctl members\n",
                           wanted->change->name);
             return CTL_FAILED;
         }
         if (tries == TRANSFERS_MAX) {
-            (void)fputs("quorumctl: members transfer: the member did not take over, or handed over "
-                        "again: see quorumctl status\n",
+            (void)fputs("quorumctl: members transfer: the member did not become the leader, or is "
+                        "no longer the leader; see quorumctl status\n",
                         stderr);
             return CTL_FAILED;
         }
     }
     if (removes_connected_replica(wanted)) {
-        (void)fprintf(stderr, "quorumctl: members %s: replica %llu serves no clients any more\n",
+        (void)fprintf(stderr, "quorumctl: members %s: replica %llu no longer serves clients\n",
                       wanted->change->name, (unsigned long long)wanted->replica);
         return CTL_OK;
     }
@@ -282,7 +282,7 @@ static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, in
                          argc - 1 < change->arguments_min ? "too few" : "too many");
     }
     if (argc > 1 && parse_u64(argv[1], 1, ID_MAX, &wanted.message.id) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not the number of a replica", argv[1]);
+        return ctl_usage(ctl, "'%s' is not a replica id", argv[1]);
     }
     if (argc > 2) {
         if (parse_address(argv[2], 0, host, sizeof host, &port) != ERR_OK || port == 0) {
@@ -300,7 +300,7 @@ static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, in
 static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
 {
     if (argc == 0 && ctl->given['w']) {
-        return ctl_usage(ctl, "--wait goes with a change only");
+        return ctl_usage(ctl, "--wait requires a change");
     }
     if (argc == 0) {
         return ctl_connect(ctl, /* session */ false) ? show(ctl) : CTL_FAILED;
@@ -310,7 +310,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
             return run_change(ctl, &changes[i], argc, argv);
         }
     }
-    return ctl_usage(ctl, "'%s' is no change of members", argv[0]);
+    return ctl_usage(ctl, "unknown change '%s'", argv[0]);
 }
 
 const struct command command_members = {
@@ -325,11 +325,11 @@ const struct command command_members = {
             "CHANGE is one of these. The command ends when it is committed:\n"
             "  add ID HOST:PORT       add a replica, started with --join (quorumd(8));\n"
             "                         ID must be higher than all that were ever used\n"
-            "  remove ID              remove a replica for good; may be repeated\n"
-            "  promote ID             a learner becomes a voter when it has caught up\n"
-            "  demote ID              a voter becomes a learner and stays one\n"
-            "  move ID HOST:PORT      a replica has another address\n"
-            "  transfer [ID]          ID, or the most complete voter, becomes the leader;\n"
+            "  remove ID              remove a replica permanently; safe to repeat\n"
+            "  promote ID             make a learner a voter once it has caught up\n"
+            "  demote ID              make a voter a permanent learner\n"
+            "  move ID HOST:PORT      change the address of a replica\n"
+            "  transfer [ID]          make ID, or the most up-to-date voter, the leader;\n"
             "                         refused if it is unreachable, behind or out of space\n"
             "\n"
             "  -w, --wait SECONDS     stop waiting after this time (default 60); the change\n"

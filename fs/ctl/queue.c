@@ -189,8 +189,9 @@ void queue_release(struct keeper *keeper, const struct queue_lock *lock)
     enum err err = lock_change(keeper->ctl, lock, NULL, NULL);
 
     if (err != ERR_OK && err != ERR_SESSION_EXPIRED) {
-        (void)fprintf(stderr,
-                      "quorumctl: %s %s: not given back yet: %s; it goes with the session\n",
-                      keeper->ctl->command->name, keeper->path, err_text(err));
+        (void)fprintf(
+            stderr,
+            "quorumctl: %s %s: cannot release the lock: %s; it is released when the session ends\n",
+            keeper->ctl->command->name, keeper->path, err_text(err));
     }
 }

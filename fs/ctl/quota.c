@@ -75,7 +75,7 @@ static enum ctl_exit take_options(struct ctl *ctl, Wire__QuotaOp *out)
     out->set_nodes = ctl->given['n'] || ctl->given[NONE];
     out->set_bytes = ctl->given['b'] || ctl->given[NONE];
     if (ctl->given[NONE] && (ctl->given['n'] || ctl->given['b'])) {
-        return ctl_usage(ctl, "--none excludes --nodes and --bytes");
+        return ctl_usage(ctl, "--none cannot be used with --nodes or --bytes");
     }
     if (ctl->given['n'] && parse_u64(ctl->value['n'], 0, UINT64_MAX, &out->nodes_max) != ERR_OK) {
         return ctl_usage(ctl, "'%s' is not a number of nodes", ctl->value['n']);

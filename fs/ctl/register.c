@@ -142,9 +142,10 @@ void register_remove(struct keeper *keeper, struct registration *registration)
     enum err err =
         ctl_ask(keeper->ctl, REQUEST_REMOVE(AT_INO(registration->ino), .owned = true), NULL);
     if (err != ERR_OK && err != ERR_NO_NODE && err != ERR_SESSION_EXPIRED) {
-        (void)fprintf(stderr, "quorumctl: %s %s: not removed yet: %s; it goes with the session\n",
-                      keeper->ctl->command->name, (const char *)registration->path.data,
-                      err_text(err));
+        (void)fprintf(
+            stderr,
+            "quorumctl: %s %s: cannot remove the node: %s; it is removed when the session ends\n",
+            keeper->ctl->command->name, (const char *)registration->path.data, err_text(err));
     }
 }
 

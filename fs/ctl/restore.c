@@ -111,8 +111,9 @@ static bool check_target(struct restore *restore)
     enum err err = node_lookup(ctl, &parent, &answer);
 
     if (err != ERR_OK) {
-        (void)complain(restore->to,
-                       err == ERR_NO_NODE ? "the directory above it is not there" : err_text(err));
+        (void)complain(restore->to, err == ERR_NO_NODE
+                                        ? "the parent directory does not exist; create it first"
+                                        : err_text(err));
         return false;
     }
     restore->parent = answer->attr->ino;
@@ -120,7 +121,7 @@ static bool check_target(struct restore *restore)
     err = node_lookup(ctl, &ctl->path, &answer);
     ctl_free(answer);
     if (err == ERR_OK && !restore->replaces) {
-        (void)complain(restore->to, "is there: restore to another path, or replace it (--replace)");
+        (void)complain(restore->to, "already exists; restore to another path, or use --replace");
         return false;
     }
     if (err != ERR_OK && err != ERR_NO_NODE) {
@@ -228,7 +229,7 @@ static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tr
         return complain(path, err == ERR_NO_NODE ? "is not in the snapshot" : err_text(err));
     }
     if (attr.owner != 0 || attr.within != 0) {
-        return complain(path, "is ephemeral: its session is gone");
+        return complain(path, "is ephemeral and cannot be restored without its session");
     }
     err = restore_copy_run(&copy, &attr, restore->place, NEW_NAME);
     err = err == ERR_OK ? put_in_place(restore) : err;

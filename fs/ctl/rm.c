@@ -96,7 +96,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
         return CTL_USAGE;
     }
     if (remove->if_version && ctl->given['r']) {
-        return ctl_usage(ctl, "-r and -v do not go together");
+        return ctl_usage(ctl, "-r and -v cannot be used together");
     }
     return ctl_open(ctl, argv[0], /* session */ true) ? remove_all(ctl, argv[0], request)
                                                       : ctl_failed(ctl);
@@ -106,7 +106,7 @@ const struct command command_rm = {
     .name = "rm",
     .arguments = "PATH",
     .summary = "remove a node",
-    .help = "Remove a node without children. Each node is removed by an entry of its own: a\n"
+    .help = "Remove a node without children. Each node is removed by a separate change, so a\n"
             "failed 'rm -r' leaves the rest in place.\n"
             "\n"
             "  -r, --recursive        remove everything below it first; for /, everything\n"

@@ -140,9 +140,9 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     enum ctl_exit code = keeper_take_options(&running.keeper, ctl, SESSION_TIMEOUT);
 
     if (code == CTL_OK && ctl->list_count == 0) {
-        code = ctl_usage(ctl, "--register PATH[=DATA] is needed");
+        code = ctl_usage(ctl, "missing --register PATH[=DATA]");
     } else if (code == CTL_OK && (!ctl->dashes || argc < 1)) {
-        code = ctl_usage(ctl, "a program is needed behind --");
+        code = ctl_usage(ctl, "missing program after --");
     }
     if (code != CTL_OK) {
         return code;
@@ -168,8 +168,8 @@ const struct command command_run = {
             "\n"
             "  -r, --register PATH[=DATA]\n"
             "                         create this node with this data; can be repeated. The\n"
-            "                         directory must exist. An ephemeral node of another\n"
-            "                         session is waited for, for one session timeout\n"
+            "                         directory must exist. If another session has the node,\n"
+            "                         wait for up to one session timeout\n"
             "      --session-timeout S\n"
             "                         how long the nodes of a disconnected host stay\n"
             "                         (default 10)\n"

@@ -231,7 +231,8 @@ static FILE *open_nameless(struct buffer *error)
     int fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 
     if (fd < 0) {
-        (void)buffer_printf(error, "no temporary file in %s: %s", folder, strerror(errno));
+        (void)buffer_printf(error, "cannot create a temporary file in %s (TMPDIR): %s", folder,
+                            strerror(errno));
         return NULL;
     }
     return fdopen(fd, "w+b");

@@ -122,13 +122,13 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     uint64_t id = 0;
 
     if (!kills && strcmp(argv[0], "ls") != 0) {
-        return ctl_usage(ctl, "ls or kill, not '%s'", argv[0]);
+        return ctl_usage(ctl, "expected ls or kill, not '%s'", argv[0]);
     }
     if (argc != (kills ? 2 : 1)) {
-        return ctl_usage(ctl, kills ? "kill needs the number of a session" : "too many arguments");
+        return ctl_usage(ctl, kills ? "kill needs a session id" : "too many arguments");
     }
     if (kills && !parse_id(argv[1], &id)) {
-        return ctl_usage(ctl, "'%s' is not the number of a session", argv[1]);
+        return ctl_usage(ctl, "'%s' is not a session id", argv[1]);
     }
     if (!ctl_connect(ctl, /* session */ false)) {
         return CTL_FAILED;
@@ -148,7 +148,7 @@ const struct command command_session = {
             "  kill ID                end a session as if it had expired, with its ephemeral\n"
             "                         nodes and locks. Needs root on the host of a replica,\n"
             "                         or a key with --admin. ID is decimal, or hexadecimal\n"
-            "                         behind 0x\n",
+            "                         after 0x\n",
     .arguments_min = 1,
     .arguments_max = 2,
     .run = run,

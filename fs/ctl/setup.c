@@ -109,7 +109,7 @@ static bool find_own(struct setup *setup, bool *out_hidden)
         *out_hidden = place == PLACE_LOOPBACK;
     }
     return setup->own != setup->count ||
-           setup_complain("none of these hosts is this one: name it by an address that it has");
+           setup_complain("this host is not in the list: name it by one of its own addresses");
 }
 
 /* ---- files ---- */
@@ -147,7 +147,7 @@ static bool make_key(struct setup *setup)
     uint8_t bytes[KEY_SECRET_BYTES];
 
     if (getrandom(bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes) {
-        return setup_complain("no random bytes: %s", strerror(errno));
+        return setup_complain("cannot get random bytes: %s", strerror(errno));
     }
     for (size_t i = 0; i < sizeof bytes; i++) {
         (void)snprintf(&setup->key[2 * i], 3, "%02x", bytes[i]);
@@ -171,8 +171,8 @@ static bool read_key(struct setup *setup)
     char *end = strchr(setup->key, '\n');
     if (end == NULL || end == setup->key || end + 1 != setup->key + len) {
         return setup_complain(
-            "%s is no line of up to %u letters: copy it to the other hosts by hand", KEY_FILE,
-            SETUP_KEY_BYTES - 2);
+            "%s is not a single line of up to %u characters: copy it to the other hosts by hand",
+            KEY_FILE, SETUP_KEY_BYTES - 2);
     }
     *end = '\0';
     return true;
@@ -222,28 +222,26 @@ static bool check_configuration(const struct setup *setup)
     buffer_done(&members);
     buffer_done(&error);
     ini_done(&text);
-    return is_same ||
-           setup_complain(CONFIGURATION " is there and names another id or other members. "
-                                        "It is not replaced: to begin anew, remove it");
+    return is_same || setup_complain(CONFIGURATION " exists and names another id or other members. "
+                                                   "It is not replaced: remove it to start over");
 }
 
 static bool write_configuration(const struct setup *setup, bool is_hidden)
 {
     struct buffer text = {0};
-    enum err err =
-        buffer_printf(&text,
-                      "# Made by `quorumctl setup`. What else can stand here: quorumd(8).\n"
-                      "id = %zu\n"
-                      "data = /var/lib/quorumfs\n"
-                      "listen = 127.0.0.1:2181\n"
-                      "socket = /run/quorumfs/quorumd.sock\n"
-                      "key_file = " KEY_FILE "\n",
-                      setup->own + 1);
+    enum err err = buffer_printf(&text,
+                                 "# Made by `quorumctl setup`. See quorumd(8) for all settings.\n"
+                                 "id = %zu\n"
+                                 "data = /var/lib/quorumfs\n"
+                                 "listen = 127.0.0.1:2181\n"
+                                 "socket = /run/quorumfs/quorumd.sock\n"
+                                 "key_file = " KEY_FILE "\n",
+                                 setup->own + 1);
 
     if (is_hidden) {
         err = err == ERR_OK
                   ? buffer_printf(&text,
-                                  "# The name of this host is that of its loopback here.\n"
+                                  "# This host's name resolves to a loopback address here.\n"
                                   "peer_listen = 0.0.0.0:%u\n",
                                   (unsigned)setup->hosts[setup->own].port)
                   : err;
@@ -283,7 +281,8 @@ static bool check_replica(void)
                               strerror(errno));
     }
     return status == 0 ||
-           setup_complain("quorumd would not start: correct that, then run this again");
+           setup_complain(
+               "quorumd would not start: fix the error above, then run this command again");
 }
 
 static bool start_replica(void)
@@ -371,7 +370,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
 const struct command command_setup = {
     .name = "setup",
     .arguments = "HOST[:PORT]...",
-    .summary = "make new hosts an ensemble",
+    .summary = "set up a new ensemble on several hosts",
     .help = "Make this host a replica of a new ensemble. Run the same command as root on each\n"
             "of the hosts, first on the one that is named first. It shows a code there, which\n"
             "the command asks for on the other hosts: with the code they get the key of the\n"

@@ -45,7 +45,7 @@ static bool make_code(struct code *code)
     uint8_t bytes[CODE_BYTES];
 
     if (getrandom(bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes) {
-        return setup_complain("no random bytes: %s", strerror(errno));
+        return setup_complain("cannot get random bytes: %s", strerror(errno));
     }
     for (size_t i = 0; i < CODE_BYTES; i++) {
         code->text[i] = CODE_LETTERS[bytes[i] % (sizeof CODE_LETTERS - 1)];
@@ -96,7 +96,7 @@ static bool ask_code(const char *host, struct code *code)
             "a code is needed on standard input: `quorumctl setup` shows it on %s", host);
     }
     return parse_code(line, code) ||
-           setup_complain("that is no code of %u letters and digits, as %s shows it", CODE_BYTES,
+           setup_complain("invalid code: enter the %u letters and digits that %s shows", CODE_BYTES,
                           host);
 }
 
@@ -279,7 +279,7 @@ static void hand_over(struct key_server *key_server, struct exchange *exchange, 
 
     if (!handshake(exchange)) {
         if (exchange->state == TLS_FAILED) {
-            (void)printf("Somebody asked with a wrong code.\n");
+            (void)printf("A host connected with a wrong code.\n");
         }
         return;
     }
@@ -290,7 +290,7 @@ static void hand_over(struct key_server *key_server, struct exchange *exchange, 
     }
     if (strcmp(theirs, members) != 0) {
         (void)write_line(exchange, "other", members);
-        (void)printf("%s was given other hosts:%s\n", host->argument, theirs);
+        (void)printf("%s was given a different list of hosts:%s\n", host->argument, theirs);
         return;
     }
     if (!write_line(exchange, "key ", setup->key)) {
@@ -324,7 +324,7 @@ static void look_for_replicas(struct setup *setup)
         struct setup_host *host = &setup->hosts[i];
         if (!host->is_done && has_replica(host)) {
             host->is_done = true;
-            (void)printf("%s runs its replica already.\n", host->argument);
+            (void)printf("%s is already running its replica.\n", host->argument);
             (void)fflush(stdout);
         }
     }
@@ -406,10 +406,9 @@ bool setup_give_key(struct setup *setup)
     int listener = listen_on(port);
 
     if (listener < 0 && errno == EADDRINUSE) {
-        (void)printf(
-            "Port %u is in use: the replica runs already. (Does another host still lack the "
-            "key? Stop it, then run this again.)\n",
-            (unsigned)port);
+        (void)printf("Port %u is in use: the replica is already running. (If another host still "
+                     "lacks the key, stop the replica and run this command again.)\n",
+                     (unsigned)port);
         return true;
     }
     if (listener < 0) {
@@ -425,7 +424,8 @@ bool setup_give_key(struct setup *setup)
         if (poll(&poll_fd, 1, (int)LOOK_MS) > 0) {
             serve(&key_server, listener, (const char *)members.data);
         } else if (clock_monotonic_ms() > until_ms) {
-            is_fine = setup_complain("not all hosts came within an hour: run it again");
+            is_fine =
+                setup_complain("not all hosts connected within an hour: run this command again");
         } else {
             look_for_replicas(setup);
         }
@@ -439,10 +439,9 @@ bool setup_give_key(struct setup *setup)
 
 static bool complain_of_first(const struct setup_host *first, const char *reason)
 {
-    return setup_complain(
-        "%s, port %u: %s. `quorumctl setup` must be waiting there, and the port be "
-        "open between the hosts",
-        first->host, (unsigned)first->port, reason);
+    return setup_complain("%s, port %u: %s. `quorumctl setup` must be waiting there, and the port "
+                          "must be open between the hosts",
+                          first->host, (unsigned)first->port, reason);
 }
 
 static bool take_over(struct setup *setup, struct exchange *exchange,
@@ -454,7 +453,7 @@ static bool take_over(struct setup *setup, struct exchange *exchange,
     if (!take_bytes(exchange, NULL, 0) || !handshake(exchange)) {
         return exchange->state == TLS_FAILED
                    ? setup_complain("the code is not the one that %s shows now", first->argument)
-                   : complain_of_first(first, "the connection has ended");
+                   : complain_of_first(first, "the connection was closed");
     }
     bool is_asked =
         members_line(setup, &members) && write_line(exchange, "", (const char *)members.data);
@@ -465,19 +464,19 @@ static bool take_over(struct setup *setup, struct exchange *exchange,
     }
     if (strncmp(answer, "key ", 4) != 0 || strlen(answer + 4) >= sizeof setup->key) {
         return setup_complain(
-            "%s was given other hosts:%s. The command must be the same everywhere", first->argument,
-            answer + strcspn(answer, " "));
+            "%s was given a different list of hosts:%s. The command must be the same everywhere",
+            first->argument, answer + strcspn(answer, " "));
     }
     (void)snprintf(setup->key, sizeof setup->key, "%s", answer + 4);
-    return write(setup) &&
-           (write_line(exchange, "done", "") || complain_of_first(first, "it has gone"));
+    return write(setup) && (write_line(exchange, "done", "") ||
+                            complain_of_first(first, "the connection was closed"));
 }
 
 bool setup_take_key(struct setup *setup, bool (*write)(struct setup *setup))
 {
     const struct setup_host *first = &setup->hosts[0];
     struct code code;
-    const char *error = "no memory";
+    const char *error = "out of memory";
 
     if (!ask_code(first->argument, &code)) {
         return false;

@@ -86,9 +86,9 @@ const struct command command_slow = {
     .summary = "show where the time of slow changes went",
     .help = "Show the last changes that took more than 100 ms, of clients of the replica that\n"
             "answers. The columns say where the time went, in milliseconds:\n"
-            "  LEADER   until a leader had it: there was none, or the network is slow\n"
-            "  DISKS    until the disks of a majority had it\n"
-            "  APPLY    until it was in the tree and answered: the processor is busy\n"
+            "  LEADER   until a leader received it: no leader, or a slow network\n"
+            "  DISKS    until a majority had it on disk\n"
+            "  APPLY    until it was applied and answered: a busy processor\n"
             "Needs root on the host of a replica, or a key with --admin.\n",
     .run = run,
 };

@@ -181,7 +181,8 @@ static enum ctl_exit take(struct ctl *ctl, uint64_t id, const Wire__Saved *saved
                    (const char *)saved->path.data);
     from = open(source, O_RDONLY | O_CLOEXEC);
     if (from < 0 || !has_saved_size(from, saved)) {
-        (void)complain("read", source, from < 0 ? strerror(errno) : "it is of another replica");
+        (void)complain("read", source,
+                       from < 0 ? strerror(errno) : "the file belongs to another replica");
         (void)fputs("Run this as root on the host of the replica that answers.\n", stderr);
         if (from >= 0) {
             (void)close(from);
@@ -276,7 +277,7 @@ static enum ctl_exit show(const char *path)
         (void)fputs((const char *)head.data, stdout);
     }
     buffer_done(&head);
-    return is_good ? CTL_OK : complain("read", path, "not a snapshot, or damaged");
+    return is_good ? CTL_OK : complain("read", path, "the file is damaged or is not a snapshot");
 }
 
 static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
@@ -286,7 +287,7 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
         return show(argv[1]);
     }
     if (strcmp(argv[0], "save") != 0) {
-        return ctl_usage(ctl, "save or show, not '%s'", argv[0]);
+        return ctl_usage(ctl, "expected save or show, not '%s'", argv[0]);
     }
     return ctl_connect(ctl, /* session */ false) ? save(ctl, argv[1]) : CTL_FAILED;
 }
@@ -295,10 +296,10 @@ const struct command command_snapshot = {
     .name = "snapshot",
     .arguments = "save FILE|- | show FILE",
     .summary = "save the whole tree in a file",
-    .help = "  save FILE              write the tree of one moment into a file, while the\n"
+    .help = "  save FILE              write a consistent copy of the tree to a file while the\n"
             "                         ensemble continues; '-' writes to standard output.\n"
             "                         Needs root on the host of the replica that answers\n"
-            "  show FILE              show what is in a snapshot, and compare its checksum\n"
+            "  show FILE              describe a snapshot and verify its checksum\n"
             "\n"
             "'quorumctl restore' brings back a directory from a snapshot, 'quorumd --restore'\n"
             "starts a new ensemble with it.\n"

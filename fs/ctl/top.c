@@ -333,7 +333,7 @@ static enum ctl_exit take_options(struct top *top)
                          DELAY_S_MAX);
     }
     if (ctl->given['n'] && parse_u64(ctl->value['n'], 1, UINT32_MAX, &top->rounds) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of times", ctl->value['n']);
+        return ctl_usage(ctl, "'%s' is not a number of updates", ctl->value['n']);
     }
     for (size_t i = 0; ctl->given['s'] && i < ORDERS; i++) {
         if (strcmp(orders[i].name, ctl->value['s']) == 0) {
@@ -341,8 +341,11 @@ static enum ctl_exit take_options(struct top *top)
             return CTL_OK;
         }
     }
-    return ctl->given['s'] ? ctl_usage(ctl, "'%s' is no column to sort by", ctl->value['s'])
-                           : CTL_OK;
+    return ctl->given['s']
+               ? ctl_usage(ctl,
+                           "cannot sort by '%s': use total, changes, reads, locks or ephemerals",
+                           ctl->value['s'])
+               : CTL_OK;
 }
 
 static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
@@ -376,7 +379,7 @@ const struct command command_top = {
     .name = "top",
     .arguments = "",
     .summary = "show which clients cause the load",
-    .help = "Show for each session the changes and reads in a second, and its locks and\n"
+    .help = "Show for each session the changes and reads per second, and its locks and\n"
             "ephemeral nodes. In a terminal the first letter of a column sorts by it, and q\n"
             "ends the command. Reads are counted only for clients of the replica that answers\n"
             "(see --server).\n"

@@ -213,7 +213,9 @@ static void step_read(struct migration *migration, struct migrate_task *task)
 static void fail_source(struct migration *migration, struct migrate_task *task)
 {
     migrate_fail(migration, text(&task->from), migration->source->name, task->err,
-                 task->err == ERR_ACCESS ? "it, or its whole ACL, is hidden: see --auth" : NULL);
+                 task->err == ERR_ACCESS
+                     ? "no permission to read the node or its whole ACL: use --auth"
+                     : NULL);
     task_end(migration, task);
 }
 
@@ -367,7 +369,7 @@ static void after_make(struct migration *migration, struct migrate_task *task)
         task_end(migration, task);
     } else {
         migrate_fail(migration, text(&task->to), migration->target->name, task->err,
-                     task->err == ERR_EXISTS ? "somebody else has made it" : NULL);
+                     task->err == ERR_EXISTS ? "another client has created the node" : NULL);
         task_end(migration, task);
     }
 }
@@ -451,8 +453,8 @@ static void after_stamp(struct migration *migration, struct migrate_task *task)
     if (task->err == ERR_UNSUPPORTED) {
         if (migration->target->stamp != NULL) {
             (void)fprintf(stderr,
-                          "quorumctl: %s: versions and times begin anew: not all replicas are of "
-                          "this release\n",
+                          "quorumctl: %s: versions and times are reset because some replicas run "
+                          "an older release\n",
                           migration->ctl->command->name);
         }
         migration->target->stamp = NULL;
@@ -469,7 +471,7 @@ static void after_raise(struct migration *migration, struct migrate_task *task)
 {
     if (task->err != ERR_OK) {
         migrate_note_loss(migration, LOST_NUMBERS, text(&task->dir->to));
-        (void)fprintf(stderr, "quorumctl: %s %s: its sequence numbers stay lower: %s (%s)\n",
+        (void)fprintf(stderr, "quorumctl: %s %s: cannot raise its sequence number: %s (%s)\n",
                       migration->ctl->command->name, text(&task->dir->to), err_text(task->err),
                       err_name(task->err));
     }
@@ -704,7 +706,7 @@ static void check_target(struct migration *migration)
         migrate_fail(migration, migration->to, migration->target->name, err, NULL);
     } else if (is_full) {
         migrate_fail(migration, migration->to, migration->target->name, ERR_NOT_EMPTY,
-                     "the target has nodes or data: see --merge");
+                     "the target is not empty: use --merge");
     }
     migrate_node_done(&task.there);
 }

@@ -46,9 +46,9 @@ static void follow_zxids(struct move *move)
 
     if (err != ERR_OK) {
         migrate_fail(migration, NULL, "ZooKeeper", err,
-                     err == ERR_CLOSED
-                         ? "no server answers"
-                         : "it does not answer srvr (4lw.commands.whitelist): see --zxid");
+                     err == ERR_CLOSED ? "no server answers"
+                                       : "the server does not answer srvr: add srvr to "
+                                         "4lw.commands.whitelist, or use --zxid");
         return;
     }
     err = migration->dry ? ERR_OK : ctl_ask(move->ctl, REQUEST_ZXID(zxid), NULL);
@@ -165,7 +165,8 @@ static enum ctl_exit take_places(struct move *move, const char *there, const cha
         return ctl_usage(ctl, "which ZooKeeper? zk://HOST:PORT/PATH, or --files");
     }
     if (ctl->given[OPTION_FOLLOW] && (has_files || ctl->given['n'])) {
-        return ctl_usage(ctl, "--follow wants a running ZooKeeper, and no --dry-run");
+        return ctl_usage(ctl,
+                         "--follow needs a running ZooKeeper and cannot be used with --dry-run");
     }
     if ((!has_files && !migrate_place_parse(ctl, there, &move->place)) || !take_zxid(move)) {
         return CTL_USAGE;
@@ -242,14 +243,14 @@ static enum ctl_exit run_export(struct ctl *ctl, int argc, char **argv)
                has_files || argc > 1 ? argc > 0 ? argv[0] : NULL : NULL);
 }
 
-#define COMMON_OPTIONS                                                                   \
-    "  -a, --auth SCHEME:PROOF\n"                                                        \
-    "                         prove this to ZooKeeper, as digest:USER:PASSWORD; can\n"   \
-    "                         be repeated. To read all ACLs, the permission a (admin)\n" \
-    "                         on every node is needed, or super\n"                       \
-    "  -m, --merge            allow a target that is not empty: existing nodes get\n"    \
-    "                         the data and ACL of the source. Continues an\n"            \
-    "                         interrupted copy\n"                                        \
+#define COMMON_OPTIONS                                                                \
+    "  -a, --auth SCHEME:PROOF\n"                                                     \
+    "                         log in to ZooKeeper, as in digest:USER:PASSWORD; can\n" \
+    "                         be repeated. Reading all ACLs needs the permission a\n" \
+    "                         (admin) on every node, or the user super\n"             \
+    "  -m, --merge            allow a target that is not empty: existing nodes get\n" \
+    "                         the data and ACL of the source. Continues an\n"         \
+    "                         interrupted copy\n"                                     \
     "  -n, --dry-run          read everything, change nothing\n"
 
 const struct command command_import = {
@@ -265,7 +266,7 @@ const struct command command_import = {
             "\n" COMMON_OPTIONS
             "      --follow           continue to copy changes and removals until the last\n"
             "                         client has left the source\n"
-            "      --zxid ZXID        the newest zxid of the source, if it does not tell\n"
+            "      --zxid ZXID        the source's newest zxid, if it does not report one\n"
             "      --files DIR        read the files in DIR, the dataDir of a ZooKeeper\n"
             "                         server, which may run, or a backup of it; this\n"
             "                         needs no --auth. The arguments are [PATH [TARGET]]\n"

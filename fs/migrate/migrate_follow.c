@@ -187,8 +187,8 @@ static uint64_t clients_of(const struct migration *migration, struct migrate_pla
         if (clients == 0 && place->reported_ms != place->disturbed_ms) {
             place->reported_ms = place->disturbed_ms;
             (void)fprintf(stderr,
-                          "quorumctl: import: a server of the source came or went; its clients "
-                          "may come back for %u s\n",
+                          "quorumctl: import: a server of the source started or stopped; waiting "
+                          "%u s for its clients to reconnect\n",
                           SESSION_MS / 1000);
         }
         return clients > 0 ? clients : 1;

@@ -18,26 +18,25 @@ static const struct {
     const char *key; /* of --json */
     const char *text;
 } losses[LOST_KINDS] = {
-    [LOST_EPHEMERALS] = {"skipped_ephemerals", "ephemeral nodes: their clients make them again"},
+    [LOST_EPHEMERALS] = {"skipped_ephemerals", "ephemeral nodes, which their clients create again"},
     [LOST_SPECIAL] = {"skipped_special", "links and special files"},
-    [LOST_NODES] = {"left_out", "nodes that do not fit, with all below them"},
-    [LOST_OWN] = {"skipped_own", "nodes that each ensemble has of its own"},
+    [LOST_NODES] = {"left_out", "nodes that the target cannot store, with their subtrees"},
+    [LOST_OWN] = {"skipped_own", "system nodes, which each ensemble maintains itself"},
     [LOST_NUMBERS] = {"counters_lower", "nodes whose sequence numbers stay lower"},
-    [LOST_VERSIONS] = {"versions_lost", "nodes whose versions and times begin anew"},
+    [LOST_VERSIONS] = {"versions_lost", "nodes whose versions and times are reset"},
     [LOST_MODES] = {"modes_lost", "nodes without an ACL, which are open to everybody there"},
-    [LOST_ATTRIBUTES] = {"attributes_lost", "nodes with attributes of files"},
-    [LOST_LINKS] = {"links_lost",
-                    "names of files that have several: each becomes a node of its own"},
+    [LOST_ATTRIBUTES] = {"attributes_lost", "nodes with extended attributes, which are not copied"},
+    [LOST_LINKS] = {"links_lost", "hard links, each of which becomes a separate node"},
     [LOST_DEFAULTS] = {"above_defaults", "nodes are larger than ZooKeeper's limit"},
     [LOST_LOGINS] = {"acls_login",
                      "nodes are for users of SASL or certificates: set zk_sasl_users, "
                      "zk_sasl_keytab or tls_cert on the replicas"},
     [LOST_USERS] = {"acls_unknown",
-                    "nodes are for clients whom quorumd does not recognize: change their ACLs"},
+                    "nodes are for clients that quorumd does not recognize: change their ACLs"},
     [LOST_TTLS] = {"need_extended_types",
                    "nodes have a time to live: start ZooKeeper with "
                    "-Dzookeeper.extendedTypesEnabled=true, or it deletes them at once"},
-    [LOST_ACLS] = {"acls_lost", "nodes are closed, as the files do not tell their ACLs: set them "
+    [LOST_ACLS] = {"acls_lost", "nodes deny all access because the files lack their ACLs: set them "
                                 "with quorumctl acl --set"},
 };
 
@@ -75,7 +74,7 @@ static const char *advice(const struct migration *migration)
         return "nothing was changed";
     }
     return migration->target->is_new ? "no snapshot was written"
-                                     : "to go on, run it again with --merge";
+                                     : "to continue, run the command again with --merge";
 }
 
 void migrate_fail(struct migration *migration, const char *path, const char *who, enum err err,

@@ -556,7 +556,8 @@ static void renew_session(struct side *side)
 static void take_state(struct side *side, int state, bool auth_refused)
 {
     if (auth_refused || state == ZOO_AUTH_FAILED_STATE) {
-        migrate_fail(side->migration, NULL, side->side.name, ERR_ACCESS, "--auth is refused");
+        migrate_fail(side->migration, NULL, side->side.name, ERR_ACCESS,
+                     "ZooKeeper refused the credentials of --auth");
     } else if (state == ZOO_EXPIRED_SESSION_STATE && !side->migration->failed) {
         renew_session(side);
     }
@@ -776,7 +777,7 @@ struct migrate_side *migrate_zookeeper_new(struct migration *migration, const ch
     (void)uv_timer_init(&migration->ctl->loop, &side->timer);
     take_loss(side);
     if (!are_auths(auths)) {
-        migrate_fail(migration, NULL, side->side.name, ERR_INVALID, "--auth wants SCHEME:PROOF");
+        migrate_fail(migration, NULL, side->side.name, ERR_INVALID, "--auth needs SCHEME:PROOF");
     } else if (open_session(side)) {
         return &side->side;
     }

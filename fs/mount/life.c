@@ -166,7 +166,7 @@ static void on_renew(uv_timer_t *timer)
         mount->publishes->first == NULL && mount->streams == NULL && !lease_is_needed(mount) &&
         !version_is_any_old(mount)) {
         holder_renew();
-        log_warn("life", "no_holder", "%s", "action=\"mount again to run another program\"");
+        log_warn("life", "no_holder", "%s", "action=\"mount again to load the new program\"");
         CHECK(uv_timer_stop(timer) == 0);
     }
 }
@@ -322,7 +322,7 @@ static void on_adopted(void *arg, enum err err)
     }
     if (err != ERR_OK) {
         if (life->error.len == 0) {
-            (void)buffer_printf(&life->error, "cannot take the mount over: %s", err_text(err));
+            (void)buffer_printf(&life->error, "cannot take over the mount: %s", err_text(err));
         }
         fail_start(life);
     }

@@ -66,7 +66,8 @@ enum err remount(const struct mount_options *options, struct buffer *error)
         err = ERR_INVALID;
     } else if (!change(mountpoint, options)) {
         (void)buffer_printf(error, "cannot remount '%s': %s", mountpoint,
-                            errno == EBUSY ? "files are open for writing" : strerror(errno));
+                            errno == EBUSY ? "files are open for writing; close them first"
+                                           : strerror(errno));
         err = ERR_INVALID;
     }
     free(mountpoint);

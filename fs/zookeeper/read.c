@@ -100,7 +100,7 @@ static enum err read_one(const char *path, struct image *out, struct buffer *mes
     err = err == ERR_OK ? files_take_snapshot(bytes.data, bytes.len, out) : err;
     if (err != ERR_OK) {
         (void)buffer_printf(message, "%s: %s", path,
-                            err == ERR_MALFORMED ? "no whole snapshot" : err_text(err));
+                            err == ERR_MALFORMED ? "not a complete snapshot" : err_text(err));
     }
     return err;
 }
@@ -117,7 +117,7 @@ static enum err read_snapshot(const char *folder, struct image *out, struct buff
         (void)buffer_printf(message, "%s: %s", folder, strerror(errno));
     } else if (err == ERR_OK && list.count == 0) {
         err = ERR_NO_NODE;
-        (void)buffer_printf(message, "%s: there is no snapshot of ZooKeeper", folder);
+        (void)buffer_printf(message, "%s: no ZooKeeper snapshot found", folder);
     }
     for (size_t i = list.count; i > 0 && err == ERR_OK; i--) {
         err = read_file(folder, &list.files[i - 1], &out->scratch, &bytes, path);
@@ -131,7 +131,7 @@ static enum err read_snapshot(const char *folder, struct image *out, struct buff
             err = ERR_OK; /* try the previous snapshot */
         } else {
             (void)buffer_printf(message, "%s: %s", (const char *)path->data,
-                                err == ERR_MALFORMED ? "no whole snapshot" : err_text(err));
+                                err == ERR_MALFORMED ? "not a complete snapshot" : err_text(err));
         }
     }
     free(list.files);
@@ -158,8 +158,8 @@ static enum err refuse_gap(const char *folder, const struct found *log, const st
     }
     buffer_clear(message);
     (void)buffer_printf(message,
-                        "%s: the transactions from 0x%llx to 0x%llx are missing: copy their "
-                        "whole log, too, or the snapshot alone",
+                        "%s: the transactions from 0x%llx to 0x%llx are missing: copy the complete "
+                        "log too, or only the snapshot",
                         folder, (unsigned long long)next, (unsigned long long)log->zxid - 1);
     return ERR_NO_NODE;
 }
@@ -171,7 +171,7 @@ static void warn_of_cut(const char *folder, const struct found *log, const struc
 {
     if (image->log_is_cut && is_later_epoch(log->zxid, image->zxid) && message->len == 0) {
         (void)buffer_printf(message,
-                            "%s: the log before %s has an incomplete entry behind zxid 0x%llx. "
+                            "%s: the log before %s has an incomplete entry after zxid 0x%llx. "
                             "Unless the server crashed there, changes are missing",
                             folder, log->name, (unsigned long long)image->zxid);
     }
@@ -190,7 +190,7 @@ static enum err read_log(const char *folder, const struct found *log, struct ima
         buffer_clear(message);
     }
     if (err == ERR_MALFORMED) {
-        (void)buffer_printf(message, "%s: the log is damaged behind zxid 0x%llx",
+        (void)buffer_printf(message, "%s: the log is damaged after zxid 0x%llx",
                             (const char *)path.data, (unsigned long long)image->zxid);
     } else if (err != ERR_OK) {
         (void)buffer_printf(message, "%s: %s", (const char *)path.data, err_text(err));
@@ -262,8 +262,8 @@ static enum err read_folder(const char *folder, const char *log_folder, struct i
     if (err == ERR_OK && !is_followed(out, zxid)) {
         buffer_clear(message);
         (void)buffer_printf(message,
-                            "%s: its log is not here, so later changes are missing. If the server "
-                            "has a dataLogDir, name it by --logs",
+                            "%s: no transaction log found, so later changes are missing. If the "
+                            "server has a dataLogDir, name it with --logs",
                             (const char *)path.data);
     }
     buffer_done(&path);

@@ -241,8 +241,9 @@ enum err files_write_begin(const char *folder, struct files_writer **out, struct
         /* An old log would be applied on top of the new tree. */
         err = errno == EEXIST ? ERR_NOT_EMPTY : err_from_errno(errno);
         (void)buffer_printf(error, "%s: %s", writer->version,
-                            errno == EEXIST ? "it is there; a server must begin with a new folder"
-                                            : strerror(errno));
+                            errno == EEXIST
+                                ? "the folder exists; a server must start from a new folder"
+                                : strerror(errno));
         free(writer);
         return err;
     }

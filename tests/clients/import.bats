@@ -95,7 +95,7 @@ PYTHON
         # shellcheck disable=SC2086 # no word if there is none
         ctl 1 import "${AUTH[@]}" $options "zk://$ZOOKEEPER/" >"$T/out"
         cat "$T/out" >&2
-        grep "nodes that each ensemble has of its own: $own\$" "$T/out"
+        grep "system nodes, which each ensemble maintains itself: $own\$" "$T/out"
         own=/zookeeper/config
         [ "$(ctl 1 get $quota/app/zookeeper_limits)" = count=100000,bytes=-1 ]
         [ "$(ctl 1 get $quota/held/zookeeper_limits)" = count=$([ -n "$options" ] && echo 100000 || echo 500),bytes=-1 ]
@@ -110,7 +110,7 @@ PYTHON
     ctl 1 import "${AUTH[@]}" "zk://$ZOOKEEPER/app" /to/app >"$T/out"
     run ctl 1 import "${AUTH[@]}" "zk://$ZOOKEEPER/app" /to/app
     [ "$status" = 1 ]
-    [[ $output == *"import /to/app: the ensemble: the directory is not empty: the target has nodes or data: see --merge (NOT_EMPTY)"* ]]
+    [[ $output == *"import /to/app: the ensemble: the directory is not empty: the target is not empty: use --merge (NOT_EMPTY)"* ]]
     ctl 1 set /to/app/a/n000000 other
     ctl 1 acl --set world:anyone:r /to/app/b/n000001
     ctl 1 rm /to/app/size-3
@@ -151,8 +151,8 @@ PYTHON
 @test "what is hidden from us is named, and how to see it" {
     run ctl 1 import "zk://$ZOOKEEPER/app"
     [ "$status" = 1 ]
-    [[ $output == *"ZooKeeper: permission denied: it, or its whole ACL, is hidden: see --auth (ACCESS)"* ]]
-    [[ $output == *"not complete; to go on, run it again with --merge"* ]]
+    [[ $output == *"ZooKeeper: permission denied: no permission to read the node or its whole ACL: use --auth (ACCESS)"* ]]
+    [[ $output == *"not complete; to continue, run the command again with --merge"* ]]
     ctl 1 import "${AUTH[@]}" --merge "zk://$ZOOKEEPER/app"
     same_trees "$ZOOKEEPER" /app "$OURS" /app
 }
@@ -222,7 +222,7 @@ is_special()
         -Dzookeeper.snapshot.compression.method=snappy)
     run ctl 1 export --files "$T/back" /app
     [ "$status" = 1 ]
-    [[ $output == *"a server must begin with a new folder"* ]]
+    [[ $output == *"a server must start from a new folder"* ]]
     ctl 1 import --files "$T/back" /again
     is_special /again
     zookeeper_config 1 1 "$(free_ports 1)"
@@ -249,7 +249,7 @@ is_special()
     ctl 1 import "${proofs[@]}" "${AUTH[@]}" "zk://127.0.0.1:1,127.0.0.1:2,127.0.0.1:3,$ZOOKEEPER/app"
     run ctl 1 import --merge --auth digest "zk://$ZOOKEEPER/app"
     [ "$status" = 1 ]
-    [[ $output == *"--auth wants SCHEME:PROOF (INVALID)"* ]]
+    [[ $output == *"--auth needs SCHEME:PROOF (INVALID)"* ]]
 }
 
 # nodes_at I N: so many nodes are there, as replica I says: the import that runs is in its midst.
@@ -263,7 +263,7 @@ nodes_at() { [ "$(ctl "$1" status | awk '/^nodes / { print $2 }')" -gt "$2" ]; }
     wait "$CTL_PID" || status=$?
     cat "$T/ctl.out" "$T/ctl.err" >&2
     [ "$status" = 1 ]
-    grep -q 'import: interrupted; to go on, run it again with --merge' "$T/ctl.err"
+    grep -q 'import: interrupted; to continue, run the command again with --merge' "$T/ctl.err"
     [ "$(jq .complete "$T/ctl.out")" = false ]
     before=$(jq .nodes "$T/ctl.out")
     [ "$before" -gt 0 ]

@@ -172,6 +172,6 @@ tree_of()
     echo "half of another one" >"$T/other/saved"
     run -1 unshare --mount sh -c 'mount --bind "$1/other" "$1/1/data" &&
         "$2/quorumctl" --server "unix:$1/1/sock" snapshot save "$1/snapshot"' sh "$T" "$QUORUMFS_BIN"
-    [[ $output == *"it is of another replica"*"on the host of the replica that answers"* ]]
+    [[ $output == *"the file belongs to another replica"*"on the host of the replica that answers"* ]]
     [ ! -e "$T/snapshot" ]
 }

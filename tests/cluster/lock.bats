@@ -50,7 +50,7 @@ fails_with()
     [ "$(cat "$T/err")" = "quorumctl: lock /l: locked by another owner (LOCKED)" ]
     fails_with 122 lock -w 0 /l -- touch "$T/ran"
     fails_with 122 lock -w 1 /l -- touch "$T/ran"
-    [ "$(cat "$T/err")" = "quorumctl: lock /l: not got in 1 s" ]
+    [ "$(cat "$T/err")" = "quorumctl: lock /l: timed out after 1 s" ]
     [ ! -e "$T/ran" ]
     wait_for 5 waiters 1
 }

@@ -160,7 +160,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     old=$(leader)
     other=$((old % 3 + 1))
     run -1 --separate-stderr ctl "$old" --timeout 3 members move --wait 3 "$old" 127.0.0.1:9
-    [[ $stderr == *"it has begun, but has not ended"* ]]
+    [[ $stderr == *"timed out, but the change continues"* ]]
     wait_for 10 has_leader_but "$old"
     ctl "$other" members move "$old" "127.0.0.1:${PEER_PORTS[old]}"
     ctl "$old" create /a x

@@ -71,7 +71,7 @@ expect()
     expect 1 "quorumctl: create /a/b/c: not a directory (NOT_DIR)" "${quorumctl[@]}" create -p /a/b/c
     expect 1 "quorumctl: mv /b/a: no such node (NO_NODE)" "${quorumctl[@]}" mv /a /b/a
     expect 1 "quorumctl: mv /b: no such node (NO_NODE)" "${quorumctl[@]}" mv /b /a
-    expect 1 "quorumctl: get a: not a path: a path begins with /" "${quorumctl[@]}" get a
+    expect 1 "quorumctl: get a: invalid path: it must begin with /" "${quorumctl[@]}" get a
     expect 1 "quorumctl: standard output: No space left on device" \
         sh -c '"$@" >/dev/full' full "${quorumctl[@]}" ls /
     expect 1 "(NO_LEADER)" "$QUORUMFS_BIN/quorumctl" --server "unix:$T/none" --timeout 1 create /b

@@ -64,7 +64,7 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     echo new >"$T/a/d/file"
     echo more >"$T/a/d/more"
     run -1 ctl 1 restore "$T/snapshot" /d
-    [[ $output == *"/d: is there:"*--replace* ]]
+    [[ $output == *"/d: already exists;"*--replace* ]]
     [ "$(cat "$T/a/d/file")" = new ]
     # Someone in the directory that is replaced keeps it.
     exec 5<"$T/a/d/more"
@@ -78,7 +78,7 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     run -1 ctl 1 restore "$T/snapshot" /none /x
     [[ $output == *"/none: is not in the snapshot"* ]]
     run -1 ctl 1 restore "$T/snapshot" /d /none/x
-    [[ $output == *"/none/x: "*"not there"* ]]
+    [[ $output == *"/none/x: "*"parent directory does not exist"* ]]
     run -1 ctl 1 restore "$T/snapshot" / /
     [[ $output == *root* ]]
     head -c -40 "$T/snapshot" >"$T/cut"

@@ -103,7 +103,7 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
     [ "$status" -eq 1 ]
     [[ $output == *"10.77.0.1, port 2888: Connection refused"*"must be waiting there"* ]]
     run on_host 2 quorumctl setup 10.77.0.1 10.77.0.3 </dev/null
-    [[ $output == *"none of these hosts is this one"* ]]
+    [[ $output == *"this host is not in the list"* ]]
     run on_host 2 quorumctl setup $HOSTS_ARE </dev/null
     [[ $output == *"a code is needed"* ]]
 
@@ -111,7 +111,7 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
     run on_host 2 quorumctl setup $HOSTS_ARE <<<AAAA-BBBB-CCCC-DDDD
     [[ $output == *"the code is not the one that 10.77.0.1 shows"* ]]
     run on_host 2 quorumctl setup 10.77.0.1 10.77.0.2 <<<"$CODE"
-    [[ $output == *"10.77.0.1 was given other hosts: $HOSTS_ARE"* ]]
+    [[ $output == *"10.77.0.1 was given a different list of hosts: $HOSTS_ARE"* ]]
     run on_host 2 ls /etc/quorumfs/peer.key /etc/quorumfs/quorumd.conf
     [[ $output == *"peer.key': No such"*"quorumd.conf': No such"* ]]
 
@@ -119,12 +119,12 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
     on_host 2 quorumctl setup $HOSTS_ARE <<<"$CODE"
     end_process "$FIRST"
     first_host_begins
-    wait_for 10 grep "10.77.0.2 runs its replica already" "$T/said"
+    wait_for 10 grep "10.77.0.2 is already running its replica" "$T/said"
     on_host 3 quorumctl setup $HOSTS_ARE <<<"$CODE"
     wait "$FIRST"
     wait_for 20 has_leader 1
 
     run on_host 1 quorumctl setup 10.77.0.1 10.77.0.2 </dev/null
     [ "$status" -eq 1 ]
-    [[ $output == *"is there and names another id or other members"* ]]
+    [[ $output == *"exists and names another id or other members"* ]]
 }

@@ -89,15 +89,15 @@ refused()
     refused "check -v 7 /q/f" "error ESTALE the node has a different version"
     refused "create /none/x" "error ENOENT no such node"
     refused "create /q/f/x" "error ENOTDIR not a directory"
-    refused "jump /q" "error EINVAL unknown command: create set delete check link multi commit abort sync"
-    refused "create q" "error EINVAL a path is needed that begins with /, with \\xNN for what is not plain"
-    refused "create /q/\\q" "error EINVAL a path is needed that begins with /, with \\xNN for what is not plain"
-    refused "create /q/x \\q" "error EINVAL \\ may stand before \\, n and xNN only"
+    refused "jump /q" "error EINVAL unknown command: use create, set, delete, check, link, multi, commit, abort or sync"
+    refused "create q" "error EINVAL expected a path that begins with /; write special bytes as \\xNN"
+    refused "create /q/\\q" "error EINVAL expected a path that begins with /; write special bytes as \\xNN"
+    refused "create /q/x \\q" "error EINVAL invalid escape: use \\\\, \\n or \\xNN"
     refused "create -v 1 /q/x" "error EINVAL unknown option"
     refused "set -v one /q/f" "error EINVAL -v needs a version"
     refused "delete /q/f g" "error EINVAL too many words"
     refused "sync now" "error EINVAL too many words"
-    refused commit "error EINVAL there is no transaction: begin one with multi"
+    refused commit "error EINVAL no transaction is open: begin one with multi"
     [ "$(ls "$A/q")" = f ]
     [ "$(value_of_version)" = 0 ]
 }
@@ -130,7 +130,7 @@ value_of_version() { getfattr --absolute-names --only-values -n user.znode.versi
     [ -e "$A/q/new" ]
     ask multi
     ask "delete /q/new"
-    refused multi "error EINVAL a transaction has begun already"
+    refused multi "error EINVAL a transaction is already open: end it with commit or abort"
     refused commit "error EINVAL a line of the transaction was refused: nothing was done"
     [ -e "$A/q/new" ]
     ask multi

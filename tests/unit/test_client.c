@@ -57,8 +57,8 @@ static void why_each_server_cannot_be_used_is_told(void **state)
     client_explain(bench->client, &text);
     assert_int_equal(ERR_OK,
                      buffer_printf(&wanted,
-                                   "unix:%s: no answer; unix:%s: it knows no leader; "
-                                   "unix:%s: it belongs to another ensemble",
+                                   "unix:%s: no answer; unix:%s: the replica has no leader; "
+                                   "unix:%s: the replica belongs to another ensemble",
                                    bench->fake[0].path, bench->fake[1].path, bench->fake[2].path));
     assert_string_equal((const char *)wanted.data, (const char *)text.data);
     buffer_done(&text);

@@ -431,7 +431,7 @@ static void transactions_that_are_missing_between_logs_are_reported(void **state
         {5, 0x100000002, ERR_OK, NULL}, /* a single server has crashed and gone on */
         {0, 0x300000001, ERR_OK, NULL},
         {0, 0x300000004, ERR_NO_NODE, "from 0x300000001 to 0x300000003 are missing"},
-        {5, 0x300000001, ERR_OK, "incomplete entry behind zxid 0x100000001"},
+        {5, 0x300000001, ERR_OK, "incomplete entry after zxid 0x100000001"},
     };
     const struct fixture *fixture = *state;
 

@@ -41,7 +41,7 @@ const char mount_options_help[] =
     "  key=FILE               the key of this host, from 'quorumctl key add'\n"
     "  ro, rw                 read only; read and write (default)\n"
     "  timeo=S                give up after S seconds without a leader (default 10)\n"
-    "  soft, hard             give up after timeo (default); wait for ever\n"
+    "  soft, hard             give up after timeo (default); wait forever\n"
     "  sync                   publish every write before it returns\n"
     "  read=cached|pinned     accepted, without effect\n"
     "  inotify=full|off       report changes of other hosts (default); or not\n"
@@ -529,7 +529,7 @@ enum err mount_options_parse(int argc, char *const *argv, bool root, struct moun
     }
     if (argc - optind != 2) {
         (void)buffer_printf(error, "%s",
-                            argc - optind < 2 ? "SERVERS and MOUNTPOINT are needed"
+                            argc - optind < 2 ? "missing SERVERS or MOUNTPOINT"
                                               : "too many arguments");
         return ERR_INVALID;
     }

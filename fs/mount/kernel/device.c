@@ -366,7 +366,7 @@ static enum err agree(struct device *device)
     }
     if (!device->ready || device->disagrees) {
         log_warn("device", "disagrees", "%s",
-                 "the connection of an earlier version cannot be used");
+                 "cannot take over the FUSE connection of an earlier version");
         return ERR_INVALID;
     }
     return ERR_OK;

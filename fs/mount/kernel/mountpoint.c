@@ -119,7 +119,7 @@ enum err mountpoint_prepare(const char *path, char **out, struct buffer *error)
     } else if (!is_empty(absolute)) {
         (void)buffer_printf(error,
                             "mount point '%s' is not an empty directory: move its files away, "
-                            "a mount would hide them",
+                            "because a mount would hide them",
                             path);
     } else {
         *out = absolute;

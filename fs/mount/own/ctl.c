@@ -127,7 +127,7 @@ static enum err take_change(struct ctl *ctl, struct ctl_line *line, bool *out_wa
 static enum err take_commit(struct ctl *ctl, bool *out_waits)
 {
     if (!ctl->multi) {
-        return refuse(ctl, "there is no transaction: begin one with multi");
+        return refuse(ctl, "no transaction is open: begin one with multi");
     }
     if (ctl->refused) {
         ctl_lines_clear(ctl);
@@ -174,7 +174,7 @@ static enum err take_line(struct ctl *ctl, struct ctl_line *line, bool *out_wait
         return set_read_only(ctl, line->verb == CTL_READ_ONLY);
     }
     if (line->verb == CTL_MULTI && ctl->multi) {
-        return refuse(ctl, "a transaction has begun already");
+        return refuse(ctl, "a transaction is already open: end it with commit or abort");
     }
     ctl_lines_clear(ctl);
     ctl->multi = line->verb == CTL_MULTI;

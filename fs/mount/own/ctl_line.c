@@ -156,7 +156,7 @@ static enum err keep_inside(const struct ctl_line *line, const struct buffer *na
     }
     *out_reason = err_text(err);
     if (err == ERR_OK && len == 1 && line->verb == CTL_DELETE) {
-        *out_reason = "the root of the mount stays";
+        *out_reason = "the root of the mount cannot be deleted";
         err = ERR_INVALID;
     }
     return err;
@@ -176,7 +176,7 @@ static enum err take_words(const struct verb *verb, struct rest *rest, struct ct
         word = take_word(rest);
     }
     if ((verb->takes & TAKES_PATH) != 0) {
-        *out_reason = "a path is needed that begins with /, with \\xNN for what is not plain";
+        *out_reason = "expected a path that begins with /; write special bytes as \\xNN";
         err = take_path(word, &out->path);
         word = (struct word){.text = NULL};
     }
@@ -184,7 +184,7 @@ static enum err take_words(const struct verb *verb, struct rest *rest, struct ct
         err = take_path(take_word(rest), &out->to);
     }
     if (err == ERR_OK && (verb->takes & TAKES_DATA) != 0) {
-        *out_reason = "\\ may stand before \\, n and xNN only";
+        *out_reason = "invalid escape: use \\\\, \\n or \\xNN";
         err = text_unescape(&out->data, rest->text, rest->len);
         *rest = (struct rest){.text = NULL};
     }
@@ -204,7 +204,8 @@ enum err ctl_line_parse(const char *text, size_t len, struct ctl_line *out, cons
     struct rest rest = {.text = text, .len = len};
     struct word word = take_word(&rest);
     *out = (struct ctl_line){.verb = CTL_SYNC};
-    *out_reason = "unknown command: create set delete check link multi commit abort sync";
+    *out_reason =
+        "unknown command: use create, set, delete, check, link, multi, commit, abort or sync";
     for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
         if (word_is(word, verbs[i].name)) {
             out->verb = verbs[i].verb;

@@ -41,22 +41,23 @@ static enum err put_numbers(const struct mount *mount, const char *label, struct
     } rows[] = {
         {"mount_connected", "gauge", "1: connected to a replica that knows a leader",
          status.replica != 0 && status.leader != 0},
-        {"mount_stale_seconds", "gauge", "since when what is read may be old", stale_ms / 1000},
-        {"mount_reconnects_total", "counter", "connections after the first one", status.reconnects},
+        {"mount_stale_seconds", "gauge", "time for which reads may have been stale",
+         stale_ms / 1000},
+        {"mount_reconnects_total", "counter", "reconnections to a replica", status.reconnects},
         {"mount_calls_total", "counter", "requests to replicas", status.calls},
-        {"mount_waiting_requests", "gauge", "requests of programs that are not answered yet",
+        {"mount_waiting_requests", "gauge", "requests of programs that wait for an answer",
          latency_waiting(device_latency(mount->device))},
         {"mount_lost_sessions_total", "counter", "sessions that ended with locks or nodes",
          mount->lease->lost_sessions},
         {"mount_lost_locks_total", "counter", "open files whose locks were lost",
          mount->lease->lost_locks},
-        {"mount_lost_nodes_total", "counter", "nodes that went with a lost session",
+        {"mount_lost_nodes_total", "counter", "nodes removed because their session was lost",
          mount->lease->lost_nodes},
         {"mount_lost_closes_total", "counter", "files whose last content was not saved",
          mount->publishes->lost_closes},
         {"mount_unpublished_files", "gauge", "files with content that is not saved yet",
          status_unpublished(mount)},
-        {"mount_cache_bytes", "gauge", "content of files in memory", mount->contents->bytes},
+        {"mount_cache_bytes", "gauge", "bytes of file content in memory", mount->contents->bytes},
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0] && err == ERR_OK; i++) {
@@ -71,10 +72,10 @@ static enum err put_kinds(const struct mount *mount, const char *label, bool is_
                           struct buffer *out)
 {
     const char *name = is_time ? "mount_request_seconds" : "mount_cache_hits_total";
-    enum err err =
-        is_time
-            ? prometheus_head(out, name, "histogram", "from a request of the kernel to its answer")
-            : prometheus_head(out, name, "counter", "requests of the kernel answered from memory");
+    enum err err = is_time ? prometheus_head(out, name, "histogram",
+                                             "time from a request of the kernel to its answer")
+                           : prometheus_head(out, name, "counter",
+                                             "requests of the kernel answered from memory");
     for (uint32_t kind = 0; kind < LATENCY_KINDS && err == ERR_OK; kind++) {
         const struct latency_kind *latency = latency_of(device_latency(mount->device), kind);
         struct buffer labels = {0};
