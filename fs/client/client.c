@@ -237,7 +237,9 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
     enum err err = client->options.program == NULL
                        ? ERR_MEMORY
                        : servers_parse(options->servers, &client->servers, error);
-    err = err == ERR_OK ? stream_hub_init(&client->hub, loop) : err;
+    if (err == ERR_OK) {
+        err = stream_hub_init(&client->hub, loop);
+    }
     if (err != ERR_OK) {
         client_free(client);
         return err;

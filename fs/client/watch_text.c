@@ -48,8 +48,14 @@ static enum err append_line(const Wire__Change *change, const char *event, const
                             size_t len, struct buffer *out)
 {
     enum err err = buffer_printf(out, "%llu %s ", (unsigned long long)change->zxid, event);
-    err = err == ERR_OK ? text_escape(out, path, len, true /* blanks_too */) : err;
-    return err == ERR_OK ? buffer_printf(out, " %u", change->version) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = text_escape(out, path, len, true /* blanks_too */);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return buffer_printf(out, " %u", change->version);
 }
 
 enum err watch_text_change(const Wire__Change *change, const char *root, struct buffer *out)
@@ -75,10 +81,15 @@ enum err watch_text_change(const Wire__Change *change, const char *root, struct 
         err = append_line(change, event, path, len, out);
         if (err == ERR_OK && to_path != NULL) {
             err = buffer_append(out, " ", 1);
-            err = err == ERR_OK ? text_escape(out, to_path, to_len, true) : err;
+            if (err == ERR_OK) {
+                err = text_escape(out, to_path, to_len, true);
+            }
         }
     }
-    return err == ERR_OK ? buffer_append(out, "\n", 1) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return buffer_append(out, "\n", 1);
 }
 
 enum err watch_text_gap(uint64_t from, uint64_t to, struct buffer *out)

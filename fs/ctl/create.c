@@ -138,7 +138,9 @@ static enum ctl_exit make(struct ctl *ctl, const char *argument, const struct no
     if (err == ERR_OK && ctl->given['p']) {
         err = create_parents(ctl, path, node_mask());
     }
-    err = err == ERR_OK ? node_create(ctl, AT_PATH(path->data, path->len), node, &answer) : err;
+    if (err == ERR_OK) {
+        err = node_create(ctl, AT_PATH(path->data, path->len), node, &answer);
+    }
     if (err != ERR_OK) {
         return ctl_fail(ctl, argument, err);
     }

@@ -38,8 +38,14 @@ static enum err campaign(struct electing *electing, struct queue_lock *lock)
     struct keeper *keeper = &electing->keeper;
     enum err err = queue_acquire(keeper, &electing->wanted, lock);
 
-    err = err == ERR_OK ? fill_leader(electing, lock->fence) : err;
-    err = err == ERR_OK ? register_make(keeper, &electing->leader) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = fill_leader(electing, lock->fence);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = register_make(keeper, &electing->leader);
     if (err == ERR_OK && !queue_holds(keeper, lock)) {
         err = ERR_SESSION_EXPIRED;
     }

@@ -65,8 +65,14 @@ enum err list_read(struct ctl *ctl, const struct buffer *path, struct list *list
                                                 .bytes_max = READDIR_BYTES_MAX),
                                &page);
 
-        err = err == ERR_OK ? keep_page(list, page) : err;
-        err = err == ERR_OK ? add_entries(list, page) : err;
+        if (err != ERR_OK) {
+            return err;
+        }
+        err = keep_page(list, page);
+        if (err != ERR_OK) {
+            return err;
+        }
+        err = add_entries(list, page);
         if (err != ERR_OK || page->end) {
             return err;
         }
@@ -82,8 +88,14 @@ enum err list_self(struct ctl *ctl, const struct buffer *path, struct list *list
     Wire__Answer *answer = NULL;
     enum err err = node_lookup(ctl, path, &answer);
 
-    err = err == ERR_OK ? keep_page(list, answer) : err;
-    err = err == ERR_OK ? make_room(list, 1) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = keep_page(list, answer);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = make_room(list, 1);
     if (err == ERR_OK) {
         list->entries[list->count++] =
             (struct list_entry){.name = path->data, .name_len = path->len, .attr = answer->attr};

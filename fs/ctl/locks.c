@@ -128,8 +128,12 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     }
     Wire__Address *at = AT_PATH(ctl->path.data, ctl->path.len);
     enum err err = ctl_ask(ctl, REQUEST_XATTRS(at), &node);
-    err = err == ERR_OK ? ctl_ask(ctl, REQUEST_LOCKS(at), &locks) : err;
-    err = err == ERR_OK && node->attr == NULL ? ERR_MALFORMED : err;
+    if (err == ERR_OK) {
+        err = ctl_ask(ctl, REQUEST_LOCKS(at), &locks);
+    }
+    if (err == ERR_OK && node->attr == NULL) {
+        err = ERR_MALFORMED;
+    }
     if (err == ERR_OK && ctl->json) {
         print_json(node, locks);
     } else if (err == ERR_OK) {

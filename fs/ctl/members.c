@@ -239,7 +239,9 @@ static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
     enum err err = ask_leader(ctl, &wanted->replica, &wanted->leader_before);
 
     for (unsigned tries = 1;; tries++) {
-        err = err == ERR_OK ? begin(ctl, wanted) : err;
+        if (err == ERR_OK) {
+            err = begin(ctl, wanted);
+        }
         if (err != ERR_OK) {
             return ctl_fail(ctl, wanted->change->name, explain(ctl, wanted, err));
         }

@@ -41,7 +41,9 @@ static enum err append_clean(const char *path, struct buffer *out)
             out->len -= out->len > 0 ? 1 : 0;
         } else if (len > 0 && !(len == 1 && path[0] == '.')) {
             err = buffer_append_u8(out, '/');
-            err = err == ERR_OK ? buffer_append(out, path, len) : err;
+            if (err == ERR_OK) {
+                err = buffer_append(out, path, len);
+            }
         }
         if (err != ERR_OK) {
             return err;
@@ -86,7 +88,9 @@ static enum err enter(struct buffer *real, struct buffer *rest, int *links)
     text[len] = '\0';
     enum err err = append_clean(text, real);
     text[len] = behind;
-    err = err == ERR_OK ? buffer_printf(real, "%s", "") : err; /* a C string */
+    if (err == ERR_OK) {
+        err = buffer_printf(real, "%s", ""); /* a C string */
+    }
     if (err == ERR_OK) {
         target_len = readlink((const char *)real->data, target, sizeof target - 1);
     }
@@ -94,9 +98,13 @@ static enum err enter(struct buffer *real, struct buffer *rest, int *links)
         target[target_len] = '\0';
         err = ++*links > LINKS_MAX ? err_from_errno(ELOOP) : append_clean("..", real);
         real->len = target[0] == '/' ? 0 : real->len;
-        err = err == ERR_OK ? buffer_printf(&left, "%s/", target) : err;
+        if (err == ERR_OK) {
+            err = buffer_printf(&left, "%s/", target);
+        }
     }
-    err = err == ERR_OK ? buffer_printf(&left, "%s", text + len) : err;
+    if (err == ERR_OK) {
+        err = buffer_printf(&left, "%s", text + len);
+    }
     buffer_done(rest);
     *rest = left;
     return err;
@@ -115,8 +123,12 @@ static enum err find_real(struct buffer *path, struct mounted *out, bool *out_fo
         err = enter(&real, path, &links);
         *out_found = err == ERR_OK && find_mount(&real, out);
     }
-    err = err == ERR_OK ? append_clean((const char *)path->data, &real) : err;
-    err = err == ERR_OK ? finish(&real) : err;
+    if (err == ERR_OK) {
+        err = append_clean((const char *)path->data, &real);
+    }
+    if (err == ERR_OK) {
+        err = finish(&real);
+    }
     /* Another filesystem may be mounted further down. */
     *out_found = err == ERR_OK && *out_found && find_mount(&real, out);
     buffer_done(path);
@@ -137,7 +149,10 @@ static enum err take_source(struct ctl *ctl, const struct mounted *found)
     if (err == ERR_OK && source.subtree != NULL) {
         err = append_clean(source.subtree, &ctl->subtree);
     }
-    err = err == ERR_OK ? append_clean(found->root, &ctl->subtree) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = append_clean(found->root, &ctl->subtree);
     if (err == ERR_OK && source.key != NULL) {
         err = buffer_printf(&ctl->key_found, "%.*s", (int)source.key_len, source.key);
     }
@@ -206,9 +221,15 @@ enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
     } else if (err == ERR_OK && argument[0] != '/') {
         err = ERR_BAD_NAME;
     }
-    err = err == ERR_OK ? append_clean(rest, out) : err;
-    err = err == ERR_OK ? finish(out) : err;
-    err = err == ERR_OK ? path_check((const char *)out->data, out->len, NAME_BYTES_MAX) : err;
+    if (err == ERR_OK) {
+        err = append_clean(rest, out);
+    }
+    if (err == ERR_OK) {
+        err = finish(out);
+    }
+    if (err == ERR_OK) {
+        err = path_check((const char *)out->data, out->len, NAME_BYTES_MAX);
+    }
     buffer_done(&absolute);
     return err;
 }

@@ -148,8 +148,12 @@ static enum err take_once(struct keeper *keeper, const struct queue_wanted *want
         err = await_grant(keeper, lock, answer->zxid);
     }
     ctl_free(answer);
-    err = err == ERR_OK ? await_lease(keeper, lock) : err;
-    err = err == ERR_OK ? check_path(keeper, wanted, lock->ino) : err;
+    if (err == ERR_OK) {
+        err = await_lease(keeper, lock);
+    }
+    if (err == ERR_OK) {
+        err = check_path(keeper, wanted, lock->ino);
+    }
     if (err == ERR_STALE) {
         *old = *lock;
     }

@@ -54,8 +54,9 @@ static enum err show(struct ctl *ctl)
     Wire__Answer *answer = NULL;
     enum err err = node_lookup(ctl, path, &node);
 
-    err =
-        err == ERR_OK ? ctl_ask(ctl, REQUEST_STATFS(AT_PATH(path->data, path->len)), &answer) : err;
+    if (err == ERR_OK) {
+        err = ctl_ask(ctl, REQUEST_STATFS(AT_PATH(path->data, path->len)), &answer);
+    }
     if (err == ERR_OK) {
         const Wire__Quota *quota = answer->quota;
         bool is_own = quota != NULL && quota->ino == node->attr->ino;

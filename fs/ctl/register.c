@@ -123,7 +123,9 @@ enum err register_make(struct keeper *keeper, struct registration *registration)
         if (waiting.watch == NULL && registration->wait_ms_max != 0 && !keeper->running) {
             keeper_limit_wait(keeper, registration->wait_ms_max);
         }
-        err = err == ERR_OK ? wait_for_change(keeper, &waiting, &registration->path) : err;
+        if (err == ERR_OK) {
+            err = wait_for_change(keeper, &waiting, &registration->path);
+        }
         if (err != ERR_OK) {
             break;
         }

@@ -232,7 +232,9 @@ static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tr
         return complain(path, "is ephemeral and cannot be restored without its session");
     }
     err = restore_copy_run(&copy, &attr, restore->place, NEW_NAME);
-    err = err == ERR_OK ? put_in_place(restore) : err;
+    if (err == ERR_OK) {
+        err = put_in_place(restore);
+    }
     end_progress();
     if (err == ERR_OK) {
         print_counts(restore->ctl, &copy.counts);
@@ -259,7 +261,9 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
     if (err == ERR_OK && !check_target(restore)) {
         return CTL_FAILED;
     }
-    err = err == ERR_OK ? make_place(restore) : err;
+    if (err == ERR_OK) {
+        err = make_place(restore);
+    }
     if (err != ERR_OK) {
         return ctl_fail(ctl, restore->to, err);
     }

@@ -225,8 +225,12 @@ static enum err restore_metadata(struct work *work, uint64_t saved, Wire__Addres
 
     work->err = ERR_OK;
     err = tree_xattrs(tree, &from, &everything, add_attribute, &to, &attr, &work->data);
-    err = err == ERR_OK ? work->err : err;
-    err = err == ERR_OK ? tree_writer(tree, &from, &everything, &writer, &written_ns) : err;
+    if (err == ERR_OK) {
+        err = work->err;
+    }
+    if (err == ERR_OK) {
+        err = tree_writer(tree, &from, &everything, &writer, &written_ns);
+    }
     if (err == ERR_OK) {
         err =
             add(work,
@@ -312,9 +316,11 @@ static enum err add_create(struct work *work, const struct node_attr *attr, Wire
     struct node_attr now;
     enum err err = read_acl(work, &from);
 
-    err = err == ERR_OK ? tree_xattrs(work->copy->tree, &from, &everything, take_no_attribute, NULL,
-                                      &now, &work->holder)
-                        : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = tree_xattrs(work->copy->tree, &from, &everything, take_no_attribute, NULL, &now,
+                      &work->holder);
     buffer_clear(&work->data);
     if (err == ERR_OK && attr->data_bytes != 0 && !is_long) {
         err = tree_read(work->copy->tree, &from, &everything, 0, SHORT_BYTES, &now, &work->data);
@@ -345,9 +351,18 @@ static enum err add_dir(struct work *work, const struct node_attr *attr, const W
     const struct dir dir = {.saved = attr->ino, .parent = at->ino, .name = work->names.len};
     enum err err = ask_for(work, /* is_dir */ true, work->dirs.len / sizeof dir);
 
-    err = err == ERR_OK ? buffer_append(&work->dirs, &dir, sizeof dir) : err;
-    err = err == ERR_OK ? buffer_append_be16(&work->names, (uint16_t)at->name.len) : err;
-    return err == ERR_OK ? buffer_append(&work->names, at->name.data, at->name.len) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = buffer_append(&work->dirs, &dir, sizeof dir);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = buffer_append_be16(&work->names, (uint16_t)at->name.len);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return buffer_append(&work->names, at->name.data, at->name.len);
 }
 
 /* A hard-linked file is created under the first name found; later names become links (*out_is_done). */
@@ -404,7 +419,10 @@ static enum err make_node(struct work *work, const struct node_attr *attr, Wire_
     }
     count(work, attr);
     err = is_dir ? add_dir(work, attr, at) : ERR_OK;
-    err = err == ERR_OK ? add_create(work, attr, at) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = add_create(work, attr, at);
     return err == ERR_OK && !is_dir ? restore_metadata(work, attr->ino, at) : err;
 }
 
@@ -470,7 +488,9 @@ static enum err make_children(struct work *work, const struct dir *dir)
         buffer_clear(&page.names);
         err = tree_children(work->copy->tree, &from, &everything, page.cookie, take_child, &page,
                             &attr, &is_end);
-        err = err == ERR_OK ? page.err : err;
+        if (err == ERR_OK) {
+            err = page.err;
+        }
         for (size_t i = 0; err == ERR_OK && i < page.count; i++) {
             const struct child *child = &page.children[i];
             const uint8_t *name = page.names.data + child->name;
@@ -526,9 +546,10 @@ static enum err finish_dir(struct work *work, size_t i)
     struct tree_quota quota;
     enum err err = flush_if_full(work);
 
-    err = err == ERR_OK
-              ? restore_metadata(work, dir->saved, AT_NAME(dir->parent, name + 2, get_be16(name)))
-              : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = restore_metadata(work, dir->saved, AT_NAME(dir->parent, name + 2, get_be16(name)));
     return err == ERR_OK && has_own_quota(work, &attr, &quota) ? set_quota(work, dir->made, &quota)
                                                                : err;
 }
@@ -567,11 +588,15 @@ enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *fro
     for (size_t i = 0; err == ERR_OK && i < work.dirs.len / sizeof(struct dir); i++) {
         err = fill_dir(&work, i);
     }
-    err = err == ERR_OK ? drain(&work) : err;
+    if (err == ERR_OK) {
+        err = drain(&work);
+    }
     for (size_t i = 0; err == ERR_OK && i < work.dirs.len / sizeof(struct dir); i++) {
         err = finish_dir(&work, i);
     }
-    err = err == ERR_OK ? drain(&work) : err;
+    if (err == ERR_OK) {
+        err = drain(&work);
+    }
     (void)wait_for_transactions(&work, 0); /* Their callbacks point to `work`. */
     for (size_t i = 0; i < FLIGHTS_MAX; i++) {
         buffer_done(&work.flights[i].askers);

@@ -26,7 +26,9 @@ static enum err remove_child(struct removal *removal, struct buffer *path,
     size_t len = path->len;
     enum err err = len == 1 ? ERR_OK : buffer_append_u8(path, '/');
 
-    err = err == ERR_OK ? buffer_append(path, child->name, child->name_len) : err;
+    if (err == ERR_OK) {
+        err = buffer_append(path, child->name, child->name_len);
+    }
     if (err == ERR_OK && child->attr->children > 0) {
         err = depth < DEPTH_MAX ? remove_children(removal, path, depth + 1) : ERR_LOOP;
     }

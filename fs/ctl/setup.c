@@ -238,16 +238,15 @@ static bool write_configuration(const struct setup *setup, bool is_hidden)
                                  "key_file = " KEY_FILE "\n",
                                  setup->own + 1);
 
-    if (is_hidden) {
-        err = err == ERR_OK
-                  ? buffer_printf(&text,
-                                  "# This host's name resolves to a loopback address here.\n"
-                                  "peer_listen = 0.0.0.0:%u\n",
-                                  (unsigned)setup->hosts[setup->own].port)
-                  : err;
+    if (err == ERR_OK && is_hidden) {
+        err = buffer_printf(&text,
+                            "# This host's name resolves to a loopback address here.\n"
+                            "peer_listen = 0.0.0.0:%u\n",
+                            (unsigned)setup->hosts[setup->own].port);
     }
-    err = err == ERR_OK ? buffer_printf(&text, "\n[members]\n%s", (const char *)setup->members.data)
-                        : err;
+    if (err == ERR_OK) {
+        err = buffer_printf(&text, "\n[members]\n%s", (const char *)setup->members.data);
+    }
     bool is_written = err == ERR_OK ? write_file(CONFIGURATION, 0644, (const char *)text.data)
                                     : setup_complain("out of memory");
     buffer_done(&text);

@@ -310,7 +310,9 @@ static enum err show_round(struct top *top, bool is_first)
     struct sample sample;
     enum err err = take_sample(top->ctl, &sample);
 
-    err = err == ERR_OK ? set_rates(top, &sample) : err;
+    if (err == ERR_OK) {
+        err = set_rates(top, &sample);
+    }
     if (err == ERR_OK && !is_first) {
         qsort_r(sample.loads, sample.count, sizeof *sample.loads, compare,
                 (void *)(uintptr_t)top->order);

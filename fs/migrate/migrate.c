@@ -721,7 +721,9 @@ static void make_parents(struct migration *migration)
          slash = strchr(slash + 1, '/')) {
         buffer_clear(&path);
         enum err err = buffer_printf(&path, "%.*s", (int)(slash - migration->to), migration->to);
-        err = err == ERR_OK ? acl_append(&task.node.acl, &acl_open) : err;
+        if (err == ERR_OK) {
+            err = acl_append(&task.node.acl, &acl_open);
+        }
         if (err == ERR_OK) {
             migration->target->make(migration->target, &task, text(&path), &task.node);
             err = wait_for(migration, &task);

@@ -176,7 +176,9 @@ static enum ctl_exit take_places(struct move *move, const char *there, const cha
     if (err == ERR_OK && has_files) {
         there = there != NULL ? there : (const char *)move->path.data;
         err = path_check(there, strlen(there), NAME_BYTES_MAX);
-        err = err == ERR_OK ? buffer_printf(&move->place.path, "%s", there) : err;
+        if (err == ERR_OK) {
+            err = buffer_printf(&move->place.path, "%s", there);
+        }
     }
     return err == ERR_OK ? CTL_OK : ctl_fail(ctl, here, err);
 }

@@ -91,9 +91,9 @@ static void on_children(void *arg, enum err err, const Wire__Answer *answer)
     for (size_t i = 0; err == ERR_OK && i < answer->n_entries; i++) {
         const Wire__Entry *entry = answer->entries[i];
         err = buffer_append_be16(&question->out->names, (uint16_t)entry->name.len);
-        err = err == ERR_OK
-                  ? buffer_append(&question->out->names, entry->name.data, entry->name.len)
-                  : err;
+        if (err == ERR_OK) {
+            err = buffer_append(&question->out->names, entry->name.data, entry->name.len);
+        }
         cookie = entry->cookie;
     }
     if (err == ERR_OK && !answer->end && answer->n_entries == 0) {

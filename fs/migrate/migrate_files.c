@@ -41,7 +41,9 @@ static enum err list_names(struct files *files, const struct image_node *child,
 
         err =
             len <= UINT16_MAX ? buffer_append_be16(&out->names, (uint16_t)len) : ERR_NAME_TOO_LONG;
-        err = err == ERR_OK ? buffer_append(&out->names, child->path + skipped, len) : err;
+        if (err == ERR_OK) {
+            err = buffer_append(&out->names, child->path + skipped, len);
+        }
         scratch_use(&files->image.scratch);
     }
     out->more_names = (uintptr_t)child;
@@ -92,7 +94,9 @@ static void read_node(struct migrate_side *side, struct migrate_task *task, cons
     buffer_clear(&out->data);
     buffer_clear(&out->acl);
     out->null_data = err == ERR_OK && node->data.is_null;
-    err = err == ERR_OK ? buffer_append(&out->data, node->data.data, node->data.len) : err;
+    if (err == ERR_OK) {
+        err = buffer_append(&out->data, node->data.data, node->data.len);
+    }
     if (err == ERR_OK && node->acl.is_null) {
         out->acl_is_lost = true;
         err = acl_append(&out->acl, &closed);

@@ -72,9 +72,9 @@ static enum err remove_copied(struct migration *migration, struct buffer *path,
     for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
         const struct list_entry *child = &list.entries[i];
         err = buffer_printf(path, "/%.*s", (int)child->name_len, (const char *)child->name);
-        err = err == ERR_OK
-                  ? buffer_printf(source, "/%.*s", (int)child->name_len, (const char *)child->name)
-                  : err;
+        if (err == ERR_OK) {
+            err = buffer_printf(source, "/%.*s", (int)child->name_len, (const char *)child->name);
+        }
         if (err == ERR_OK &&
             migrate_seen_has(migration->seen,
                              migrate_hash_path((const char *)source->data, source->len))) {
@@ -107,8 +107,12 @@ static void remove_gone(struct migration *migration)
         buffer_clear(&source);
         enum err err = buffer_printf(&path, "%s%s", migration->to[1] != '\0' ? migration->to : "",
                                      gone + from_len);
-        err = err == ERR_OK ? buffer_printf(&source, "%s", gone) : err;
-        err = err == ERR_OK ? remove_copied(migration, &path, &source, 0) : err;
+        if (err == ERR_OK) {
+            err = buffer_printf(&source, "%s", gone);
+        }
+        if (err == ERR_OK) {
+            err = remove_copied(migration, &path, &source, 0);
+        }
         if (err != ERR_OK) {
             migrate_fail(migration, gone, migration->target->name, err, NULL);
         }

@@ -67,8 +67,12 @@ bool migrate_place_parse(const struct ctl *ctl, const char *argument, struct mig
     struct buffer hosts = {0};
     enum err err = buffer_printf(&hosts, "%.*s", (int)hosts_len, rest);
 
-    err = err == ERR_OK ? add_hosts((const char *)hosts.data, &out->hosts) : err;
-    err = err == ERR_OK ? buffer_printf(&out->path, "%s", slash != NULL ? slash : "/") : err;
+    if (err == ERR_OK) {
+        err = add_hosts((const char *)hosts.data, &out->hosts);
+    }
+    if (err == ERR_OK) {
+        err = buffer_printf(&out->path, "%s", slash != NULL ? slash : "/");
+    }
     buffer_done(&hosts);
     if (err == ERR_OK &&
         path_check((const char *)out->path.data, out->path.len, NAME_BYTES_MAX) == ERR_OK &&

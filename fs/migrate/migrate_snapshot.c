@@ -74,10 +74,16 @@ static enum err write_first(struct snapshot *snapshot, const struct migrate_node
     enum err err = acl_append(&open.acl, &acl_open);
 
     snapshot->has_root = true;
-    err = err == ERR_OK ? write_node(snapshot, "", root != NULL ? root : &open) : err;
-    err = err == ERR_OK ? write_node(snapshot, "/zookeeper", &open) : err;
+    if (err == ERR_OK) {
+        err = write_node(snapshot, "", root != NULL ? root : &open);
+    }
+    if (err == ERR_OK) {
+        err = write_node(snapshot, "/zookeeper", &open);
+    }
     open.creates = 0;
-    err = err == ERR_OK ? write_node(snapshot, "/zookeeper/quota", &open) : err;
+    if (err == ERR_OK) {
+        err = write_node(snapshot, "/zookeeper/quota", &open);
+    }
     migrate_node_done(&open);
     return err;
 }

@@ -433,7 +433,9 @@ static void take_answer(struct request *request)
         STAILQ_INSERT_TAIL(&side->lost, request, link);
         return;
     }
-    err = err == ERR_OK ? request->err : err;
+    if (err == ERR_OK) {
+        err = request->err;
+    }
     if (err == ERR_OK && request->what == RAISE) {
         request->left -= request->left < COUNTER_PAIRS ? request->left : COUNTER_PAIRS;
         if (request->left > 0 && !side->migration->ctl->interrupted) {

@@ -315,7 +315,9 @@ static void on_adopted(void *arg, enum err err)
     if (life->phase != LIFE_ROOT) {
         return;
     }
-    err = err == ERR_OK ? mount_now(life) : err;
+    if (err == ERR_OK) {
+        err = mount_now(life);
+    }
     if (err == ERR_OK) {
         adopt_files(mount);
         err = device_go_on(mount->device);
@@ -549,7 +551,10 @@ static enum err start(struct life *life, int replay_fd)
                                      .arg = life};
     enum err err =
         key_file != NULL ? key_file_read(key_file, key.name, key.secret, &life->error) : ERR_OK;
-    err = err == ERR_OK ? modules_new(mount) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = modules_new(mount);
     if (err == ERR_OK && replay_fd >= 0) {
         err = replay_open(mount, replay_fd);
     }

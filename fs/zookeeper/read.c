@@ -97,7 +97,9 @@ static enum err read_one(const char *path, struct image *out, struct buffer *mes
     struct jute_bytes bytes = {0};
     enum err err = unpack_file(path, &out->scratch, &bytes);
 
-    err = err == ERR_OK ? files_take_snapshot(bytes.data, bytes.len, out) : err;
+    if (err == ERR_OK) {
+        err = files_take_snapshot(bytes.data, bytes.len, out);
+    }
     if (err != ERR_OK) {
         (void)buffer_printf(message, "%s: %s", path,
                             err == ERR_MALFORMED ? "not a complete snapshot" : err_text(err));
@@ -121,7 +123,9 @@ static enum err read_snapshot(const char *folder, struct image *out, struct buff
     }
     for (size_t i = list.count; i > 0 && err == ERR_OK; i--) {
         err = read_file(folder, &list.files[i - 1], &out->scratch, &bytes, path);
-        err = err == ERR_OK ? files_take_snapshot(bytes.data, bytes.len, out) : err;
+        if (err == ERR_OK) {
+            err = files_take_snapshot(bytes.data, bytes.len, out);
+        }
         if (err == ERR_OK) {
             out->zxid = list.files[i - 1].zxid;
             break;
@@ -185,7 +189,9 @@ static enum err read_log(const char *folder, const struct found *log, struct ima
     enum err err = read_file(folder, log, &image->scratch, &bytes, &path);
 
     /* A newly created log is empty. */
-    err = err == ERR_OK && bytes.len != 0 ? files_take_log(bytes.data, bytes.len, image) : err;
+    if (err == ERR_OK && bytes.len != 0) {
+        err = files_take_log(bytes.data, bytes.len, image);
+    }
     if (err != ERR_OK) {
         buffer_clear(message);
     }
@@ -214,7 +220,9 @@ static enum err read_logs(const char *folder, struct image *image, struct buffer
         }
         warn_of_cut(folder, &list.files[i], image, message);
         err = refuse_gap(folder, &list.files[i], image, message);
-        err = err == ERR_OK ? read_log(folder, &list.files[i], image, message) : err;
+        if (err == ERR_OK) {
+            err = read_log(folder, &list.files[i], image, message);
+        }
     }
     free(list.files);
     return err;
@@ -258,7 +266,9 @@ static enum err read_folder(const char *folder, const char *log_folder, struct i
         zxid = out->zxid;
         err = log_folder != NULL ? version_folder(log_folder, logs, &is_file) : ERR_OK;
     }
-    err = err == ERR_OK ? read_logs(log_folder != NULL ? logs : folder, out, message) : err;
+    if (err == ERR_OK) {
+        err = read_logs(log_folder != NULL ? logs : folder, out, message);
+    }
     if (err == ERR_OK && !is_followed(out, zxid)) {
         buffer_clear(message);
         (void)buffer_printf(message,

@@ -58,7 +58,9 @@ enum err record_take_acl(struct jute_in *in, struct scratch *scratch, struct jut
     struct buffer lines = {0};
     enum err err = take_lines(in, &lines);
 
-    err = err == ERR_OK ? keep(&lines, scratch, out) : err;
+    if (err == ERR_OK) {
+        err = keep(&lines, scratch, out);
+    }
     buffer_done(&lines);
     return err;
 }
@@ -68,7 +70,9 @@ enum err record_open_acl(struct scratch *scratch, struct jute_bytes *out)
     struct buffer lines = {0};
     enum err err = acl_append(&lines, &acl_open);
 
-    err = err == ERR_OK ? keep(&lines, scratch, out) : err;
+    if (err == ERR_OK) {
+        err = keep(&lines, scratch, out);
+    }
     buffer_done(&lines);
     return err;
 }

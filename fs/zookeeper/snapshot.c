@@ -55,11 +55,15 @@ static enum err take_acls(struct jute_in *in, struct scratch *scratch, struct ac
     struct numbered_acl acl = {.number = OPEN_ACL};
     enum err err = record_open_acl(scratch, &acl.acl);
 
-    err = err == ERR_OK ? add_acl(scratch, &acl, table) : err;
+    if (err == ERR_OK) {
+        err = add_acl(scratch, &acl, table);
+    }
     for (size_t left = jute_count(in, ACLS_LEAST); left > 0 && err == ERR_OK; left--) {
         acl.number = jute_long(in);
         err = record_take_acl(in, scratch, &acl.acl);
-        err = err == ERR_OK ? add_acl(scratch, &acl, table) : err;
+        if (err == ERR_OK) {
+            err = add_acl(scratch, &acl, table);
+        }
         scratch_use(scratch);
     }
     return in->bad ? ERR_MALFORMED : err;
@@ -140,7 +144,9 @@ enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *ima
         (void)jute_long(&in);
         (void)jute_int(&in);
     }
-    err = err == ERR_OK ? take_acls(&in, &image->scratch, &acls) : err;
+    if (err == ERR_OK) {
+        err = take_acls(&in, &image->scratch, &acls);
+    }
     path = jute_bytes(&in);
     while (err == ERR_OK && !in.bad && !(path.len == 1 && path.data[0] == '/')) {
         err = take_node(&in, &acls, &path, image);

@@ -181,13 +181,22 @@ static enum err put_snapshot(struct files_writer *writer, FILE *to)
     jute_put_int(out, 0 /* sessions */);
     jute_put_int(out, writer->acl_count);
     err = put_summed(writer, to, &sum);
-    err = err == ERR_OK ? put_part(writer, writer->acls, to, &sum) : err;
-    err = err == ERR_OK ? put_part(writer, writer->nodes, to, &sum) : err;
+    if (err == ERR_OK) {
+        err = put_part(writer, writer->acls, to, &sum);
+    }
+    if (err == ERR_OK) {
+        err = put_part(writer, writer->nodes, to, &sum);
+    }
     jute_put_bytes(out, "/", 1);
-    err = err == ERR_OK ? put_summed(writer, to, &sum) : err;
+    if (err == ERR_OK) {
+        err = put_summed(writer, to, &sum);
+    }
     jute_put_long(out, (int64_t)sum);
     jute_put_bytes(out, "/", 1);
-    return err == ERR_OK ? put(writer, to) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return put(writer, to);
 }
 
 static enum err write_file(struct files_writer *writer, const char *path)
@@ -303,8 +312,12 @@ enum err files_write_end(struct files_writer *writer, uint64_t zxid, struct buff
     if (err == ERR_OK && rename(part, path) != 0) {
         err = err_from_errno(errno);
     }
-    err = err == ERR_OK ? sync_folder(writer->version) : err;
-    err = err == ERR_OK ? sync_folder(writer->folder) : err;
+    if (err == ERR_OK) {
+        err = sync_folder(writer->version);
+    }
+    if (err == ERR_OK) {
+        err = sync_folder(writer->folder);
+    }
     if (err != ERR_OK) {
         (void)buffer_printf(error, "%s: %s", path, err_text(err));
         (void)unlink(part);

@@ -375,7 +375,9 @@ static enum err take_source(struct mount_options *out, const char *source, struc
         out->key_file = strndup(parts.key, parts.key_len);
         err = out->key_file != NULL ? ERR_OK : ERR_MEMORY;
     }
-    err = err == ERR_OK ? servers_parse(out->servers, &servers, error) : err;
+    if (err == ERR_OK) {
+        err = servers_parse(out->servers, &servers, error);
+    }
     servers_done(&servers);
     return err;
 }
@@ -413,7 +415,9 @@ static enum err check_key_file(struct mount_options *out, struct buffer *error)
     }
     struct buffer path = {0};
     enum err err = buffer_printf(&path, "%s/%s", folder, out->key_file);
-    err = err == ERR_OK ? replace_string(&out->key_file, (const char *)path.data) : err;
+    if (err == ERR_OK) {
+        err = replace_string(&out->key_file, (const char *)path.data);
+    }
     buffer_done(&path);
     free(folder);
     return err;

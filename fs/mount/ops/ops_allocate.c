@@ -56,7 +56,9 @@ static enum err change(const struct allocate_task *allocate)
     uint64_t length = publish_length_for(task->inode, task->handle);
     enum err err =
         writer_begin(task->mount, task->inode, task->handle, fuse_req_ctx(task->req)->pid);
-    err = err == ERR_OK ? publish_touch(task->mount, task->inode) : err;
+    if (err == ERR_OK) {
+        err = publish_touch(task->mount, task->inode);
+    }
     if (err == ERR_OK) {
         note_change(task);
     }

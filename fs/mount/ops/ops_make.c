@@ -210,7 +210,9 @@ static bool may_open(const struct task *task, const struct inode *inode)
 
 static void found_opened(struct task *task, enum err err)
 {
-    err = err == ERR_OK ? ops_file_open(task, false /* created */) : err;
+    if (err == ERR_OK) {
+        err = ops_file_open(task, false /* created */);
+    }
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
     } else {

@@ -234,7 +234,9 @@ static void unnamed_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
     enum err err = ERR_OK;
     for (size_t n = 0; err == ERR_OK && (xattr = unnamed_xattr(inode, n)) != NULL; n++) {
         err = buffer_append(&names, xattr->name.data, xattr->name.len);
-        err = err == ERR_OK ? buffer_append_u8(&names, 0) : err;
+        if (err == ERR_OK) {
+            err = buffer_append_u8(&names, 0);
+        }
     }
     if (err == ERR_OK) {
         reply_bytes(req, names.data, names.len, size);

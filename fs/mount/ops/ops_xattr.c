@@ -192,7 +192,9 @@ static void reply_names(struct task *task, const struct buffer *xattrs)
         (void)next_bytes(xattrs, &at);
         if (!is_hidden(task, &name)) {
             err = buffer_append(&out, name.data, name.len);
-            err = err == ERR_OK ? buffer_append_u8(&out, 0) : err;
+            if (err == ERR_OK) {
+                err = buffer_append_u8(&out, 0);
+            }
         }
     }
     reply_done(task, err, &out);
@@ -216,7 +218,9 @@ static enum err take_stored(struct inode *inode, const Wire__Answer *answer)
     buffer_clear(&inode->xattrs);
     for (size_t i = 0; i < answer->n_xattrs && err == ERR_OK; i++) {
         err = append_bytes(&inode->xattrs, &answer->xattrs[i]->name);
-        err = err == ERR_OK ? append_bytes(&inode->xattrs, &answer->xattrs[i]->value) : err;
+        if (err == ERR_OK) {
+            err = append_bytes(&inode->xattrs, &answer->xattrs[i]->value);
+        }
     }
     return err;
 }

@@ -62,7 +62,9 @@ static enum err put_numbers(const struct mount *mount, const char *label, struct
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0] && err == ERR_OK; i++) {
         err = prometheus_head(out, rows[i].name, rows[i].type, rows[i].help);
-        err = err == ERR_OK ? prometheus_value(out, rows[i].name, label, rows[i].value) : err;
+        if (err == ERR_OK) {
+            err = prometheus_value(out, rows[i].name, label, rows[i].value);
+        }
     }
     return err;
 }
@@ -100,9 +102,15 @@ void metrics_text(struct task *task)
     enum err err = put_label(task->mount, &label);
     const char *mountpoint = (const char *)label.data;
 
-    err = err == ERR_OK ? put_numbers(task->mount, mountpoint, &text) : err;
-    err = err == ERR_OK ? put_kinds(task->mount, mountpoint, /* is_time */ true, &text) : err;
-    err = err == ERR_OK ? put_kinds(task->mount, mountpoint, /* is_time */ false, &text) : err;
+    if (err == ERR_OK) {
+        err = put_numbers(task->mount, mountpoint, &text);
+    }
+    if (err == ERR_OK) {
+        err = put_kinds(task->mount, mountpoint, /* is_time */ true, &text);
+    }
+    if (err == ERR_OK) {
+        err = put_kinds(task->mount, mountpoint, /* is_time */ false, &text);
+    }
     buffer_done(&label);
     own_reply_text(task, &text, err);
 }

@@ -113,8 +113,9 @@ static enum err follow_root(struct stream *stream, const Wire__Change *change)
     const ProtobufCBinaryData *to = forth ? &change->to_path : &change->path;
     struct buffer root = {0};
     enum err err = buffer_append(&root, to->data, to->len);
-    err = err == ERR_OK ? buffer_printf(&root, "%s", (const char *)stream->root.data + from->len)
-                        : err;
+    if (err == ERR_OK) {
+        err = buffer_printf(&root, "%s", (const char *)stream->root.data + from->len);
+    }
     if (err != ERR_OK) {
         buffer_done(&root);
         return err;

@@ -331,7 +331,9 @@ void task_call(struct task *task, Wire__Request *request,
                void (*done)(struct task *task, enum err err, const Wire__Answer *answer))
 {
     enum err err = task->has_no_deadline ? ERR_OK : outage_error(task->mount, request);
-    err = err == ERR_OK ? task_try_call(task, request, done) : err;
+    if (err == ERR_OK) {
+        err = task_try_call(task, request, done);
+    }
     if (err != ERR_OK) {
         task_fail(task, err);
     }
