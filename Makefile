@@ -388,7 +388,7 @@ $(BUILD)/tests/sim/sim_teeth: $(BUILD)/obj/tests/sim/sim_teeth.o $(LIB_sim) \
 
 $(SIMTESTS): $(LIB_sim)
 $(filter $(BUILD)/tests/unit/test_mount_%,$(TESTS)): $(call objects,$(SOURCES_standin))
-$(filter %/test_mount_lock %/test_mount_lease %/test_mount_unlock_flush,$(TESTS)): $(call objects,$(SOURCES_standin_locks))
+$(filter %/test_mount_lock %/test_mount_lease %/test_mount_ops %/test_mount_unlock_flush,$(TESTS)): $(call objects,$(SOURCES_standin_locks))
 $(TESTS) $(SIMTESTS) $(TOOLS): $(BUILD)/%: $(BUILD)/obj/%.o $(LIBS_all)
 	$(call link,$(LIBS_test),$(more_flags))
 

@@ -156,10 +156,10 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
         inode->gone = false;
         notify_other_kinodes(mount, inode, REPLAY_RENAME);
     }
-    if (exchange) {
-        /* The answer of a rename describes only one node. */
-        task_look_up(task, from->parent->ino, from->name, from->name_len, exchanged);
-    } else {
+    /* The answer describes only one node of an exchange. The rename is committed, so it succeeds even if the lookup
+     * of the other node cannot start. */
+    Wire__Request *other = REQUEST_LOOKUP(AT_NAME(from->parent->ino, from->name, from->name_len));
+    if (!exchange || task_try_call(task, other, exchanged) != ERR_OK) {
         task_reply(task, task_reply_ok);
     }
 }
