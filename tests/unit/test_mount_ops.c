@@ -15,6 +15,14 @@
 #include "tests/lib/locks.h"
 
 static struct mount *const mount = &locks.fixture.mount;
+static struct stat replied_attr;
+
+int fuse_reply_attr(fuse_req_t req, const struct stat *attr, double attr_timeout)
+{
+    (void)attr_timeout;
+    replied_attr = *attr;
+    return fuse_reply_err(req, 0);
+}
 
 static void a_committed_exchange_succeeds_even_if_no_further_call_can_start(void **state)
 {
@@ -28,12 +36,27 @@ static void a_committed_exchange_succeeds_even_if_no_further_call_can_start(void
     assert_int_equal(locks.replies[0], 0);
 }
 
+static void one_setattr_sets_mode_and_length_of_a_removed_file(void **state)
+{
+    (void)state;
+    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locks.handle};
+    struct stat wanted = {.st_mode = 0600, .st_size = 7};
+    locks.file->gone = true;
+    ops_setattr(locks_request(), locks.file->kinode.nodeid, &wanted,
+                FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_SIZE, &fi);
+    assert_int_equal(locks.replies[0], 0);
+    assert_int_equal(replied_attr.st_mode & 07777, 0600);
+    assert_int_equal(replied_attr.st_size, 7);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
             a_committed_exchange_succeeds_even_if_no_further_call_can_start, locks_setup,
             locks_teardown),
+        cmocka_unit_test_setup_teardown(one_setattr_sets_mode_and_length_of_a_removed_file,
+                                        locks_setup, locks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -254,7 +254,11 @@ static void setattr_gone(struct task *task)
         attr->mtime_ns =
             sets(set, FUSE_SET_ATTR_MTIME_NOW) ? attr->ctime_ns : clock_date_ns(&set->stat.st_mtim);
     }
-    attr_reply(task);
+    if (sets(set, FUSE_SET_ATTR_SIZE)) {
+        setattr_size(task);
+    } else {
+        attr_reply(task);
+    }
 }
 
 static void setattr_done(struct task *task, enum err err, const Wire__Answer *answer)
