@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of fs/mount/ops in cases that a real kernel and replica do not produce on demand.
+ *
+ * link: -Wl,--wrap=calloc
  */
 #include "fs/mount/ops/ops.h"
 
@@ -12,10 +14,20 @@
 
 #include <cmocka.h>
 
+#include "fs/mount/files/mapped.h"
 #include "tests/lib/locks.h"
 
 static struct mount *const mount = &locks.fixture.mount;
 static struct stat replied_attr;
+static bool calloc_fails;
+
+void *__real_calloc(size_t count, size_t size);
+void *__wrap_calloc(size_t count, size_t size);
+
+void *__wrap_calloc(size_t count, size_t size)
+{
+    return calloc_fails ? NULL : __real_calloc(count, size);
+}
 
 int fuse_reply_attr(fuse_req_t req, const struct stat *attr, double attr_timeout)
 {
@@ -49,6 +61,21 @@ static void one_setattr_sets_mode_and_length_of_a_removed_file(void **state)
     assert_int_equal(replied_attr.st_size, 7);
 }
 
+static void pages_are_tracked_until_the_last_close_after_a_failed_allocation(void **state)
+{
+    (void)state;
+    struct inode *file = fixture_held(&locks.fixture, LOCKS_INO + 1, WIRE__KIND__KIND_FILE, 3);
+    calloc_fails = true;
+    mapped_open(mount, file);
+    calloc_fails = false;
+    mapped_open(mount, file);
+    mapped_close(file);
+    mapped_read(file, 0, "page", 4, 4096);
+    assert_true(mapped_write_back_of(mount, file));
+    mapped_close(file);
+    assert_null(file->mapped);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -57,6 +84,9 @@ int main(void)
             locks_teardown),
         cmocka_unit_test_setup_teardown(one_setattr_sets_mode_and_length_of_a_removed_file,
                                         locks_setup, locks_teardown),
+        cmocka_unit_test_setup_teardown(
+            pages_are_tracked_until_the_last_close_after_a_failed_allocation, locks_setup,
+            locks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,7 +17,6 @@
 #include "fs/mount/files/publish.h"
 
 struct mapped {
-    size_t handles;
     struct pages pages;
     bool written; /* since the last publish */
 };
@@ -30,15 +29,13 @@ void mapped_open(struct mount *mount, struct inode *inode)
             kinodes_invalidate_pages(mount, inode);
         }
     }
-    if (inode->mapped != NULL) {
-        inode->mapped->handles++;
-    }
+    inode->mappable_handles++;
 }
 
 void mapped_close(struct inode *inode)
 {
     struct mapped *mapped = inode->mapped;
-    if (mapped != NULL && --mapped->handles == 0) {
+    if (--inode->mappable_handles == 0 && mapped != NULL) {
         pages_done(&mapped->pages);
         free(mapped);
         inode->mapped = NULL;

@@ -67,12 +67,13 @@ struct inode {
     uint32_t content_number; /* counts changes of `content` */
     struct inode *content_previous;
     struct inode *content_next;
-    struct fetch *fetch;     /* the data is being read, or NULL (content.c) */
-    struct handle *handles;  /* open files (handle.c) */
-    struct publish *publish; /* unpublished changes, or NULL (publish.c) */
-    struct mapped *mapped;   /* an open file can be mapped for writing; or NULL (mapped.c) */
-    struct owned *owned;     /* its lifetime is tied to an owner; or NULL (lifetime.c) */
-    uint64_t moved_from;     /* replay_resync.c: ino of the directory that it has left; 0: none */
+    struct fetch *fetch;       /* the data is being read, or NULL (content.c) */
+    struct handle *handles;    /* open files (handle.c) */
+    struct publish *publish;   /* unpublished changes, or NULL (publish.c) */
+    uint32_t mappable_handles; /* open files that can be mapped for writing (mapped.c) */
+    struct mapped *mapped;     /* the pages of those files, or NULL (mapped.c) */
+    struct owned *owned;       /* its lifetime is tied to an owner; or NULL (lifetime.c) */
+    uint64_t moved_from;       /* replay_resync.c: ino of the directory that it has left; 0: none */
     uint64_t
         quota_length; /* quota.c: a length of the pending patch that is known to fit the quota above */
     struct buffer xattrs;    /* ops_xattr.c: cache of the stored attributes */
