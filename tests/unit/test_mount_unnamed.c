@@ -138,6 +138,7 @@ static void a_refused_name_leaves_it_as_it_was(void **state)
     assert_int_equal(told_err, ERR_EXISTS);
     assert_true(unnamed_is(file));
     expect_text("one two");
+    assert_int_equal(mount->publishes->patch_bytes, strlen("one two"));
     assert_false(publish_now(file, NULL));
     name_it("free");
     assert_int_equal(fixture.call_count, 2);

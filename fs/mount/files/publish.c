@@ -98,6 +98,13 @@ static struct publish *publish_make(struct mount *mount, struct inode *inode)
     return publish;
 }
 
+void publish_count_pending(struct publish *publish)
+{
+    uint64_t bytes = patch_bytes(&publish->pending.patch);
+    publish->mount->publishes->patch_bytes += bytes - publish->pending.bytes;
+    publish->pending.bytes = bytes;
+}
+
 /* Call after each change of the pending patch, even a failed one. `length`: the file's length before. */
 static enum err changed(struct publish *publish, uint64_t length, enum err err)
 {
@@ -105,9 +112,7 @@ static enum err changed(struct publish *publish, uint64_t length, enum err err)
     if ((length > 0) != (publish_length(inode) > 0)) {
         stale_data_name(publish->mount, inode);
     }
-    uint64_t bytes = patch_bytes(&publish->pending.patch);
-    publish->mount->publishes->patch_bytes += bytes - publish->pending.bytes;
-    publish->pending.bytes = bytes;
+    publish_count_pending(publish);
     if (err == ERR_OK) {
         publish->changed_ns = clock_realtime_ns();
         publish_view_drop(publish);

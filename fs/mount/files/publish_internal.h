@@ -61,6 +61,9 @@ struct publish {
 uint64_t publish_length_below(const struct inode *inode);
 enum err publish_data_below(const struct publish *publish, struct buffer *out);
 
+/* Updates the totals of memory after the pending patch has changed. */
+void publish_count_pending(struct publish *publish);
+
 /* Frees `publish` if no change is left. The inode may be gone afterwards. */
 void publish_free_if_done(struct publish *publish);
 

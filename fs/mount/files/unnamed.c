@@ -123,13 +123,14 @@ enum err unnamed_became(struct publish *publish, const Wire__Answer *answer)
     return ERR_OK;
 }
 
-/* Merges the sent patch into `on_top`. */
-static enum err merge_sent_patch(const struct publish *publish, struct patch *on_top)
+/* Merges the sent patch into the pending one. */
+static enum err merge_sent_patch(struct publish *publish)
 {
     struct buffer below = {0};
     enum err err = publish_data_below(publish, &below);
     if (err == ERR_OK) {
-        err = patch_collapse(on_top, below.data, below.len);
+        err = patch_collapse(&publish->pending.patch, below.data, below.len);
+        publish_count_pending(publish);
     }
     buffer_done(&below);
     return err;
@@ -144,8 +145,7 @@ void unnamed_refused(struct publish *publish)
         *pending = publish->sent;
         pending->waiters = waiters;
         publish->sent = (struct change){0};
-    } else if (patch_needs_base(&pending->patch) &&
-               merge_sent_patch(publish, &pending->patch) != ERR_OK) {
+    } else if (patch_needs_base(&pending->patch) && merge_sent_patch(publish) != ERR_OK) {
         log_error("unnamed", "lost_write", "ino=%llu error=%s",
                   (unsigned long long)publish->inode->ino, err_name(ERR_MEMORY));
         handle_changes_lost(publish->inode, ERR_MEMORY);
