@@ -141,6 +141,22 @@ value_of_version() { getfattr --absolute-names --only-values -n user.znode.versi
     [ -e "$A/q/new" ]
 }
 
+@test "the new names of links count towards the size of a transaction" {
+    python3 - <<'END'
+import errno, os
+name = b'/' + b'n' * 249
+os.write(7, b'multi')
+for count in range(1, 300):
+    try:
+        os.write(7, b'link /q/f ' + name * 16)
+    except OSError as error:
+        assert error.errno == errno.EMSGSIZE and count == 2**20 // 4004 + 1, (error, count)
+        break
+else:
+    raise AssertionError('more than 1 MiB was queued')
+END
+}
+
 @test "a transfer between two files is never seen half done" {
     echo 500 >"$A/q/x"
     echo 500 >"$A/q/y"

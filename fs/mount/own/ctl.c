@@ -22,7 +22,7 @@
 /* Takes ownership of the line. ERR_TOO_BIG: the transaction would not fit in one log entry. */
 static enum err lines_add(struct ctl *ctl, struct ctl_line *line)
 {
-    size_t bytes = line->path.len + line->data.len;
+    size_t bytes = line->path.len + line->to.len + line->data.len;
     enum err err = ERR_OK;
     if (ctl->line_count == MULTI_PARTS_MAX || bytes > FILE_BYTES_MAX - ctl->line_bytes) {
         err = ERR_TOO_BIG;
