@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "fs/mount/kernel/mountpoint.h"
@@ -41,18 +42,57 @@ static bool set_flags(const char *mountpoint, unsigned long flags)
     return mount(NULL, mountpoint, NULL, MS_REMOUNT | flags, NULL) == 0;
 }
 
+/* Asks the mount process whether it refuses changes: the flags of the mount point need not show it. A process of
+ * an older release leaves *read_only unchanged. False: see errno. */
+static bool ask_process(const char *mountpoint, bool *read_only)
+{
+    static const char key[] = "read_only ";
+    char *path = NULL;
+    char line[256];
+    if (asprintf(&path, "%s/" OWN_NAME "/status", mountpoint) < 0) {
+        return false;
+    }
+    FILE *status = fopen(path, "re");
+    free(path);
+    if (status == NULL) {
+        return false;
+    }
+    while (fgets(line, sizeof line, status) != NULL) {
+        if (strncmp(line, key, strlen(key)) == 0) {
+            *read_only = line[strlen(key)] == '1';
+        }
+    }
+    (void)fclose(status);
+    return true;
+}
+
 /* Makes the mount writable first, because telling the mount process is itself a write. */
 static bool change(const char *mountpoint, const struct mount_options *options)
 {
     unsigned long flags = options->kernel_flags;
-    if (!set_flags(mountpoint, flags) || !notify_process(mountpoint, options->read_only)) {
+    return set_flags(mountpoint, flags) && notify_process(mountpoint, options->read_only) &&
+           (!options->read_only || set_flags(mountpoint, flags | MS_BIND | MS_RDONLY));
+}
+
+/* Restores the previous state if the change fails. False: see errno; EBUSY: files are open for writing. */
+static bool change_or_restore(const char *mountpoint, const struct mount_options *options)
+{
+    struct statvfs before;
+    if (statvfs(mountpoint, &before) != 0) {
         return false;
     }
-    if (!options->read_only || set_flags(mountpoint, flags | MS_BIND | MS_RDONLY)) {
+    bool was_read_only = (before.f_flag & ST_RDONLY) != 0;
+    if (!ask_process(mountpoint, &was_read_only)) {
+        return false;
+    }
+    if (change(mountpoint, options)) {
         return true;
     }
-    int error = errno; /* EBUSY: files are open for writing. */
-    (void)notify_process(mountpoint, false);
+    int error = errno;
+    /* These flags have the same values in statvfs(3) and mount(2). */
+    unsigned long flags = before.f_flag & (MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC);
+    (void)notify_process(mountpoint, was_read_only);
+    (void)set_flags(mountpoint, flags | MS_BIND);
     errno = error;
     return false;
 }
@@ -64,7 +104,7 @@ enum err remount(const struct mount_options *options, struct buffer *error)
     if (mountpoint == NULL) {
         (void)buffer_printf(error, "no quorumfs is mounted on '%s'", options->mountpoint);
         err = ERR_INVALID;
-    } else if (!change(mountpoint, options)) {
+    } else if (!change_or_restore(mountpoint, options)) {
         (void)buffer_printf(error, "cannot remount '%s': %s", mountpoint,
                             errno == EBUSY ? "files are open for writing; close them first"
                                            : strerror(errno));

@@ -175,6 +175,19 @@ FSTAB
         none mount.quorumfs '$servers' '$T/m' -o remount,ro"
 }
 
+@test "a failed remount leaves a read-only mount read-only, with its flags" {
+    OPTIONS='-o ro,noexec' mount_tree c 1
+    local flags status=0
+    flags=$(findmnt -no OPTIONS "$T/c")
+    exec 7<>"$T/c/.quorumfs/ctl"
+    "$QUORUMFS_BIN/quorumfs" -o remount,ro,exec "$(servers 1)" "$T/c" 2>"$T/error" || status=$?
+    exec 7>&-
+    [ "$status" -ne 0 ]
+    grep 'open for writing' "$T/error"
+    touch "$T/c/f" 2>&1 | grep 'Read-only file system'
+    [ "$(findmnt -no OPTIONS "$T/c")" = "$flags" ]
+}
+
 @test "uid, gid and umask are shown of all; what is stored stays" {
     OPTIONS="-o uid=7,gid=8,umask=027" mount_tree shown 1
     mkdir "$T/shown/d"

@@ -72,6 +72,7 @@ static enum err write_status(const struct mount *mount, struct buffer *out)
         {"replay_dropped", replay.dropped},
         {"requests", mount->requests},
         {"calls", status.calls},
+        {"read_only", mount->options->read_only},
     };
     enum err err = buffer_printf(out, "state %s\nserver %s\n", state_of(mount, &status),
                                  status.server[0] != '\0' ? status.server : "-");
