@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/limits.h"
 #include "common/wire.h"
 #include "server/log/log.h"
 #include "server/raft/raft.h"
@@ -187,7 +188,6 @@ struct replica_options {
     uint64_t seed;
 };
 
-#define UID_NOBODY    65534u
 #define SUBJECT_BYTES 256u
 
 /* The remote side of a client connection, as the environment sees it. */
