@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any bytes as a snapshot: its rows are put, or it is refused with a sentence.
+ * Fuzzes the reader of snapshots: it stores the rows of the input, or refuses the input with a message.
  */
 #include <stdio.h>
 #include <sys/mman.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any bytes as a command of the log: they are refused, or come back the same when they are packed
- * and unpacked once more. All replicas must read one entry alike.
+ * Fuzzes the commands of the log: an input is refused, or it is unchanged after packing and unpacking it again. All
+ * replicas must read an entry in the same way.
  */
 #include <string.h>
 
@@ -10,7 +10,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Packs a message and takes it apart again: its second packing is the first. */
+/* Checks that packing, unpacking and packing again gives the same bytes. */
 static void check_round(const ProtobufCMessage *message)
 {
     struct buffer first = {0};
@@ -38,7 +38,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_round(strict);
         wire_free(strict);
     }
-    /* What the strict one takes, the tolerant one takes, too. */
+    /* The tolerant parser accepts everything that the strict parser accepts. */
     err = err == ERR_OK ? wire_unpack(&wire__command__descriptor, data, size, &tolerant) : ERR_OK;
     CHECK(err == ERR_OK);
     wire_free(tolerant);

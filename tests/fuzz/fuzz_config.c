@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any bytes as a configuration file: they are refused with a sentence that begins with the name of
- * the file, or give a configuration that a replica can run with.
+ * Fuzzes the configuration file: an input is refused with a message that begins with the file's name, or gives a
+ * configuration that a replica can run with.
  */
 #include "server/host/config.h"
 

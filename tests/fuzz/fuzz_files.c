@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any bytes as a file of a ZooKeeper server. The first byte chooses: a snapshot, or a log that is applied to a small
- * tree. What is understood has parents for all of its nodes.
+ * Fuzzes the data files of a ZooKeeper server. The first byte chooses between a snapshot and a log, which is applied
+ * to a small tree. In an accepted tree, every node has a parent.
  */
 #include <string.h>
 
@@ -23,7 +23,7 @@ static void begin(struct image *image)
     }
 }
 
-/* All that are reached from the root, each by its path. */
+/* Visits every node that is reachable from the root, by its path. */
 static size_t count(struct image *image)
 {
     struct image_node *root = image_find(image, "", 0);

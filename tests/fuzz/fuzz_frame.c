@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any bytes from a connection, as they come and within a good frame (by chance no checksum would
- * fit): first the frame, then the messages that clients and replicas send, then the Raft entries
- * behind them.
+ * Fuzzes the bytes of a connection: the frame, the messages of clients and replicas, and the Raft entries after
+ * them. Each input is also wrapped in a valid frame, because a random checksum would never match.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +14,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* The entries of a Raft message: packed anew they give the same bytes. */
+/* Packing the entries of a Raft message again must give the same bytes. */
 static void take_raft(const Wire__Raft *raft, const struct frame *frame)
 {
     struct raft_message message;

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any bytes from a ZooKeeper client, to a replica that leads an ensemble of one and serves: what is
- * sent back is whole packets, and nothing else happens. The first byte says how the connection
- * begins:
+ * Fuzzes the ZooKeeper port of an ensemble of one. The replica must send back only whole packets. The first byte
+ * says how the connection begins:
  *
  *     bit 0  with a good ConnectRequest, so that the bytes are requests of a session
  *     bit 1  with a four-letter word
@@ -88,7 +87,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(replica_fixture_begin(&state, settings) == 0);
     fixture = state;
     conn = &fixture->conn[0];
-    replica_fixture_pass_time(fixture, 1500); /* The level is looked at once a second. */
+    /* The leader checks the feature level once a second. */
+    replica_fixture_pass_time(fixture, 1500);
     conn->client = client_opened(fixture->replica, conn, &origin);
     CHECK(conn->client != NULL);
     if ((data[0] & BEGIN_WORD) != 0 && size >= 5) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any bytes as a key file: they are refused with a sentence, or give a key whose own file is read as the
- * same key.
+ * Fuzzes key files: an input is refused with a message, or gives a key that is unchanged after writing and reading
+ * it again.
  */
 #include "common/key_file.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any bytes as a large request of a ZooKeeper client, of which a few more come at a time (the first byte says how
- * many): what is handed on never exceeds what came, and the request ends.
+ * Fuzzes large requests of a ZooKeeper client. The input arrives in pieces, whose size the first byte sets. The
+ * parser never passes on more bytes than it received, and the request ends.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any bytes as the members that a ZooKeeper client names: they are refused with a sentence, or come
- * back the same when they are written and read once more.
+ * Fuzzes the member lists of ZooKeeper clients: an input is refused with a message, or is unchanged after writing
+ * and reading it again.
  */
 #include <string.h>
 

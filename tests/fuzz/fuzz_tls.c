@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The TLS handshake: any bytes to one side, and changed bytes between two good sides. The first byte of an
- * input chooses. Whatever happens, nobody is believed without the key, and a side hands over only what the
- * other one has sent.
+ * Fuzzes the TLS handshake. The first byte chooses between random bytes to one side and changed bytes between two
+ * valid sides. A side never accepts a peer without the key, and delivers only bytes that the peer has sent.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +26,7 @@ static bool find(void *arg, const char *name, struct tls_psk *out)
 
 static const struct tls_server keys = {.find = find};
 
-/* Nobody can prove the key by bytes that were written down before. */
+/* Recorded bytes cannot prove possession of the key. */
 static void take_alone(struct tls *tls, const uint8_t *data, size_t size)
 {
     struct buffer plain = {0};
@@ -44,7 +43,7 @@ static void take_alone(struct tls *tls, const uint8_t *data, size_t size)
     tls_free(tls);
 }
 
-/* Each change is three bytes: how many bytes further on, and with what. */
+/* Each change takes three bytes: the distance from the previous change, and the value. */
 struct member_changes {
     const uint8_t *data;
     size_t size;

@@ -76,7 +76,7 @@ static void read_corpus(const char *program)
     qsort(seeds, seed_count, sizeof seeds[0], by_bytes);
 }
 
-/* Writes over some bytes, takes some out, or puts some of another seed in. */
+/* Overwrites bytes, removes bytes, or inserts bytes of another seed. */
 static void change(struct input *input, uint64_t *random)
 {
     static const uint8_t edges[] = {0x00, 0x01, 0x7f, 0x80, 0xfe, 0xff};
@@ -107,7 +107,7 @@ static void change(struct input *input, uint64_t *random)
     }
 }
 
-/* The first ones are the seeds as they are. */
+/* The first inputs are the unchanged seeds. */
 static void make_input(uint64_t number, struct input *out)
 {
     uint64_t random = number + 1;

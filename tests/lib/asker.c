@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper clients by hand, for the tests of server/zk.
+ * Hand-made ZooKeeper clients for the tests of server/zk.
  */
 #include "tests/lib/asker.h"
 #include "server/clients/client.h"
@@ -133,7 +133,7 @@ void asker_make_many_from(struct replica_fixture *fixture, struct client_conn *c
     asker_send(fixture, conn, &packet);
     replica_fixture_turn(fixture);
     while (!fixture->holding && replica_applied(fixture->replica, &term) < fixture->last) {
-        replica_fixture_turn(fixture); /* so large a transaction takes several */
+        replica_fixture_turn(fixture); /* so large a transaction takes several turns */
     }
     buffer_clear(&conn->bytes);
 }

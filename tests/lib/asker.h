@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper clients of the replica of a test, packet by packet. Failures are those of cmocka.
+ * ZooKeeper clients that talk to the replica of a test packet by packet. An error fails the cmocka test.
  */
 #ifndef QUORUMFS_TESTS_ASKER_H
 #define QUORUMFS_TESTS_ASKER_H
@@ -12,34 +12,34 @@
 #define ASKER_HEADER_BYTES 20u  /* of an answer: length, xid, zxid, code */
 #define ASKER_MANY         4090 /* names of asker_make_many: three pages */
 
-/* fixture->conn[at] comes, and goes. */
+/* Connect and disconnect fixture->conn[at]. */
 struct client_conn *asker_come(struct replica_fixture *fixture, size_t at);
 void asker_leave(struct replica_fixture *fixture, struct client_conn *conn);
 
-/* Hands in a packet, without its length; the replica does not turn. */
+/* Passes a packet, without its length, to the replica. The replica does not run a turn. */
 enum err asker_hand_in(struct replica_fixture *fixture, struct client_conn *conn,
                        const struct buffer *packet);
 
-/* The same, and it must be taken; frees it. */
+/* Like the above, but the replica must accept the packet. Frees the packet. */
 void asker_send(struct replica_fixture *fixture, struct client_conn *conn, struct buffer *packet);
 
 void asker_put_connect(struct jute_out *out);
-/* fixture->conn[at] with a session. */
+/* Connects fixture->conn[at] and opens a session. */
 struct client_conn *asker_attached_at(struct replica_fixture *fixture, size_t at);
 struct client_conn *asker_attached(struct replica_fixture *fixture);
 
 /* A CreateRequest, open to everybody. */
 void asker_put_create(struct jute_out *out, const char *path, const char *data);
-/* Hands in a request on one path, which must be taken. */
+/* Passes a request on one path to the replica, which must accept it. */
 void asker_ask(struct replica_fixture *fixture, struct client_conn *conn, int32_t type,
                const char *path);
-/* Makes ASKER_MANY nodes in a directory that is there ("": the root), in one command. */
+/* Creates ASKER_MANY nodes in an existing directory ("": the root), in one command. */
 void asker_make_many(struct replica_fixture *fixture, struct client_conn *conn, const char *dir);
 /* The same with names from this number on. */
 void asker_make_many_from(struct replica_fixture *fixture, struct client_conn *conn,
                           const char *dir, size_t first);
 
-/* One turn, without any time. */
+/* Runs one turn without moving the clock. */
 void asker_turn_once(struct replica_fixture *fixture);
 /* The code of the first answer that came. */
 int32_t asker_code(const struct client_conn *conn);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The world of the tests of bound clients.
+ * The fixture for tests of clients whose key is bound to a directory.
  */
 #include "tests/lib/bound_client.h"
 
@@ -26,7 +26,7 @@ const char *const bound_paths[NODES] = {
     [OUT_FILE] = "/" OUT_MARK "/" OUT_MARK "-file",
 };
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 static enum err ask(struct client_conn *conn, uint64_t *sequence, Wire__Request *request)
 {
@@ -71,7 +71,7 @@ void bound_make(enum bound_node node)
     bound.ino[node] = bound.root->answer_ino;
 }
 
-/* The nodes inside as every message expects them. */
+/* Restores the nodes inside to the state that every message expects. */
 void bound_restore(void)
 {
     (void)bound_ask_root(REQUEST_REMOVE(AT("/in/new")));
@@ -79,7 +79,7 @@ void bound_restore(void)
     bound_make(IN_BELOW);
 }
 
-/* ---- what the bound client is sent ---- */
+/* ---- messages to the bound client ---- */
 
 static bool is_outside(uint64_t ino)
 {
@@ -107,7 +107,7 @@ static void check_told(const ProtobufCMessage *message)
     buffer_done(&bytes);
 }
 
-/* All messages within, by their descriptors. */
+/* Visits all nested messages by their descriptors. */
 static void check_all(const ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
@@ -162,7 +162,7 @@ static void told(struct replica_fixture *fixture, const struct client_conn *conn
     }
 }
 
-/* ---- the world ---- */
+/* ---- setup ---- */
 
 struct client_conn *bound_connect(void)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A replica with two clients: root on its host, and one whose key is bound to /in. Everything that the bound one
- * is sent is looked at: a name, number or byte from outside fails the test.
+ * A replica with two clients: root on its host, and a client whose key is bound to /in. The fixture checks every
+ * message to the bound client: a name, number or byte from outside /in fails the test.
  */
 #ifndef QUORUMFS_TESTS_BOUND_CLIENT_H
 #define QUORUMFS_TESTS_BOUND_CLIENT_H
@@ -9,13 +9,13 @@
 #include "fs/client/request.h"
 #include "tests/lib/replica_fixture.h"
 
-/* Until request.h has it. */
+/* fs/client/request.h has no macro for this request. */
 #define REQUEST_KEY(...) REQUEST_OP(KEY, key, WIRE(KeyOp, key_op, .name = __VA_ARGS__))
 
 #define OUT_MARK         "secret" /* in every name and in all data outside */
 #define BOUND_EVENTS_MAX 32u
 
-/* What lies in the tree. */
+/* The nodes of the tree. */
 enum bound_node {
     IN_DIR,
     IN_FILE,
@@ -37,13 +37,13 @@ struct bound_event {
 extern struct bound {
     struct replica_fixture *fixture;
     struct client_conn *root;
-    struct client_conn *conn; /* the bound one */
+    struct client_conn *conn; /* the bound client */
     uint64_t root_sequence;
     uint64_t sequence;
     uint64_t key;
     bool is_read_only;
     uint64_t ino[NODES];
-    size_t event_count; /* that the bound one was sent */
+    size_t event_count; /* sent to the bound client */
     struct bound_event events[BOUND_EVENTS_MAX];
     enum err watch_err;
     struct buffer changes; /* of WatchChanges: a line `kind path` each */
@@ -56,17 +56,17 @@ int bound_teardown(void **state);
 
 #define AT(text) AT_PATH(text, strlen(text))
 
-/* Ask and wait; also the error that would end the connection. */
+/* Send a request and wait for the answer. They also return an error that would end the connection. */
 enum err bound_ask(Wire__Request *request);
 enum err bound_ask_root(Wire__Request *request);
 
-/* Root makes one of the nodes, if it is not there. */
+/* Root creates one of the nodes, unless it exists. */
 void bound_make(enum bound_node node);
-/* The nodes inside are as at first, and /in/new is not there. */
+/* Restores the nodes inside /in, and removes /in/new. */
 void bound_restore(void);
 
 enum err bound_add_key(const char *name, const char *path, bool read_only);
-/* The bound client comes again, with its key. */
+/* Reconnects the bound client with its key. */
 struct client_conn *bound_connect(void);
 void bound_open(struct client_conn *conn, const char nonce[static 16]);
 

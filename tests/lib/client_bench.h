@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A client between fake replicas: what the tests of fs/client share. Included once by a test
- * program.
+ * A client with fake replicas, for the tests of fs/client. A test program includes this file once.
  */
 #ifndef QUORUMFS_TESTS_CLIENT_BENCH_H
 #define QUORUMFS_TESTS_CLIENT_BENCH_H
@@ -21,6 +20,7 @@
 #include "common/logging.h"
 #include "fs/client/client_internal.h"
 #include "tests/lib/fake_replica.h"
+#include "tests/lib/messages.h"
 
 #define BENCH_FAKES     3
 #define BENCH_CALLS_MAX 512u
@@ -29,11 +29,11 @@
 /* The outcome of one call. */
 struct bench_call {
     struct call *call;
-    size_t done; /* how often it ended: 1 in the end */
+    size_t done; /* how often it ended: finally 1 */
     enum err err;
     bool has_answer;
     uint64_t grant;
-    size_t order; /* the how-manieth call to end, from 1 */
+    size_t order; /* its place in the order of endings, from 1 */
 };
 
 struct bench {
@@ -47,7 +47,7 @@ struct bench {
     struct bench_call call[BENCH_CALLS_MAX];
     size_t call_count;
     size_t ended;
-    size_t states[3]; /* how often each state was told */
+    size_t states[3]; /* how often each state was reported */
     size_t events;
     uint64_t last_event_zxid;
     enum err reclaim_err;
@@ -121,7 +121,7 @@ static inline void bench_reclaimed(void *arg, enum err err)
     bench->reclaims_ended++;
 }
 
-/* There is one at a time: calls need no pointer back. */
+/* Only one bench exists at a time, so calls need no pointer to it. */
 static struct bench *the_bench;
 
 static inline void bench_done(void *arg, enum err err, const Wire__Answer *answer)
@@ -134,7 +134,7 @@ static inline void bench_done(void *arg, enum err err, const Wire__Answer *answe
     call->order = ++the_bench->ended;
 }
 
-/* Makes `fakes` replicas; bench_client makes the client when they are as the test wants them. */
+/* Makes `fakes` replicas. The test configures them and then calls bench_client. */
 static inline struct bench *bench_new(int fakes)
 {
     struct bench *bench = calloc(1, sizeof *bench);
@@ -192,36 +192,19 @@ static inline struct bench_call *bench_request(struct bench *bench, Wire__Reques
     call->call = client_call(bench->client, request, &options, &err);
     assert_int_equal(ERR_OK, err);
     assert_non_null(call->call);
-    assert_int_equal(0, call->done); /* Never from within client_call. */
+    assert_int_equal(0, call->done); /* A call never ends inside client_call. */
     return call;
 }
 
 static inline struct bench_call *bench_write(struct bench *bench, uint32_t timeout_ms)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__Request request = WIRE__REQUEST__INIT;
-    at.path = wire_bytes("/a", 2);
-    write.at = &at;
-    write.append = wire_bytes("data", 4);
-    op.body_case = WIRE__OP__BODY_WRITE;
-    op.write = &write;
-    request.body_case = WIRE__REQUEST__BODY_OP;
-    request.op = &op;
-    return bench_request(bench, &request, timeout_ms);
+    return bench_request(bench, REQUEST_WRITE(AT("/a"), .append = wire_bytes("data", 4)),
+                         timeout_ms);
 }
 
 static inline struct bench_call *bench_read(struct bench *bench, uint32_t timeout_ms)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__LookupRead lookup = WIRE__LOOKUP_READ__INIT;
-    Wire__Request request = WIRE__REQUEST__INIT;
-    at.path = wire_bytes("/a", 2);
-    lookup.at = &at;
-    request.body_case = WIRE__REQUEST__BODY_LOOKUP;
-    request.lookup = &lookup;
-    return bench_request(bench, &request, timeout_ms);
+    return bench_request(bench, REQUEST_LOOKUP(AT("/a")), timeout_ms);
 }
 
 /* A client with a session at the first replica. */

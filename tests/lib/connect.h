@@ -5,7 +5,7 @@
 #ifndef QUORUMFS_TESTS_CONNECT_H
 #define QUORUMFS_TESTS_CONNECT_H
 
-/* A socket to `HOST:PORT` on the loopback or `unix:PATH`. On an error the program ends with status 1. */
+/* Connects to `HOST:PORT` on the loopback or to `unix:PATH`. Exits with status 1 on an error. */
 int connect_to(const char *address);
 
 #endif

@@ -13,6 +13,7 @@
 #include "common/frame.h"
 #include "common/limits.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 
 struct fake_conn {
     struct fake_replica *fake;
@@ -87,28 +88,20 @@ void fake_bytes(struct fake_replica *fake, const void *bytes, size_t len)
 
 static void send_welcome(struct fake_replica *fake)
 {
-    Wire__Welcome welcome = WIRE__WELCOME__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
     uint8_t ensemble[16];
 
     memset(ensemble, fake->ensemble, sizeof ensemble);
-    welcome.version = 1;
-    welcome.ensemble = wire_bytes(ensemble, sizeof ensemble);
-    welcome.replica = 1;
-    welcome.leader = fake->leader;
-    welcome.file_bytes_max = FILE_BYTES_MAX;
-    welcome.watches = !fake->old;
-    welcome.feature_level = fake->old ? 0 : FEATURE_LEVEL_MAX;
-    message.body_case = WIRE__TO_CLIENT__BODY_WELCOME;
-    message.welcome = &welcome;
-    fake_send(fake, &message);
+    Wire__Welcome *welcome =
+        WIRE(Welcome, welcome, .version = 1, .ensemble = wire_bytes(ensemble, sizeof ensemble),
+             .replica = 1, .leader = fake->leader, .file_bytes_max = FILE_BYTES_MAX,
+             .watches = !fake->old, .feature_level = fake->old ? 0 : FEATURE_LEVEL_MAX);
+    fake_send(fake, TO_CLIENT(WELCOME, welcome, welcome));
 }
 
 static void take_open(struct fake_replica *fake, const Wire__OpenSession *open)
 {
     static const uint8_t password[PASSWORD_BYTES] = "0123456789abcde";
     Wire__Opened opened = WIRE__OPENED__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
 
     fake->opens++;
     fake->open_session = open->session;
@@ -128,65 +121,38 @@ static void take_open(struct fake_replica *fake, const Wire__OpenSession *open)
         opened.timeout_ms = fake->timeout_ms;
         opened.restored = fake->restored;
     }
-    message.body_case = WIRE__TO_CLIENT__BODY_OPENED;
-    message.opened = &opened;
-    fake_send(fake, &message);
+    fake_send(fake, TO_CLIENT(OPENED, opened, &opened));
 }
 
 void fake_answer(struct fake_replica *fake, uint64_t call, int32_t err)
 {
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-
-    answer.call = call;
-    answer.err = err;
-    answer.zxid = ++fake->zxid;
-    answer.grant = 5;
-    message.body_case = WIRE__TO_CLIENT__BODY_ANSWER;
-    message.answer = &answer;
-    fake_send(fake, &message);
+    Wire__Answer *answer = WIRE(Answer, answer, .call = call, .err = err);
+    answer->zxid = ++fake->zxid;
+    answer->grant = 5;
+    fake_send(fake, TO_CLIENT(ANSWER, answer, answer));
 }
 
 void fake_pong(struct fake_replica *fake)
 {
-    Wire__Pong pong = WIRE__PONG__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-
     if (fake->conn == NULL) {
         return;
     }
-    pong.ping = fake->conn->last_ping;
-    pong.confirmed_ping = fake->confirming ? fake->conn->last_ping : 0;
-    pong.leader = fake->leader;
-    pong.mark = fake->mark;
-    message.body_case = WIRE__TO_CLIENT__BODY_PONG;
-    pong.ping_ms = fake->ping_ms;
-    message.pong = &pong;
-    fake_send(fake, &message);
+    Wire__Pong *pong = WIRE(Pong, pong, .ping = fake->conn->last_ping,
+                            .confirmed_ping = fake->confirming ? fake->conn->last_ping : 0,
+                            .leader = fake->leader, .mark = fake->mark, .ping_ms = fake->ping_ms);
+    fake_send(fake, TO_CLIENT(PONG, pong, pong));
 }
 
 void fake_event(struct fake_replica *fake, uint64_t zxid, uint64_t ino)
 {
-    Wire__Event event = WIRE__EVENT__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-
-    event.zxid = zxid;
-    event.kind = WIRE__EVENT_KIND__EVENT_DATA;
-    event.ino = ino;
-    message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
-    message.event = &event;
-    fake_send(fake, &message);
+    fake_send(fake, TO_CLIENT(EVENT, event,
+                              WIRE(Event, event, .zxid = zxid, .kind = WIRE__EVENT_KIND__EVENT_DATA,
+                                   .ino = ino)));
 }
 
 void fake_reclaimed(struct fake_replica *fake, uint64_t batch)
 {
-    Wire__Reclaimed reclaimed = WIRE__RECLAIMED__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-
-    reclaimed.batch = batch;
-    message.body_case = WIRE__TO_CLIENT__BODY_RECLAIMED;
-    message.reclaimed = &reclaimed;
-    fake_send(fake, &message);
+    fake_send(fake, TO_CLIENT(RECLAIMED, reclaimed, WIRE(Reclaimed, reclaimed, .batch = batch)));
 }
 
 static void take_request(struct fake_replica *fake, const struct fake_conn *conn,

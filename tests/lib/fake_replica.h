@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A replica for the tests of fs/client: listens on a unix socket on the loop of the test, writes
- * down what it is sent and answers as its fields say.
+ * A fake replica for the tests of fs/client. It listens on a unix socket on the test's loop, records requests, and
+ * answers as its fields say.
  */
 #ifndef QUORUMFS_TESTS_FAKE_REPLICA_H
 #define QUORUMFS_TESTS_FAKE_REPLICA_H
@@ -19,7 +19,7 @@
 
 struct fake_conn;
 
-/* What is kept of a Request. */
+/* The record of a Request. */
 struct fake_request {
     uint64_t call;
     uint64_t sequence;
@@ -28,7 +28,7 @@ struct fake_request {
     Wire__Request__BodyCase body;
     Wire__Op__BodyCase op;
     uint64_t cancel_sequence;
-    size_t connection; /* on which it came, from 1 */
+    size_t connection; /* its connection, from 1 */
 };
 
 struct fake_replica {
@@ -37,24 +37,24 @@ struct fake_replica {
     char path[96];
     struct fake_conn *conn; /* the newest connection; NULL: none */
 
-    /* How it behaves. */
+    /* Behaviour, set by the test. */
     bool mute;       /* answers nothing at all */
     bool answering;  /* requests: with OK */
     bool confirming; /* pongs confirm their ping */
     bool old;        /* does not know watches, nor feature level 7 */
     uint64_t leader;
-    uint8_t ensemble;  /* its id is so many times this byte */
-    int32_t hello_err; /* not 0: refuses clients by an answer with it instead of the Welcome */
+    uint8_t ensemble;  /* every byte of the ensemble's id */
+    int32_t hello_err; /* not 0: sent as an answer instead of the Welcome */
     int32_t open_err;
     int32_t answer_err;
     bool restored;    /* has come back with an older copy of its data */
     uint64_t session; /* given to OpenSession with session 0 */
     uint32_t timeout_ms;
-    uint32_t ping_ms; /* that it asks its clients for */
+    uint32_t ping_ms; /* the interval that it asks of clients */
     uint64_t zxid;    /* of answers; goes up with each */
-    uint64_t mark;    /* of its newest entry; 0: it does not tell */
+    uint64_t mark;    /* of its newest entry; 0: not reported */
 
-    /* What it saw. */
+    /* Records of the received messages. */
     size_t connections;
     size_t hellos;
     size_t opens;

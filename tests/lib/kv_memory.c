@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The kv of the tree over common/omap. The tests make one each and look at the rows in the map.
+ * The tree's kv interface over common/omap. Tests can inspect the rows in the map.
  */
 #include "tests/lib/kv_memory.h"
 

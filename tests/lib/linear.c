@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The checker of histories. Handed them by tests/cluster/history.c; test_linear.c shows that it
- * tells good ones from bad ones.
+ * The linearizability checker; see linear.h. test_linear.c shows that it tells good histories from bad ones.
  */
 #include "tests/lib/linear.h"
 
@@ -40,8 +39,8 @@ static int by_from(const void *a, const void *b)
     return 0;
 }
 
-/* The zone of the operations ops[0..count) on one value. False: it was read before it was written,
- * or never written. */
+/* Computes the zone of ops[0..count), the operations on one value. Returns false if the value was read before it was
+ * written, or never written. */
 static bool make_zone(const struct linear_op *ops, size_t count, struct zone *out, char *why,
                       size_t why_bytes)
 {
@@ -49,7 +48,7 @@ static bool make_zone(const struct linear_op *ops, size_t count, struct zone *ou
     uint64_t last_begin = ops[0].begin;
 
     if (ops[0].value == 0) {
-        first_end = 0; /* it was written before everything */
+        first_end = 0; /* the initial value precedes everything */
         last_begin = 0;
     } else if (!ops[0].is_write) {
         (void)snprintf(why, why_bytes, "value %" PRIu64 " was read but never written",

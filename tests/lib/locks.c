@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Used by tests/unit/test_mount_lock.c and test_mount_lease.c; linked in front of the libraries, as
- * mount_fixture.c is, on top of which it stands.
+ * The fixture for tests of locks on a mount; see locks.h. It builds on mount_fixture.c and, like that file, is
+ * linked before the libraries.
  */
 #include "tests/lib/locks.h"
 
@@ -23,7 +23,7 @@
 struct locks_fixture locks;
 
 static struct mount *const mount = &locks.fixture.mount;
-static fuse_interrupt_func_t interrupt; /* of the newest request, with what it is called with */
+static fuse_interrupt_func_t interrupt; /* of the newest request, with its argument */
 static void *interrupted;
 
 /* ---- instead of libfuse ---- */
@@ -101,7 +101,7 @@ void locks_ask_for(struct handle *through, struct lock_wanted wanted)
 
 void locks_ask_through(struct handle *through, Wire__LockType type)
 {
-    /* The kernel does not say whose lock it is that goes. */
+    /* The kernel does not name the owner of the lock that it releases. */
     pid_t pid = type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE ? 0 : getpid();
     locks_ask_for(through, (struct lock_wanted){.space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE,
                                                 .type = type,
@@ -116,10 +116,9 @@ void locks_ask(void)
 
 void locks_answer(size_t index, enum err err, bool queued)
 {
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    answer.queued = queued;
-    answer.zxid = LOCKS_TICKET;
-    fixture_answer(&locks.fixture, index, err, err == ERR_OK ? &answer : NULL);
+    fixture_answer(&locks.fixture, index, err,
+                   err == ERR_OK ? WIRE(Answer, answer, .queued = queued, .zxid = LOCKS_TICKET)
+                                 : NULL);
 }
 
 void locks_expect_lock_op(size_t index, Wire__LockType type, uint64_t cancel)
@@ -176,13 +175,10 @@ void locks_invalidate(void)
 
 void locks_commit(size_t index)
 {
-    Wire__Answer answer = WIRE__ANSWER__INIT;
     Wire__Attr attr = fixture_attr(LOCKS_INO, WIRE__KIND__KIND_FILE, 50);
     attr.version = 1;
     attr.data_bytes = 1;
-    answer.zxid = 50;
-    answer.attr = &attr;
-    fixture_answer(&locks.fixture, index, ERR_OK, &answer);
+    fixture_answer(&locks.fixture, index, ERR_OK, WIRE(Answer, answer, .zxid = 50, .attr = &attr));
     locks_invalidate();
 }
 
@@ -203,9 +199,7 @@ void locks_take_flock(void)
 
 void locks_grant(void)
 {
-    Wire__Event event = WIRE__EVENT__INIT;
-    event.ticket = LOCKS_TICKET;
-    lock_granted(mount, &event);
+    lock_granted(mount, WIRE(Event, event, .ticket = LOCKS_TICKET));
 }
 
 void locks_close_through(struct handle *through)

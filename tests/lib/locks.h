@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A file of a mount whose programs lock it, for tests of fs/mount/lock and lease. The test plays the
- * replica and the kernel. Stands in for libfuse.
+ * A file on a mount that programs lock, for the tests of fs/mount/locks. The test plays the replica and the kernel.
+ * Replaces libfuse.
  */
 #ifndef QUORUMFS_TESTS_LOCKS_H
 #define QUORUMFS_TESTS_LOCKS_H
@@ -14,11 +14,11 @@
 #define LOCKS_INO          9u
 #define LOCKS_TICKET       90u /* later than the session */
 #define LOCKS_OWNER        5u
-#define LOCKS_LEASE_MS     200u /* A busy machine gets that far under it. */
+#define LOCKS_LEASE_MS     200u /* Long enough for a busy machine. */
 #define LOCKS_UNANSWERED   (-1)
 #define LOCKS_REQUESTS_MAX 4u
 
-/* One at a time. */
+/* Only one fixture exists at a time. */
 struct locks_fixture {
     struct mount_fixture fixture;
     struct inode *file;
@@ -28,29 +28,29 @@ struct locks_fixture {
 };
 extern struct locks_fixture locks;
 
-/* For cmocka. At the end no request may wait. */
+/* cmocka's setup and teardown. No request may still wait at the teardown. */
 int locks_setup(void **state);
 int locks_teardown(void **state);
 
-/* ---- programs; the owner of their locks is always the same ---- */
+/* ---- programs, whose locks all have the same owner ---- */
 
 /* A request that is not answered yet. */
 fuse_req_t locks_request(void);
 
-/* Asks for the whole file; the rest is as wanted. Owner 0 is the usual one. */
+/* Requests a lock on the whole file, with the other fields as given. Owner 0 means the usual owner. */
 void locks_ask_for(struct handle *through, struct lock_wanted wanted);
 
-/* By fcntl, and waits for it; type NONE: gives it back. */
+/* Requests a lock by fcntl and waits for it. The type NONE unlocks. */
 void locks_ask_through(struct handle *through, Wire__LockType type);
 
-/* For writing, through the handle. */
+/* Requests a write lock through the handle. */
 void locks_ask(void);
 
-/* As the first request: asks and gets it at once. By flock it is another lock. */
+/* Take a lock as the first request, which is granted at once. An flock is a separate lock. */
 void locks_take_lock(void);
 void locks_take_flock(void);
 
-/* A signal to the program that waits, which must be the newest. */
+/* Sends a signal to the waiting program, which must have made the newest request. */
 void locks_interrupt(size_t request);
 
 /* One byte. */
@@ -70,16 +70,16 @@ void locks_commit(size_t index);
 /* The event for the ticket. */
 void locks_grant(void);
 
-/* From now on the lease has an end, soon. */
+/* Makes the lease expire soon. */
 void locks_begin_lease(void);
 
-/* It comes, and the request is answered. */
+/* Lets the lease expire, which answers the request. */
 void locks_end_lease(size_t request);
 
-/* The kernel has forgotten what it was told to forget. */
+/* Completes the invalidations that were sent to the kernel. */
 void locks_invalidate(void);
 
-/* ---- what was asked of the ensemble ---- */
+/* ---- requests to the ensemble ---- */
 
 void locks_expect_lock_op(size_t index, Wire__LockType type, uint64_t cancel);
 void locks_expect_give_back(size_t index);

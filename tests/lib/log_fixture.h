@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A log on a simulated disk for tests/unit/test_log*.c, with entries whose bytes follow from index,
- * term and length, so that any of them can be checked without having been kept. Failures are those
- * of cmocka.
+ * A log on a simulated disk for tests/unit/test_log*.c. The bytes of an entry follow from its index, term and
+ * length, so a test can check any entry without storing it. An error fails the cmocka test.
  */
 #ifndef QUORUMFS_TESTS_LOG_FIXTURE_H
 #define QUORUMFS_TESTS_LOG_FIXTURE_H
@@ -29,18 +28,18 @@ struct log_fixture {
 void log_fixture_init(struct log_fixture *fixture, uint64_t seed, size_t segment_bytes);
 /* Also fails if the log left a descriptor open. */
 void log_fixture_done(struct log_fixture *fixture);
-/* The same as a teardown of cmocka; the state is the fixture. */
+/* The same as a cmocka teardown; the state is the fixture. */
 int log_fixture_teardown(void **state);
 
 enum err log_fixture_try_open(struct log_fixture *fixture);
 void log_fixture_open(struct log_fixture *fixture);
 void log_fixture_close(struct log_fixture *fixture);
-/* Closed, a crash of the machine, opened. */
+/* Closes the log, crashes the machine, and opens the log again. */
 void log_fixture_reopen(struct log_fixture *fixture);
-/* Another one, not open, with a copy of the disk. */
+/* Makes a second fixture with a copy of the disk. Its log is not open. */
 void log_fixture_copy(struct log_fixture *copy, const struct log_fixture *fixture);
 
-/* One reference; time_ns is the index in seconds. */
+/* Returns an entry with one reference; time_ns is the index in seconds. */
 struct raft_entry *log_fixture_entry(uint64_t index, uint64_t term, size_t len);
 void log_fixture_check_entry(const struct raft_entry *entry, uint64_t index, uint64_t term,
                              size_t len);
@@ -51,7 +50,7 @@ enum err log_fixture_try_append(struct log *log, uint64_t index, size_t count, u
 void log_fixture_append(struct log_fixture *fixture, uint64_t index, size_t count, uint64_t term,
                         size_t len);
 
-/* Reads the entry alone and checks it; log_term must say the same. */
+/* Reads this single entry and checks it, and that log_term agrees. */
 void log_fixture_check(struct log_fixture *fixture, uint64_t index, uint64_t term, size_t len);
 
 #endif

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The stand-ins. Used by tests/unit/test_mount_*.c; linked in front of the libraries, so that the
- * functions here take the place of theirs.
+ * The stand-ins of mount_fixture.h. This file is linked before the libraries, so its functions replace theirs.
  */
 #include "tests/lib/mount_fixture.h"
 
@@ -118,7 +117,7 @@ static void note_write(struct fixture_call *call, const Wire__WriteOp *write)
     assert_int_equal(buffer_append(&call->append, write->append.data, write->append.len), ERR_OK);
 }
 
-/* The only transactions of a mount's own. */
+/* A mount makes no other transactions by itself. */
 static void note_rights_and_write(struct fixture_call *call, const Wire__MultiOp *multi)
 {
     assert_int_equal(multi->n_parts, 2);
@@ -265,7 +264,7 @@ enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *nam
     if (current->names_are_full) {
         return ERR_LIMIT;
     }
-    /* One that waits already gets no second number. */
+    /* An invalidation that already waits gets no second number. */
     current->names_given += is_pushed(parent_nodeid, name, len) && inval_names_wait(inval) ? 0 : 1;
     return push(parent_nodeid, false, name, len);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A mount without kernel and replica, for tests of fs/mount: what would go to them is written down
- * here, and the test says what comes back. Stands in for fs/client, device.c and inval.c.
+ * A mount without kernel and replica, for the tests of fs/mount. The fixture records the messages to both, and the
+ * test supplies the answers. Replaces fs/client, device.c and inval.c.
  */
 #ifndef QUORUMFS_TESTS_MOUNT_FIXTURE_H
 #define QUORUMFS_TESTS_MOUNT_FIXTURE_H
@@ -21,7 +21,7 @@
 #define FIXTURE_CALLS_MAX  128u
 #define FIXTURE_PUSHED_MAX 256u
 
-/* What is kept of a request to the replica. */
+/* The record of a request to the replica. */
 struct fixture_call {
     struct call_options options;
     Wire__Request__BodyCase body;
@@ -43,7 +43,7 @@ struct fixture_call {
     bool tell_me;
     uint64_t fence;
     uint64_t offset; /* of a DataRead */
-    uint32_t uid;    /* who asks; 0: nobody is named */
+    uint32_t uid;    /* the caller; 0: none is named */
 };
 
 /* One invalidation handed to the kernel. */
@@ -89,7 +89,7 @@ struct mount_fixture {
     void *reclaim_arg;
 };
 
-/* One at a time. A leader and a replica are there; the root has ino 1 and is not known yet. */
+/* Only one fixture exists at a time. A leader and a replica are up. The root has ino 1 and is not cached yet. */
 void mount_fixture_open(struct mount_fixture *fixture);
 void mount_fixture_close(struct mount_fixture *fixture);
 
@@ -104,7 +104,7 @@ struct inode *fixture_held(struct mount_fixture *fixture, uint64_t ino, Wire__Ki
 void fixture_answer(struct mount_fixture *fixture, size_t index, enum err err,
                     const Wire__Answer *answer);
 
-/* How often this was handed to the kernel; name NULL: the inode. */
+/* Counts the invalidations of this name that were sent to the kernel; name NULL: of the inode. */
 size_t fixture_count(const struct mount_fixture *fixture, uint64_t nodeid, const char *name);
 
 #endif

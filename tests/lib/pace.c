@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * When loads rest. The clock is the machine's, so that all programs agree.
+ * Decides when loads rest. It uses the machine's clock, so that all programs agree.
  */
 #include "tests/lib/pace.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The ensemble of cores that tests move by hand: turns, disks, network, trace.
+ * The ensemble of Raft cores that tests drive step by step: turns, disks, network, trace.
  */
 #include "tests/lib/raft_ensemble.h"
 
@@ -92,7 +92,7 @@ static void trace_message(struct ensemble *e, const struct raft_message *m)
         TRACE(e, " commit=%" PRIu64, m->commit);
     }
     if (m->context != 0) {
-        /* The numbers of a follower's requests begin at random; their low end says enough. */
+        /* The numbers of a follower's requests start at random; the trace needs only their low end. */
         TRACE(e, " context=%" PRIu64, read ? m->context % 1000 : m->context);
     }
     if (m->reject) {
@@ -204,7 +204,7 @@ static void save_add(struct ensemble_node *node, const struct raft_effects *effe
     node->saves_end = &save->next;
 }
 
-/* Writes a save up to a piece of it: 1 the record, 2 also the truncation, then an entry each. */
+/* Writes the first pieces of a save: piece 1 is the record, piece 2 the truncation, then one piece for each entry. */
 static void save_write(struct ensemble_node *node, const struct ensemble_save *save, size_t pieces)
 {
     if (pieces > 0 && save->save_term) {
@@ -431,7 +431,7 @@ static void apply(struct ensemble *e, struct ensemble_node *node, uint64_t apply
     if (apply_index == node->applied_index || e->no_apply) {
         return;
     }
-    CHECK_OP(apply_index, <=, node->entry_count); /* only what the own disk holds */
+    CHECK_OP(apply_index, <=, node->entry_count); /* only entries on its own disk */
     TRACE(e, "%" PRIu64 ": apply %" PRIu64 "\n", node->id, apply_index);
     CHECK(ensemble_step_only(e, node->id,
                              (struct raft_event){.type = RAFT_EV_APPLIED, .index = apply_index}) ==
@@ -440,7 +440,7 @@ static void apply(struct ensemble *e, struct ensemble_node *node, uint64_t apply
     node->applied_index = apply_index;
 }
 
-/* One round of effects; true: there were fetches or applies, whose answers have effects again. */
+/* Runs one round of effects. Returns true if there were fetches or applies, whose answers cause more effects. */
 static bool effects_round(struct ensemble *e, struct ensemble_node *node)
 {
     const struct raft_effects *effects = raft_effects(node->raft);
@@ -654,8 +654,8 @@ void ensemble_compact(struct ensemble *e, uint64_t id, uint64_t index)
           ERR_OK);
 }
 
-/* Puts the node's applied entries in the place of the log of one that is down; what that has behind
- * them stays if it holds the last of them. */
+/* Replaces the log of a stopped peer with the node's applied entries. The peer keeps its later entries if it has the
+ * last applied one. */
 static void disk_copy(const struct ensemble_node *from, struct ensemble_node *to)
 {
     uint64_t end = from->applied_index;
@@ -743,6 +743,18 @@ struct ensemble *ensemble_new(size_t count, size_t learners, uint64_t seed)
     for (uint64_t id = 1; id <= count; id++) {
         ensemble_start(e, id, 1 /* the members are applied */);
     }
+    return e;
+}
+
+struct ensemble *ensemble_new_leader(size_t count)
+{
+    struct ensemble *e = ensemble_new(count, 0, 1);
+
+    ensemble_elect(e, 1);
+    for (uint64_t id = 2; id <= count; id++) {
+        ensemble_crash(e, id, 0);
+    }
+    e->by_hand = true;
     return e;
 }
 

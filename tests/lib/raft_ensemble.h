@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Some Raft cores with a disk each and a network between them, moved by hand: nothing happens but
- * by a call. For the tests of the core. A mistake of the caller or a broken rule of Raft aborts
- * (CHECK).
+ * Several Raft cores, each with a disk, and a network between them. Nothing happens unless the test calls a
+ * function. A mistake of the caller or a broken rule of Raft aborts (CHECK).
  *
- * Each disk begins with entry 1, the members. All nodes are voters, unless learners are asked for.
+ * Each disk begins with entry 1, the members. All nodes are voters unless the test asks for learners.
  */
 #ifndef QUORUMFS_TESTS_RAFT_ENSEMBLE_H
 #define QUORUMFS_TESTS_RAFT_ENSEMBLE_H
@@ -18,7 +17,7 @@
 
 #define ENSEMBLE_NODES_MAX 7u
 
-/* What one turn gave to the disk. */
+/* The save of one turn. */
 struct ensemble_save {
     struct ensemble_save *next;
     bool save_term;
@@ -47,16 +46,16 @@ struct ensemble_node {
     /* Not yet durable, oldest first. */
     struct ensemble_save *saves;
     struct ensemble_save **saves_end;
-    uint64_t lost_index; /* entries that its disk had up to here are gone, and it knows; 0: none */
+    uint64_t lost_index; /* the node knows that it lost entries up to here; 0: none */
     uint64_t lost_term;
-    uint64_t first_index; /* entries before are compacted: there for the checks, not for the core */
+    uint64_t first_index; /* earlier entries are compacted: only checks see them */
     uint64_t applied_index;
     uint64_t snapshots; /* bit id: this peer needs a snapshot of this node */
-    /* The reads that ended. */
+    /* The finished reads. */
     struct raft_read *reads;
     size_t read_count;
     uint64_t deadline_ms;
-    size_t saved_entries; /* how many the core ever gave to save */
+    size_t saved_entries; /* entries that the core has asked to save */
     size_t fetches;
     uint64_t lives; /* how often it was started */
 };
@@ -71,10 +70,10 @@ struct ensemble {
     bool no_fetch;     /* fetches are answered with "not available" */
     bool ignore_fetch; /* not answered at all */
     bool no_apply;
-    bool by_hand;        /* the test answers for the others itself: no rules are checked */
+    bool by_hand;        /* the test plays the other nodes: no rules are checked */
     struct buffer trace; /* if traced: one line per effect */
     bool traced;
-    /* The rules: who led a term, who got whose vote, what was committed. */
+    /* History for the rules: the leader of each term, the votes, the committed entries. */
     struct ensemble_fact *facts;
     size_t fact_count;
     size_t fact_capacity;
@@ -85,19 +84,22 @@ struct ensemble {
 
 /* `count` nodes, all started, at time 1000 ms. The last `learners` of them do not vote. */
 struct ensemble *ensemble_new(size_t count, size_t learners, uint64_t seed);
+/* Makes `count` voters. Node 1 leads term 2 and has entries 1 and 2. The others are down: the test writes their
+ * messages. */
+struct ensemble *ensemble_new_leader(size_t count);
 void ensemble_free(struct ensemble *e);
 
 /* Starts a node from its disk; the tree is at `applied_index`. */
 void ensemble_start(struct ensemble *e, uint64_t id, uint64_t applied_index);
-/* Ends it. Of its unfinished saves the first `pieces` pieces reached the disk (of each save: the
- * record, the truncation, the entries one by one). */
+/* Crashes a node. The first `pieces` pieces of its unfinished saves reach the disk. The pieces of a save are the
+ * record, the truncation, and each entry. */
 void ensemble_crash(struct ensemble *e, uint64_t id, size_t pieces);
 /* Puts an entry at the end of the disk of a node that is down. */
 void ensemble_disk_add(struct ensemble *e, uint64_t id, uint64_t term, const char *data);
-/* The disk of a node that is down loses the entries behind `last`. `knows`: its next start sees that. */
+/* The disk of a stopped node loses the entries after `last`. If `knows`, the node notices that at its next start. */
 void ensemble_disk_lose(struct ensemble *e, uint64_t id, uint64_t last, bool knows);
 
-/* One event, and the effects of it. */
+/* Passes one event to the node and carries out its effects. */
 enum err ensemble_step(struct ensemble *e, uint64_t id, struct raft_event event);
 /* One event; its effects wait for ensemble_turn. */
 enum err ensemble_step_only(struct ensemble *e, uint64_t id, struct raft_event event);
@@ -105,15 +107,15 @@ void ensemble_turn(struct ensemble *e, uint64_t id);
 
 enum err ensemble_propose(struct ensemble *e, uint64_t id, const char *data);
 enum err ensemble_read(struct ensemble *e, uint64_t id, uint64_t context);
-/* Wants the members: those of now, changed by the caller. */
+/* Asks for new members: the caller passes a changed copy of the current ones. */
 enum err ensemble_change(struct ensemble *e, uint64_t id, const struct raft_members *wanted);
-/* The log of the node begins at `index` from now on; its tree holds what was before. */
+/* Compacts the node's log so that it begins at `index`. Its tree holds the earlier entries. */
 void ensemble_compact(struct ensemble *e, uint64_t id, uint64_t index);
 /* A peer that needs a snapshot of the node; 0: none does. */
 uint64_t ensemble_snapshot_wanted(const struct ensemble *e, uint64_t id);
-/* The peer that needs it takes a snapshot of the node (and starts again with it), or does not. */
+/* The peer installs the node's snapshot and restarts with it, or the transfer fails. */
 void ensemble_snapshot(struct ensemble *e, uint64_t id, uint64_t to, bool taken);
-/* A message that no node sent. from and to are set by the caller. */
+/* Injects a message that no node has sent. The caller sets `from` and `to`. */
 enum err ensemble_message(struct ensemble *e, struct raft_message message);
 /* Moves the clock to the node's deadline, if that lies ahead, and ticks it. */
 void ensemble_timeout(struct ensemble *e, uint64_t id);
@@ -131,7 +133,7 @@ size_t ensemble_packet_count(const struct ensemble *e);
 struct ensemble_packet *ensemble_packet(const struct ensemble *e, size_t n);
 struct ensemble_packet *ensemble_find(const struct ensemble *e, enum raft_message_type type,
                                       uint64_t to);
-/* Takes it out of the network and gives it to its receiver, if that is up. */
+/* Takes the packet out of the network and delivers it, if its receiver is up. */
 void ensemble_deliver(struct ensemble *e, struct ensemble_packet *packet);
 void ensemble_drop(struct ensemble *e, struct ensemble_packet *packet);
 /* Puts the same message at the end of the network once more. */
@@ -151,7 +153,7 @@ uint64_t ensemble_entry_term(const struct ensemble *e, uint64_t id, uint64_t ind
 const char *ensemble_message_name(enum raft_message_type type);
 const char *ensemble_role_name(enum raft_role role);
 
-/* Checks what must hold at any time; called by every turn. See raft_ensemble_rules.c. */
+/* Checks the rules that must always hold. Every turn calls it. See raft_ensemble_rules.c. */
 void ensemble_check_turn(struct ensemble *e, uint64_t id);
 void ensemble_check_packet(struct ensemble *e, const struct raft_message *message);
 void ensemble_check_logs(const struct ensemble *e);

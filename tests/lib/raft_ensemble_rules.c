@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The rules of Raft (dissertation, figure 3.2, and docs/consensus.md), checked on an ensemble of
- * cores. Called by raft_ensemble.c at every turn and for every message sent.
+ * cores. They are checked at every turn and for every message.
  */
 #include "tests/lib/raft_ensemble.h"
 
@@ -10,8 +10,8 @@
 #include "common/check.h"
 
 enum fact_kind {
-    FACT_LEADER = 1, /* term -> who led it */
-    FACT_VOTE,       /* term, voter -> who got the vote */
+    FACT_LEADER = 1, /* term -> its leader */
+    FACT_VOTE,       /* term, voter -> candidate */
 };
 
 struct ensemble_fact {
@@ -21,7 +21,7 @@ struct ensemble_fact {
     uint64_t who;
 };
 
-/* Whatever once was true about a term must stay true, over crashes too. */
+/* A fact about a term must stay true, also across crashes. */
 static void fact_check(struct ensemble *e, struct ensemble_fact fact)
 {
     for (size_t i = e->fact_count; i > 0; i--) {
@@ -66,7 +66,7 @@ uint64_t ensemble_entry_term(const struct ensemble *e, uint64_t id, uint64_t ind
     return entry != NULL ? entry->term : 0;
 }
 
-/* Committed means: a majority of the voters has it on disk, in joint members of both kinds. */
+/* An entry is committed if a majority of the voters has it on disk; in joint consensus, a majority of both sets. */
 static void check_durable(const struct ensemble *e, uint64_t id, uint64_t index, uint64_t term)
 {
     const struct raft_members *members = raft_members(e->node[id].raft);
@@ -88,7 +88,7 @@ static void check_durable(const struct ensemble *e, uint64_t id, uint64_t index,
     }
 }
 
-/* State machine safety: at an index everybody commits the same. */
+/* State machine safety: all nodes commit the same entry at an index. */
 static void check_committed(struct ensemble *e, uint64_t id, uint64_t index)
 {
     const struct raft_entry *entry = entry_of(&e->node[id], index);
@@ -112,7 +112,7 @@ static void check_committed(struct ensemble *e, uint64_t id, uint64_t index)
     e->committed_count = index;
 }
 
-/* Leader completeness: who leads has all that was committed before. */
+/* Leader completeness: a leader has every entry that was committed before. */
 static void check_leader(struct ensemble *e, uint64_t id, const struct raft_status *status)
 {
     fact_check(e, (struct ensemble_fact){.kind = FACT_LEADER, .term = status->term, .who = id});
@@ -154,7 +154,7 @@ void ensemble_check_packet(struct ensemble *e, const struct raft_message *messag
         return;
     }
     if (of_own_term) {
-        CHECK_OP(message->term, <=, node->term); /* durable before it is told */
+        CHECK_OP(message->term, <=, node->term); /* durable before it is sent */
     }
     if (message->type == RAFT_MSG_VOTE) {
         CHECK(node->term > message->term || node->vote == message->from);

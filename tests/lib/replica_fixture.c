@@ -13,8 +13,10 @@
 #include <cmocka.h>
 
 #include "common/logging.h"
+#include "common/version.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
+#include "tests/lib/messages.h"
 
 static struct replica_fixture *the_fixture; /* struct kv has a context of its own */
 
@@ -272,16 +274,13 @@ void replica_fixture_connect(struct replica_fixture *fixture, struct client_conn
 void replica_fixture_connect_as(struct replica_fixture *fixture, struct client_conn *conn,
                                 const struct client_origin *origin)
 {
-    Wire__ClientHello hello = WIRE__CLIENT_HELLO__INIT;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
     *conn = (struct client_conn){.client = NULL};
     conn->client = client_opened(fixture->replica, conn, origin);
     assert_non_null(conn->client);
-    hello.version = 1;
-    hello.program = wire_bytes("test", 4);
-    message.body_case = WIRE__TO_REPLICA__BODY_HELLO;
-    message.hello = &hello;
-    replica_fixture_hand_in(fixture, conn, &message);
+    replica_fixture_hand_in(fixture, conn,
+                            TO_REPLICA(HELLO, hello,
+                                       WIRE(ClientHello, client_hello, .version = 1,
+                                            .program = wire_bytes("test", 4))));
     assert_true(conn->welcomed);
 }
 
@@ -289,65 +288,46 @@ void replica_fixture_connect_as(struct replica_fixture *fixture, struct client_c
 void replica_fixture_ask_session(struct replica_fixture *fixture, struct client_conn *conn,
                                  const struct client_conn *owner, const char nonce[static 16])
 {
-    Wire__OpenSession open = WIRE__OPEN_SESSION__INIT;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    open.timeout_ms = TIMEOUT_MS;
-    open.nonce = wire_bytes(nonce, 16);
+    Wire__OpenSession *open =
+        WIRE(OpenSession, open_session, .timeout_ms = TIMEOUT_MS, .nonce = wire_bytes(nonce, 16));
     if (owner != NULL) {
-        open.session = owner->session;
-        open.password = wire_bytes(owner->password, PASSWORD_BYTES);
+        open->session = owner->session;
+        open->password = wire_bytes(owner->password, PASSWORD_BYTES);
     }
-    message.body_case = WIRE__TO_REPLICA__BODY_OPEN;
-    message.open = &open;
-    replica_fixture_hand_in(fixture, conn, &message);
+    replica_fixture_hand_in(fixture, conn, TO_REPLICA(OPEN, open, open));
 }
 
 void replica_fixture_send(struct replica_fixture *fixture, struct client_conn *conn,
                           Wire__Request *request)
 {
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    message.body_case = WIRE__TO_REPLICA__BODY_REQUEST;
-    message.request = request;
-    replica_fixture_hand_in(fixture, conn, &message);
+    replica_fixture_hand_in(fixture, conn, TO_REPLICA(REQUEST, request, request));
 }
 
 void replica_fixture_send_close(struct replica_fixture *fixture, struct client_conn *conn,
                                 uint64_t call)
 {
-    Wire__SessionCloseOp close = WIRE__SESSION_CLOSE_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__Request request = WIRE__REQUEST__INIT;
-    op.body_case = WIRE__OP__BODY_SESSION_CLOSE;
-    op.session_close = &close;
-    request.call = call;
-    request.body_case = WIRE__REQUEST__BODY_OP;
-    request.op = &op;
-    replica_fixture_send(fixture, conn, &request);
+    Wire__Request *request =
+        WIRE(Request, request, .call = call, .body_case = WIRE__REQUEST__BODY_OP,
+             .op = OP(SESSION_CLOSE, session_close, WIRE(SessionCloseOp, session_close_op, )));
+    replica_fixture_send(fixture, conn, request);
 }
 
 void replica_fixture_send_sync(struct replica_fixture *fixture, struct client_conn *conn,
                                uint64_t call)
 {
-    Wire__SyncRead sync = WIRE__SYNC_READ__INIT;
-    Wire__Request request = WIRE__REQUEST__INIT;
-    request.call = call;
-    request.body_case = WIRE__REQUEST__BODY_SYNC;
-    request.sync = &sync;
-    replica_fixture_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn,
+                         WIRE(Request, request, .call = call, .body_case = WIRE__REQUEST__BODY_SYNC,
+                              .sync = WIRE(SyncRead, sync_read, )));
 }
 
 void replica_fixture_send_ping(struct replica_fixture *fixture, struct client_conn *conn,
                                uint64_t number)
 {
-    Wire__Ping ping = WIRE__PING__INIT;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    ping.ping = number;
-    message.body_case = WIRE__TO_REPLICA__BODY_PING;
-    message.ping = &ping;
-    replica_fixture_hand_in(fixture, conn, &message);
+    replica_fixture_hand_in(fixture, conn,
+                            TO_REPLICA(PING, ping, WIRE(Ping, ping, .ping = number)));
 }
 
-/* Into the log, before the start. */
+/* Writes into the log before the replica starts. */
 static void log_members(struct replica_fixture *fixture, const struct raft_members *members,
                         uint64_t term)
 {
@@ -361,7 +341,7 @@ static void log_members(struct replica_fixture *fixture, const struct raft_membe
     buffer_done(&bytes);
 }
 
-/* Of two voters this one is being removed. */
+/* This replica is one of two voters and is being removed. */
 static void log_leaving(struct replica_fixture *fixture)
 {
     struct raft_member self = {.id = 1, .incarnation = 5, .was_voter = true, .leaving = true};
@@ -389,7 +369,7 @@ static void found(struct replica_fixture *fixture, struct replica_options *optio
     log_members(fixture, &options->identity.founders, 1);
 }
 
-/* Whatever the tree has may go. */
+/* All entries that the tree has applied may be compacted. */
 static uint64_t index_of_bytes(void *context, uint64_t bytes)
 {
     const struct replica_fixture *fixture = context;
@@ -481,6 +461,15 @@ int replica_fixture_begin(void **state, struct replica_settings settings)
     return 0;
 }
 
+int replica_fixture_setup_newest(void **state)
+{
+    int status =
+        replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
+
+    replica_fixture_pass_time(*state, 1500); /* The leader checks the level once a second. */
+    return status;
+}
+
 int replica_fixture_teardown(void **state)
 {
     struct replica_fixture *fixture = *state;
@@ -499,12 +488,9 @@ int replica_fixture_teardown(void **state)
 void replica_fixture_send_op(struct replica_fixture *fixture, struct client_conn *conn,
                              uint64_t sequence, Wire__Op *op)
 {
-    Wire__Request request = WIRE__REQUEST__INIT;
-    request.call = sequence;
-    request.sequence = sequence;
-    request.body_case = WIRE__REQUEST__BODY_OP;
-    request.op = op;
-    replica_fixture_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn,
+                         WIRE(Request, request, .call = sequence, .sequence = sequence,
+                              .body_case = WIRE__REQUEST__BODY_OP, .op = op));
     replica_fixture_turn(fixture);
     assert_int_equal(conn->answer_call, sequence);
 }
@@ -512,7 +498,7 @@ void replica_fixture_send_op(struct replica_fixture *fixture, struct client_conn
 struct client_conn *replica_fixture_attached(struct replica_fixture *fixture)
 {
     struct client_conn *conn = &fixture->conn[0];
-    replica_fixture_pass_time(fixture, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(fixture, 1500); /* The leader checks the level once a second. */
     replica_fixture_connect(fixture, conn);
     replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
     replica_fixture_turn(fixture);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The replica of an ensemble of one, with clients, a log that becomes durable when the test says
- * so, and a clock that the test moves. Failures are those of cmocka.
+ * so, and a clock that the test moves. An error fails the cmocka test.
  */
 #ifndef QUORUMFS_TESTS_REPLICA_FIXTURE_H
 #define QUORUMFS_TESTS_REPLICA_FIXTURE_H
@@ -16,7 +16,7 @@
 
 #define OTHER_INCARNATION 6u /* of replica 2, where there is one */
 
-/* What the last messages to one client said. */
+/* The contents of the last messages to one client. */
 struct client_conn {
     struct client *client;
     bool closed;
@@ -42,7 +42,7 @@ struct client_conn {
     uint64_t quota_nodes;
     uint64_t quota_nodes_max;
     uint64_t confirmed_ping;
-    struct buffer bytes; /* all that a ZooKeeper client was sent */
+    struct buffer bytes; /* all bytes sent to a ZooKeeper client */
     bool is_slow;        /* there is no room for an answer to it */
     bool is_overloaded;  /* nor for a large one */
 };
@@ -52,10 +52,10 @@ struct replica_fixture {
     struct omap *rows;
     struct kv kv;
     uint64_t now_ms;
-    uint64_t due_ms;                         /* the newest turn asked for the next one then */
+    uint64_t due_ms;                         /* the time that the newest turn asked to wake at */
     struct raft_entry *entries[ENTRIES_MAX]; /* of index i at i */
     uint64_t last;
-    uint64_t first_wanted; /* entries before it may go */
+    uint64_t first_wanted; /* earlier entries may be compacted */
     bool holding;          /* saves are not reported */
     bool saved_any;
     struct log_saved saved;
@@ -69,41 +69,43 @@ struct replica_fixture {
     bool is_far;              /* all rows are on a disk that does not answer */
     size_t far_looks;         /* so often that was found out, */
     size_t room_looks;        /* and whether a client has room */
-    /* Is shown what clients are sent, if it is set. */
+    /* If set, it is called with each message to a client. */
     void (*told)(struct replica_fixture *fixture, const struct client_conn *conn,
                  const Wire__ToClient *message);
 };
 
-/* What the replica is configured with. */
+/* The configuration of the replica. */
 struct replica_settings {
     bool leaving;   /* one of two voters, being removed: it neither leads nor serves */
-    bool recovered; /* from that, as an ensemble of one */
+    bool recovered; /* then recovered as an ensemble of one */
     uint32_t feature_level;
     uint64_t file_bytes_max;
     uint32_t reap_ms;
     struct zk_options zookeeper;
 };
 
-/* Founds and starts it: it leads and serves. *state is the fixture, to be given to the teardown. */
+/* Founds and starts the replica, which then leads and serves. *state is the fixture, for the teardown. */
 int replica_fixture_begin(void **state, struct replica_settings settings);
+/* cmocka's setup for a replica at the newest feature level. */
+int replica_fixture_setup_newest(void **state);
 int replica_fixture_teardown(void **state);
 
 /* Turns until nothing more becomes durable. */
 void replica_fixture_turn(struct replica_fixture *fixture);
 void replica_fixture_pass_time(struct replica_fixture *fixture, uint64_t ms);
 
-/* One of fixture->conn comes, and is welcomed. */
+/* Connects one of fixture->conn, which must be welcomed. */
 void replica_fixture_connect(struct replica_fixture *fixture, struct client_conn *conn);
-/* The same of somebody else. */
+/* The same for a client of another origin. */
 void replica_fixture_connect_as(struct replica_fixture *fixture, struct client_conn *conn,
                                 const struct client_origin *origin);
 /* Opens a session, or attaches to that of `owner`. */
 void replica_fixture_ask_session(struct replica_fixture *fixture, struct client_conn *conn,
                                  const struct client_conn *owner, const char nonce[static 16]);
-/* The first client, with a session, when the level has been raised. */
+/* Returns the first client with a session, after the feature level was raised. */
 struct client_conn *replica_fixture_attached(struct replica_fixture *fixture);
 
-/* Hand messages in; the replica does not turn. */
+/* These functions pass a message to the replica, which does not run a turn. */
 void replica_fixture_hand_in(struct replica_fixture *fixture, struct client_conn *conn,
                              const Wire__ToReplica *message);
 void replica_fixture_send(struct replica_fixture *fixture, struct client_conn *conn,
@@ -114,7 +116,7 @@ void replica_fixture_send_sync(struct replica_fixture *fixture, struct client_co
                                uint64_t call);
 void replica_fixture_send_ping(struct replica_fixture *fixture, struct client_conn *conn,
                                uint64_t number);
-/* And turns: an operation of the client's session with this number. */
+/* Sends an operation of the client's session with this sequence number, and runs the replica's turns. */
 void replica_fixture_send_op(struct replica_fixture *fixture, struct client_conn *conn,
                              uint64_t sequence, Wire__Op *op);
 

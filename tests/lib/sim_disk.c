@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The disk of the simulator: see sim_disk.h for what it may do to its user.
+ * The disk of the simulator: sim_disk.h lists its faults.
  *
- * Each file has two images: `now`, what calls see, and `durable`, what a crash falls back to. A
+ * Each file has two images: `now`, which calls see, and `durable`, which a crash falls back to. A
  * sector is clean (both agree), dirty (the next fdatasync writes it) or lost (a failed fdatasync
  * dropped it: it reads as written, no later fdatasync writes it). Folders likewise: names as they
  * are seen, names as they are durable, and the changes between the two in their order.
@@ -30,7 +30,7 @@ struct file {
     uint8_t *now;
     uint8_t *durable;
     uint8_t *state;  /* enum sector_state of each sector */
-    size_t capacity; /* a multiple of SECTOR_BYTES; bytes behind a size are zero */
+    size_t capacity; /* a multiple of SECTOR_BYTES; bytes after a size are zero */
     size_t size;
     size_t durable_size;
 };
@@ -55,7 +55,7 @@ struct change {
 struct sim_disk {
     struct log_io io;
     uint64_t random;
-    struct file *files; /* all there ever were since the last crash */
+    struct file *files; /* all files since the last crash, also removed ones */
     struct names now;
     struct names durable;
     struct change *changes;
@@ -69,7 +69,7 @@ struct sim_disk {
     uint64_t space;
 };
 
-/* ---- help ---- */
+/* ---- helpers ---- */
 
 static uint64_t random_next(struct sim_disk *disk)
 {
@@ -102,7 +102,7 @@ static char *copied(const char *text)
     return copy;
 }
 
-/* Whether the file lies directly in the folder. */
+/* True if the file is directly in the folder. */
 static bool is_in(const char *path, const char *folder)
 {
     size_t len = strlen(folder);
@@ -168,8 +168,7 @@ static void file_resize(struct file *file, size_t size)
     file->size = size;
 }
 
-/* Sectors of the one state become durable with a chance of so many quarters; the others get
- * `rest` as their state. */
+/* Each sector in the given state becomes durable with a chance of so many quarters. The others get the state `rest`. */
 static void persist(struct sim_disk *disk, struct file *file, uint64_t quarters,
                     enum sector_state rest)
 {
@@ -244,7 +243,7 @@ static void names_done(struct names *names)
     *names = (struct names){0};
 }
 
-/* A change that needs one that was lost is lost too. */
+/* A change is lost if it depends on a lost change. */
 static void names_change(struct names *names, const struct change *change)
 {
     const struct name *from = change->from != NULL ? names_find(names, change->from) : NULL;
@@ -405,7 +404,7 @@ static ssize_t disk_pwrite(void *context, int fd, const void *from, size_t len, 
     if (failed) {
         len = random_next(disk) % (len + 1) / SECTOR_BYTES * SECTOR_BYTES;
     } else if (is_full) {
-        /* What fits is written, and told as a short write. */
+        /* Writes the bytes that fit, and reports a short write. */
         uint64_t end = file->size + free_space(disk);
         len = end > to ? (size_t)(end - to) / SECTOR_BYTES * SECTOR_BYTES : 0;
         failed = len == 0;
@@ -590,7 +589,7 @@ static struct file *file_copy(struct sim_disk *disk, const struct file *from)
     return file;
 }
 
-/* Finds the twin: both lists of files have the same order. */
+/* Finds the copy of a file: both lists of files have the same order. */
 static struct file *file_twin(const struct sim_disk *copy, const struct sim_disk *disk,
                               const struct file *file)
 {

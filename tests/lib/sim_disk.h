@@ -19,9 +19,9 @@
 
 struct sim_disk;
 
-/* NULL: no memory. Any other lack of memory ends the program. Folders need not be made. */
+/* Returns NULL if out of memory; a later lack of memory ends the program. Folders need not be created. */
 struct sim_disk *sim_disk_new(uint64_t seed);
-/* The same files, durable and not, and the same random state; no open descriptors, no faults. */
+/* Copies the files, durable or not, and the random state. The copy has no open descriptors and no faults. */
 struct sim_disk *sim_disk_copy(const struct sim_disk *disk);
 void sim_disk_free(struct sim_disk *disk);
 
@@ -37,18 +37,18 @@ void sim_disk_lose_unsynced(struct sim_disk *disk);
 
 /* The nth call from now (1: the next; close is not counted) fails once; 0: none does. */
 void sim_disk_fail_at(struct sim_disk *disk, uint64_t nth, int errno_value);
-/* Whether that call is still to come. */
+/* True if that call is still to come. */
 bool sim_disk_will_fail(const struct sim_disk *disk);
 /* Files can have this many bytes in all; beyond that ENOSPC. 0: no limit. */
 void sim_disk_set_space(struct sim_disk *disk, uint64_t bytes);
 /* Changes one bit of a file, visible and durable. */
 void sim_disk_flip(struct sim_disk *disk, const char *path, uint64_t offset, unsigned bit);
-/* Makes zeros of these bytes, visible and durable: what a write that was cut off leaves. */
+/* Zeroes these bytes, visibly and durably, as a torn write does. */
 void sim_disk_zero(struct sim_disk *disk, const char *path, uint64_t offset, size_t len);
 /* Cuts a file to `len` bytes, visible and durable. */
 void sim_disk_cut(struct sim_disk *disk, const char *path, uint64_t len);
 
-/* ---- looking ---- */
+/* ---- inspection ---- */
 
 uint64_t sim_disk_calls(const struct sim_disk *disk); /* counted calls so far */
 size_t sim_disk_open_count(const struct sim_disk *disk);

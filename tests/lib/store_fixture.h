@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A store in a temporary folder, and a wait for its wake. For the tests of server/store.
+ * A store in a temporary folder, with a way to wait for its wake callback. For the tests of server/store.
  */
 #ifndef QUORUMFS_TESTS_STORE_FIXTURE_H
 #define QUORUMFS_TESTS_STORE_FIXTURE_H
@@ -25,10 +25,10 @@ struct store_fixture {
     unsigned wakes;
 };
 
-/* Failures of these end the program: they run in child programs too. */
+/* These functions exit on failure instead of using cmocka, because child programs call them too. */
 void store_fixture_init(struct store_fixture *fixture);
 
-/* For a program that works in the folder of another's fixture; there is no _done for it. */
+/* For a program that works in the folder of another fixture. Do not call store_fixture_done for it. */
 void store_fixture_init_at(struct store_fixture *fixture, const char *folder);
 
 void store_fixture_open(struct store_fixture *fixture);
@@ -41,13 +41,13 @@ void store_fixture_remove_folder(const char *path);
 /* Waits for the next call of wake that no earlier wait has taken. */
 void store_fixture_wait(struct store_fixture *fixture);
 
-/* Freezes what is there and waits until it is in RocksDB and taken back. */
+/* Freezes the overlay and waits until RocksDB has its rows and the overlay has released them. */
 void store_fixture_drain(struct store_fixture *fixture, uint64_t *now_ms);
 
 void store_fixture_put(struct store_fixture *fixture, const char *key, const char *value);
 void store_fixture_remove(struct store_fixture *fixture, const char *key);
 
-/* Puts or removes one of few hundred rows, in the store and in the model; some values are large. */
+/* Puts or removes one of a few hundred rows, in the store and in the model. Some values are large. */
 void store_fixture_change(struct store_fixture *fixture, struct omap *model, unsigned *seed);
 
 /* The store must hold the rows of the model, and no other. */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns of the loop of a fixture that has a `loop` and a `hub` of streams, for unit tests. Failures are those of
- * cmocka.
+ * Runs turns of the loop of a fixture that has a `loop` and a `hub` of streams. An error fails the cmocka test.
  */
 #ifndef QUORUMFS_TESTS_STREAM_TURN_H
 #define QUORUMFS_TESTS_STREAM_TURN_H

@@ -13,6 +13,7 @@
 
 #include "common/version.h"
 #include "tests/lib/kv_memory.h"
+#include "tests/lib/messages.h"
 
 uint64_t fixture_random(uint64_t *state)
 {
@@ -72,6 +73,13 @@ int fixture_setup(void **state)
     return 0;
 }
 
+int fixture_setup_zookeeper(void **state)
+{
+    assert_int_equal(fixture_setup(state), 0);
+    assert_int_equal(fixture_raise(*state, FEATURE_ZOOKEEPER), ERR_OK);
+    return 0;
+}
+
 int fixture_teardown(void **state)
 {
     fixture_recount(*state);
@@ -84,12 +92,12 @@ int fixture_teardown(void **state)
 struct count {
     struct tree_fixture *fixture;
     struct buffer inos;   /* nodes whose children are still to be counted */
-    struct buffer linked; /* numbers of the files with several names, once for each that was met */
+    struct buffer linked; /* inos of files with several names, once for each name found */
     uint64_t names;
     uint64_t nodes;
     uint64_t data_bytes;
     uint64_t large;
-    uint64_t chunks; /* at most: those that are zeros may be missing */
+    uint64_t chunks; /* at most: chunks of zeros may be missing */
     uint64_t with_xattrs;
     uint64_t with_acl;
     uint64_t ephemeral;
@@ -99,7 +107,7 @@ struct count {
     uint64_t subdirs;
 };
 
-/* Notes a name; false: the file was counted when another one was met. */
+/* Records a name. Returns false if the file was already counted under another name. */
 static bool is_first_name(struct count *count, const struct node_attr *attr)
 {
     const uint64_t *linked = (const void *)count->linked.data;
@@ -138,7 +146,7 @@ static void count_node(struct count *count, const struct node_attr *attr)
         count->chunks += (attr->data_bytes - 1) / DATA_CHUNK_BYTES;
     }
     assert_int_equal(attr->cversion, (uint32_t)(2 * attr->creates - attr->children));
-    /* Those that every ZooKeeper client expects were not counted. */
+    /* The nodes that every ZooKeeper client expects were not counted. */
     assert_true(attr->children <= attr->creates + 2);
     if (attr->kind == NODE_DIR || attr->kind == NODE_PLAIN) {
         assert_int_equal(buffer_append_be64(&count->inos, attr->ino), ERR_OK);
@@ -164,8 +172,8 @@ static bool count_child(void *arg, const uint8_t *name, size_t name_len, uint64_
     return true;
 }
 
-/* What the rows are, by their first byte; further chunks of data are counted as 'd', counts of
- * ephemeral nodes as 'e', names of files with several as 'p', names that were left as 'b'. */
+/* Counts the rows by their first byte. Further chunks of data count as 'd', counts of ephemeral nodes as 'e', names
+ * of files with several links as 'p', and former names as 'b'. */
 static void count_rows(struct tree_fixture *fixture, uint64_t *rows)
 {
     const struct omap_entry *entry = omap_seek(fixture->rows, "", 0);
@@ -181,7 +189,7 @@ static void count_rows(struct tree_fixture *fixture, uint64_t *rows)
     }
 }
 
-/* Only nodes that are there have left a name. */
+/* Only existing nodes have a former name. */
 static void check_left(struct tree_fixture *fixture)
 {
     const struct omap_entry *entry = omap_seek(fixture->rows, "B", 1);
@@ -195,7 +203,7 @@ static void check_left(struct tree_fixture *fixture)
     }
 }
 
-/* What a session has staged is the sum of its parts and of its stages. */
+/* The staged bytes of a session equal the sum of its parts, and the sum of its stages. */
 static uint64_t check_stages(struct tree_fixture *fixture)
 {
     const struct omap_entry *entry = omap_seek(fixture->rows, "T", 1);
@@ -220,7 +228,7 @@ static uint64_t check_stages(struct tree_fixture *fixture)
     return sessions;
 }
 
-/* Every session has counted what goes with it. */
+/* Every session has the right count of its ephemeral nodes. */
 static void check_ephemerals(struct tree_fixture *fixture, const struct count *count,
                              uint64_t count_rows)
 {
@@ -285,7 +293,7 @@ static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     return true;
 }
 
-/* A quota has counted what lies below its directory. */
+/* Every quota has the right counts for the nodes below its directory. */
 static void check_quota(struct tree_fixture *fixture, uint64_t ino)
 {
     struct count count = {.fixture = fixture};
@@ -326,7 +334,7 @@ static bool count_session(void *arg, const struct tree_session *session)
     return true;
 }
 
-/* Every file that has several names was met as often as it has names. Returns how many there are. */
+/* Checks that the walk found each file with several names once for each name. Returns the number of such files. */
 static uint64_t check_links(struct tree_fixture *fixture, const struct count *count)
 {
     const uint64_t *linked = (const void *)count->linked.data;
@@ -436,15 +444,11 @@ enum err fixture_apply_command(struct tree_fixture *fixture, const Wire__Command
 
 enum err fixture_apply_as(struct tree_fixture *fixture, uint64_t sequence, Wire__Op *op)
 {
-    Wire__Command command = WIRE__COMMAND__INIT;
-
-    command.session = fixture->session;
-    command.epoch = fixture->epoch;
-    command.sequence = sequence;
-    command.identity = &fixture->identity;
-    command.enforces_limits = fixture->enforces_limits;
-    command.op = op;
-    return fixture_apply_command(fixture, &command);
+    Wire__Command *command =
+        WIRE(Command, command, .session = fixture->session, .epoch = fixture->epoch,
+             .sequence = sequence, .identity = &fixture->identity,
+             .enforces_limits = fixture->enforces_limits, .op = op);
+    return fixture_apply_command(fixture, command);
 }
 
 enum err fixture_apply(struct tree_fixture *fixture, Wire__Op *op)
@@ -456,25 +460,19 @@ enum err fixture_apply(struct tree_fixture *fixture, Wire__Op *op)
 
 static enum err apply_without_session(struct tree_fixture *fixture, Wire__Op *op)
 {
-    Wire__Command command = WIRE__COMMAND__INIT;
-
-    command.op = op;
-    return fixture_apply_command(fixture, &command);
+    return fixture_apply_command(fixture, WIRE(Command, command, .op = op));
 }
 
 static void open_session(struct tree_fixture *fixture, uint8_t seed, bool in_order)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__SessionOpenOp open = WIRE__SESSION_OPEN_OP__INIT;
     uint8_t bytes[16];
 
     memset(bytes, seed, sizeof(bytes));
-    open.in_order = in_order;
-    open.password = wire_bytes(bytes, sizeof(bytes));
-    open.nonce = wire_bytes(bytes, sizeof(bytes));
-    op.body_case = WIRE__OP__BODY_SESSION_OPEN;
-    op.session_open = &open;
-    assert_int_equal(apply_without_session(fixture, &op), ERR_OK);
+    Wire__Op *op = OP(SESSION_OPEN, session_open,
+                      WIRE(SessionOpenOp, session_open_op, .in_order = in_order,
+                           .password = wire_bytes(bytes, sizeof(bytes)),
+                           .nonce = wire_bytes(bytes, sizeof(bytes))));
+    assert_int_equal(apply_without_session(fixture, op), ERR_OK);
     fixture->session = fixture->result.session;
     fixture->epoch = fixture->result.epoch;
     fixture->sequence = 0;
@@ -492,43 +490,29 @@ void fixture_open_in_order(struct tree_fixture *fixture, uint8_t seed)
 
 enum err fixture_raise(struct tree_fixture *fixture, uint32_t level)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__FeatureLevelOp raise = WIRE__FEATURE_LEVEL_OP__INIT;
-
-    raise.level = level;
-    op.body_case = WIRE__OP__BODY_FEATURE_LEVEL;
-    op.feature_level = &raise;
-    return apply_without_session(fixture, &op);
+    return apply_without_session(
+        fixture,
+        OP(FEATURE_LEVEL, feature_level, WIRE(FeatureLevelOp, feature_level_op, .level = level)));
 }
 
 enum err fixture_attach(struct tree_fixture *fixture, uint64_t session, uint8_t password_seed,
                         uint8_t nonce_seed)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__SessionAttachOp attach = WIRE__SESSION_ATTACH_OP__INIT;
     uint8_t password[16];
     uint8_t nonce[16];
 
     memset(password, password_seed, sizeof(password));
     memset(nonce, nonce_seed, sizeof(nonce));
-    attach.session = session;
-    attach.password = wire_bytes(password, sizeof(password));
-    attach.nonce = wire_bytes(nonce, sizeof(nonce));
-    op.body_case = WIRE__OP__BODY_SESSION_ATTACH;
-    op.session_attach = &attach;
-    return apply_without_session(fixture, &op);
+    Wire__Op *op = OP(SESSION_ATTACH, session_attach,
+                      WIRE(SessionAttachOp, session_attach_op, .session = session,
+                           .password = wire_bytes(password, sizeof(password)),
+                           .nonce = wire_bytes(nonce, sizeof(nonce))));
+    return apply_without_session(fixture, op);
 }
 
 enum err fixture_close(struct tree_fixture *fixture, uint64_t session, uint64_t epoch)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__SessionCloseOp close = WIRE__SESSION_CLOSE_OP__INIT;
-
-    close.session = session;
-    close.epoch = epoch;
-    op.body_case = WIRE__OP__BODY_SESSION_CLOSE;
-    op.session_close = &close;
-    return apply_without_session(fixture, &op);
+    return apply_without_session(fixture, REQUEST_SESSION_CLOSE(session, .epoch = epoch)->op);
 }
 
 void fixture_become(struct tree_fixture *fixture, uint32_t uid, uint32_t gid)
@@ -560,16 +544,13 @@ struct tree_identity fixture_reader(const struct tree_fixture *fixture)
 
 enum err fixture_create_with(struct tree_fixture *fixture, const char *path, Wire__CreateOp *op)
 {
-    Wire__Op any = WIRE__OP__INIT;
     Wire__Address at = WIRE__ADDRESS__INIT;
 
     if (path != NULL) {
         at.path = text_bytes(path);
         op->at = &at;
     }
-    any.body_case = WIRE__OP__BODY_CREATE;
-    any.create = op;
-    enum err err = fixture_apply(fixture, &any);
+    enum err err = fixture_apply(fixture, OP(CREATE, create, op));
     op->at = NULL;
     return err;
 }
@@ -577,129 +558,79 @@ enum err fixture_create_with(struct tree_fixture *fixture, const char *path, Wir
 enum err fixture_create(struct tree_fixture *fixture, const char *path, enum node_kind kind,
                         const char *data)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
+    return fixture_create_with(fixture, path,
+                               CREATE_OP(.kind = (Wire__Kind)kind,
+                                         .mode = kind == NODE_DIR ? 0755 : 0644,
+                                         .data = text_bytes(data)));
+}
 
-    create.kind = (Wire__Kind)kind;
-    create.mode = kind == NODE_DIR ? 0755 : 0644;
-    create.data = text_bytes(data);
-    return fixture_create_with(fixture, path, &create);
+enum err fixture_create_ephemeral(struct tree_fixture *fixture, const char *path,
+                                  enum node_kind kind)
+{
+    return fixture_create_with(
+        fixture, path, CREATE_OP(.kind = (Wire__Kind)kind, .mode = 0755, .ephemeral = true));
 }
 
 enum err fixture_write_with(struct tree_fixture *fixture, const char *path, Wire__WriteOp *op)
 {
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    at.path = text_bytes(path);
-    op->at = &at;
-    any.body_case = WIRE__OP__BODY_WRITE;
-    any.write = op;
-    return fixture_apply(fixture, &any);
+    op->at = AT(path);
+    return fixture_apply(fixture, OP(WRITE, write, op));
 }
 
 enum err fixture_write(struct tree_fixture *fixture, const char *path, const char *text)
 {
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-
-    write.truncate = true;
-    write.append = text_bytes(text);
-    return fixture_write_with(fixture, path, &write);
+    return fixture_write_with(fixture, path,
+                              WRITE_OP(.truncate = true, .append = text_bytes(text)));
 }
 
 enum err fixture_setattr(struct tree_fixture *fixture, const char *path, Wire__SetattrOp *op)
 {
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    at.path = text_bytes(path);
-    op->at = &at;
-    any.body_case = WIRE__OP__BODY_SETATTR;
-    any.setattr = op;
-    return fixture_apply(fixture, &any);
+    op->at = AT(path);
+    return fixture_apply(fixture, OP(SETATTR, setattr, op));
 }
 
 enum err fixture_remove(struct tree_fixture *fixture, const char *path, Wire__RemoveWhat what)
 {
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__RemoveOp op = WIRE__REMOVE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
+    return fixture_apply(fixture, REQUEST_REMOVE(AT(path), .what = what)->op);
+}
 
-    at.path = text_bytes(path);
-    op.at = &at;
-    op.what = what;
-    any.body_case = WIRE__OP__BODY_REMOVE;
-    any.remove = &op;
-    return fixture_apply(fixture, &any);
+enum err fixture_remove_any(struct tree_fixture *fixture, const char *path)
+{
+    return fixture_remove(fixture, path, WIRE__REMOVE_WHAT__REMOVE_ANY);
 }
 
 enum err fixture_rename(struct tree_fixture *fixture, const char *from, const char *to, int flags)
 {
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__RenameOp op = WIRE__RENAME_OP__INIT;
-    Wire__Address from_at = WIRE__ADDRESS__INIT;
-    Wire__Address to_at = WIRE__ADDRESS__INIT;
-
-    from_at.path = text_bytes(from);
-    to_at.path = text_bytes(to);
-    op.from = &from_at;
-    op.to = &to_at;
-    op.no_replace = (flags & FIXTURE_NO_REPLACE) != 0;
-    op.exchange = (flags & FIXTURE_EXCHANGE) != 0;
-    any.body_case = WIRE__OP__BODY_RENAME;
-    any.rename = &op;
-    return fixture_apply(fixture, &any);
+    Wire__Op *any =
+        REQUEST_RENAME(AT(from), .to = AT(to), .no_replace = (flags & FIXTURE_NO_REPLACE) != 0,
+                       .exchange = (flags & FIXTURE_EXCHANGE) != 0)
+            ->op;
+    return fixture_apply(fixture, any);
 }
 
 enum err fixture_link(struct tree_fixture *fixture, const char *path, const char *to)
 {
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__LinkOp op = WIRE__LINK_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__Address to_at = WIRE__ADDRESS__INIT;
-
-    at.path = text_bytes(path);
-    to_at.path = text_bytes(to);
-    op.at = &at;
-    op.to = &to_at;
-    any.body_case = WIRE__OP__BODY_LINK;
-    any.link = &op;
-    return fixture_apply(fixture, &any);
+    return fixture_apply(fixture, REQUEST_LINK(AT(path), .to = AT(to))->op);
 }
 
 enum err fixture_stage(struct tree_fixture *fixture, uint64_t stage, uint32_t part,
                        Wire__StageOp *op)
 {
-    Wire__Op any = WIRE__OP__INIT;
-
     op->stage = stage;
     op->part = part;
-    any.body_case = WIRE__OP__BODY_STAGE;
-    any.stage = op;
-    return fixture_apply(fixture, &any);
+    return fixture_apply(fixture, OP(STAGE, stage, op));
 }
 
 enum err fixture_xattr(struct tree_fixture *fixture, const char *path, Wire__XattrOp *op)
 {
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    at.path = text_bytes(path);
-    op->at = &at;
-    any.body_case = WIRE__OP__BODY_XATTR;
-    any.xattr = op;
-    return fixture_apply(fixture, &any);
+    op->at = AT(path);
+    return fixture_apply(fixture, OP(XATTR, xattr, op));
 }
 
 enum err fixture_quota(struct tree_fixture *fixture, const char *path, Wire__QuotaOp *op)
 {
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    at.path = text_bytes(path);
-    op->at = &at;
-    any.body_case = WIRE__OP__BODY_QUOTA;
-    any.quota = op;
-    return fixture_apply(fixture, &any);
+    op->at = AT(path);
+    return fixture_apply(fixture, OP(QUOTA, quota, op));
 }
 
 /* ---- reading ---- */
@@ -710,6 +641,13 @@ enum err fixture_lookup(struct tree_fixture *fixture, const char *path, struct n
     struct tree_identity who = fixture_reader(fixture);
 
     return tree_lookup(fixture->tree, &at, &who, out, NULL);
+}
+
+bool fixture_exists(struct tree_fixture *fixture, const char *path)
+{
+    struct node_attr attr;
+
+    return fixture_lookup(fixture, path, &attr) == ERR_OK;
 }
 
 struct node_attr fixture_attr(struct tree_fixture *fixture, const char *path)

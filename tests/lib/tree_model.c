@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The naive model of the tree. Quotas and all else that the tree counts are counted anew each time.
+ * The naive model of the tree. It recomputes quotas and all other counts each time.
  */
 #include "tests/lib/tree_model.h"
 
@@ -88,7 +88,7 @@ static bool lies_below(const struct model *model, size_t node, size_t dir)
     return false;
 }
 
-/* Of the names that a file has below a directory one counts. */
+/* A file with several names below a directory counts once. */
 static bool counts_below(const struct model *model, size_t node, size_t dir)
 {
     for (size_t i = 0; i < node; i++) {
@@ -99,7 +99,7 @@ static bool counts_below(const struct model *model, size_t node, size_t dir)
     return model->nodes[node].live && lies_below(model, node, dir);
 }
 
-/* Whether so much more fits at or below `at`. */
+/* True if so much more fits into the quotas for `at`. */
 static enum err model_check_quota(const struct model *model, size_t at, int64_t more_nodes,
                                   int64_t more_bytes)
 {
@@ -134,9 +134,9 @@ static size_t nearest_quota(const struct model *model, size_t at)
     return at;
 }
 
-/* ---- what goes with the session ---- */
+/* ---- ephemeral nodes ---- */
 
-/* Whether what is made in this directory does. */
+/* True if new nodes in this directory end with the session. */
 bool model_is_kept(const struct model *model, size_t dir)
 {
     while (!model->nodes[dir].owned) {
@@ -169,7 +169,8 @@ static enum err model_check_move(const struct model *model, size_t node, size_t 
                : ERR_OK;
 }
 
-/* "/a/b": *out_parent the directory of the last name, *out_node NONE if that is missing. */
+/* Resolves a path such as "/a/b". *out_parent is the directory of the last name; *out_node is NONE if that name is
+ * missing. */
 static enum err model_find(const struct model *model, const char *path, size_t *out_parent,
                            size_t *out_node)
 {
@@ -466,7 +467,7 @@ enum err model_write(struct model *model, const char *path, const Wire__WriteOp 
     return ERR_OK;
 }
 
-/* A file has a name below the directory, and another one elsewhere. */
+/* True if a file has one name below the directory and another name elsewhere. */
 static bool is_left_by_a_file(const struct model *model, size_t dir)
 {
     for (size_t i = 0; i < model->count; i++) {

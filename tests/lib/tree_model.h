@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What operations on the tree mean, in the plainest way: an array of nodes that is searched from end to end. For
- * test_tree_model.c, which does the same to the tree.
+ * The simplest possible model of the tree: an array of nodes with linear search. test_tree_model.c applies the same
+ * operations to the model and to the tree.
  */
 #ifndef QUORUMFS_TESTS_TREE_MODEL_H
 #define QUORUMFS_TESTS_TREE_MODEL_H
@@ -9,7 +9,7 @@
 #include "tests/lib/tree_fixture.h"
 
 #define NODES_MAX   1024u
-#define MODEL_BYTES 3000u /* at most, that are written at once */
+#define MODEL_BYTES 3000u /* the most bytes of one write */
 
 /* A name. All names of a file are nodes, with the same data. */
 struct model_node {
@@ -45,7 +45,7 @@ enum err model_quota(struct model *model, const char *path, const Wire__QuotaOp 
 
 size_t model_children(const struct model *model, size_t parent, bool dirs_only);
 size_t model_links(const struct model *model, size_t node);
-/* Whether what is made in this directory goes with the session. */
+/* True if new nodes in this directory end with the session. */
 bool model_is_kept(const struct model *model, size_t dir);
 void model_path(const struct model *model, size_t at, char *path);
 void model_set_data(struct model_node *node, const uint8_t *data, size_t len);

@@ -24,7 +24,7 @@
 #define MEDIAN_MAX 50u
 #define P95_MAX    100u
 
-/* Moves all by a millisecond: what lies in the network arrives, disks finish now and then. */
+/* Advances time by a millisecond: messages in the network arrive, and disks finish at random. */
 static void millisecond(struct ensemble *e, uint64_t *sync_at)
 {
     size_t count = ensemble_packet_count(e);
@@ -42,7 +42,7 @@ static void millisecond(struct ensemble *e, uint64_t *sync_at)
             sync_at[id] = e->now_ms + 1 + (e->now_ms * 7 + id) % SYNC_MS;
         }
         if (sync_at[id] != 0 && e->now_ms >= sync_at[id]) {
-            ensemble_sync(e, id); /* the log writes all that waits as one group */
+            ensemble_sync(e, id); /* the log writes all waiting saves as one group */
             sync_at[id] = 0;
         }
         if (e->now_ms >= node->deadline_ms) {
@@ -86,7 +86,7 @@ static uint64_t failover_ms(size_t nodes, uint64_t seed)
             millisecond(e, sync_at);
         }
         if (id != old) {
-            ensemble_drop_all(e, old, id); /* a connection ends behind its last byte */
+            ensemble_drop_all(e, old, id); /* a connection ends after its last byte */
             (void)ensemble_step(e, id,
                                 (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = old});
         }

@@ -2,8 +2,8 @@
  *
  * Random runs of an ensemble of cores: lost, doubled and reordered messages, partitions, crashes
  * that lose what was not synced, slow disks. The rules of Raft are checked at every step
- * (raft_ensemble_rules.c); at the end the ensemble is healed and must agree. Also: the same run
- * twice has the same effects.
+ * (raft_ensemble_rules.c); at the end the ensemble is healed and must agree. The same seed must give the same
+ * effects.
  *
  * RAFT_SEED=n runs one seed and prints its trace, RAFT_SEEDS=n that many.
  */
@@ -67,7 +67,7 @@ static uint64_t any_node(struct run *run)
     return 1 + draw(run, run->e->count);
 }
 
-/* A read must see all that was committed anywhere when it began. */
+/* A read must see every entry that was committed anywhere when it began. */
 static void check_reads(struct run *run, uint64_t id)
 {
     struct ensemble_node *node = &run->e->node[id];
@@ -139,7 +139,7 @@ static void do_client(struct run *run, uint64_t id)
     }
 }
 
-/* What was applied lately is not yet in the store. */
+/* The most recently applied entries are not in the store yet. */
 static void start(struct run *run, uint64_t id)
 {
     const struct ensemble_node *node = &run->e->node[id];
@@ -181,7 +181,7 @@ static struct raft_members all_members(const struct ensemble *e, uint64_t learne
     return members;
 }
 
-/* Other voters, sometimes without one node at all. */
+/* Chooses other voters, and sometimes leaves one node out. */
 static void do_change(struct run *run, uint64_t id)
 {
     struct ensemble *e = run->e;
@@ -296,7 +296,7 @@ static void do_step(struct run *run)
     }
 }
 
-/* Whether there is a leader and all have applied all. */
+/* True if there is a leader and every node has applied every entry. */
 static bool agreed(const struct ensemble *e)
 {
     bool leader = false;
@@ -322,7 +322,7 @@ static bool all_vote(const struct ensemble *e, uint64_t id)
     return voters == e->count;
 }
 
-/* If it leads and may. */
+/* Does nothing unless the node leads and may do so. */
 static void want_all_to_vote(struct ensemble *e, uint64_t id)
 {
     struct raft_members wanted = all_members(e, 0 /* everybody */);
@@ -330,7 +330,7 @@ static void want_all_to_vote(struct ensemble *e, uint64_t id)
     (void)ensemble_change(e, id, &wanted);
 }
 
-/* Everybody up, no faults: they must agree soon. */
+/* With all nodes up and no faults, they must agree soon. */
 static void heal(struct run *run)
 {
     struct ensemble *e = run->e;
@@ -412,7 +412,7 @@ static void the_rules_of_raft_hold_in_random_runs(void **state)
         if (only != UINT64_MAX && seed != only) {
             continue;
         }
-        /* A broken rule aborts; the seed stands on the last line before. */
+        /* A broken rule aborts. The last line before the abort names the seed. */
         fprintf(stderr, "RAFT_SEED=%" PRIu64 "\n", seed);
         run_seed(&run, seed, only != UINT64_MAX);
         committed += run.e->committed_count;

@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Scripts that drive an ensemble of cores by hand, with the trace that is expected: a test for each
- * tests/raft/NAME.txt. A script is a row of blocks: commands, a line `----`, what they trace, an
- * empty line. `#` begins a comment (outside of what is expected).
+ * tests/raft/NAME.txt. A script is a row of blocks: commands, a line `----`, their trace, an
+ * empty line. `#` begins a comment (outside the expected trace).
  *
- * RAFT_SCRIPTS_RECORD=1 writes what the cores did into the scripts, to be read over in the diff.
+ * RAFT_SCRIPTS_RECORD=1 writes the actual traces into the scripts; review them in the diff.
  *
  *     nodes N [LEARNERS]    an ensemble whose nodes are up, seed 1
  *     crash ID [PIECES]     ends a node; PIECES of its unfinished saves reach the disk
  *     start ID [APPLIED]    starts it from its disk, the tree being at APPLIED (1)
  *     disk ID TERM TEXT     an entry more on the disk of a node that is down
- *     lose ID LAST [1]      such a disk loses the entries behind LAST; 1: the node can see that
+ *     lose ID LAST [1]      such a disk loses the entries after LAST; 1: the node can see that
  *     timeout ID            moves the clock to the node's deadline and ticks it
  *     wait MS, tick ID      moves the clock; ticks one node
  *     propose ID TEXT, read ID CONTEXT, transfer ID PEER, closed ID PEER,
  *     connected ID PEER, stalled ID
  *     sync ID               finishes the oldest save of a node
- *     deliver ID [FROM]     what lies in the network for a node; drop ID [FROM] loses it
+ *     deliver ID [FROM]     delivers the messages for a node; drop ID [FROM] loses them
  *     settle                delivers and syncs until nothing is left
  *     fetch on|none|hold    old entries are read, are not there, are not read
  *     status ID             role, term, indexes, peers
@@ -106,7 +106,7 @@ static void say_status(struct ensemble *e, uint64_t id)
     }
 }
 
-/* Delivers or drops what now lies in the network for a node, not what that brings about. */
+/* Delivers or drops the messages that are now in the network for a node, but not the messages that they cause. */
 static void move_packets(struct ensemble *e, const struct words *words, bool deliver)
 {
     uint64_t to = number(words, 1, 0);
@@ -255,7 +255,7 @@ static bool next_line(const struct buffer *text, size_t *at, char *line, size_t 
     return true;
 }
 
-/* Runs the script; `*out_did` is the script with what the cores did in place of what is expected. */
+/* Runs the script. `*out_did` is the script with the actual traces instead of the expected ones. */
 static size_t run_script(const struct buffer *script, struct buffer *out_did)
 {
     struct ensemble *e = NULL;

@@ -4,12 +4,11 @@
  * Real replica, core, log and tree; network, disk, clock and RocksDB are replaced. A failed
  * check prints the seed and ends the process.
  *
- * sim_world.c time, random numbers, faults · sim_net.c between replicas · sim_node.c, sim_save.c,
- * sim_store.c a replica, its log and its store · sim_serve.c between clients and replicas ·
- * sim_client.c, sim_load.c, sim_lock.c, sim_key.c a client and what it asks · sim_model.c,
- * sim_model_*.c what the log means ·
- * sim_check.c invariants of the replicas · sim_restore.c older copies of all data folders ·
- * sim_damage.c a disk that returns something else than was written.
+ * sim_world.c time, random numbers, faults · sim_net.c between replicas · sim_node.c, sim_save.c, sim_store.c a
+ * replica, its log and its store · sim_serve.c between clients and replicas · sim_client.c, sim_load.c, sim_lock.c,
+ * sim_key.c a client and its requests · sim_model.c, sim_model_*.c the model of the log · sim_check.c invariants of
+ * the replicas · sim_restore.c older copies of all data folders · sim_damage.c a disk that returns other bytes than
+ * were written.
  */
 #ifndef QUORUMFS_TESTS_SIM_H
 #define QUORUMFS_TESTS_SIM_H
@@ -39,14 +38,14 @@ struct sim_rates {
     uint64_t batch_us_max;    /* a replica gathers events for so long before its turn */
     uint64_t sync_us_max;     /* of a write to disk */
     uint32_t depose_ppm;      /* a new leader crashes soon */
-    uint64_t lead_us_max;     /* it has led for so long then */
+    uint64_t lead_us_max;     /* after leading for this long */
     uint64_t restart_us_max;  /* time that a crashed replica is down */
     uint64_t crash_every_us;  /* mean time between crashes; 0: none. The others likewise. */
     uint64_t cut_every_us;    /* changes of the partition */
     uint64_t break_every_us;  /* broken connections between replicas */
     uint64_t pause_every_us;  /* pauses of a replica */
     uint32_t stall_ppm;       /* a replica pauses just when it is asked to take over */
-    uint64_t full_every_us;   /* times in which a store takes nothing */
+    uint64_t full_every_us;   /* periods in which a store accepts no writes */
     uint64_t hand_every_us;   /* leaders that are told to hand over */
     uint64_t error_every_us;  /* failing file calls */
     uint64_t flush_every_us;  /* flushes of a store */
@@ -63,7 +62,7 @@ struct sim_rates {
     uint64_t damage_at_us; /* the disk of one replica is damaged, or goes back in time; 0: never */
 };
 
-/* What the checks remember of the history of the ensemble. */
+/* The history of the ensemble, as the checks remember it. */
 struct sim_known {
     struct omap *acked;   /* data of acknowledged creates */
     struct omap *digests; /* index -> digest */
@@ -77,22 +76,22 @@ struct sim {
     uint64_t seed;
     uint64_t random;
     bool trace;
-    enum plant plant; /* a bug of the environment, to be found */
+    enum plant plant; /* a planted bug of the environment */
     bool healing;     /* no more faults */
     uint64_t healed_us;
     bool quiet; /* no more requests */
-    bool ended; /* nothing begins any more: the queue runs empty */
+    bool ended; /* nothing new starts: the queue drains */
     uint64_t now_us;
-    uint64_t fingerprint; /* of all that happened */
+    uint64_t fingerprint; /* a hash of all events */
     uint64_t last_event;
     struct sim_event *heap;
     size_t heap_count;
     size_t heap_capacity;
     struct sim_rates rates;
-    size_t node_count; /* with those that are not yet members */
-    size_t founders;   /* the first so many */
+    size_t node_count; /* including future members */
+    size_t founders;   /* the first nodes */
     struct sim_node node[SIM_NODES_MAX];
-    bool cut[SIM_NODES_MAX][SIM_NODES_MAX];             /* messages from, to are lost */
+    bool cut[SIM_NODES_MAX][SIM_NODES_MAX];             /* [from][to]: messages are lost */
     struct sim_link link[SIM_NODES_MAX][SIM_NODES_MAX]; /* [lower][higher] */
     struct sim_client client[SIM_CLIENTS];
     struct client_conn *conns;
@@ -100,12 +99,12 @@ struct sim {
     uint64_t
         level_zxid; /* of the entry that raised the level to FEATURE_ZOOKEEPER; UINT64_MAX: none */
     struct sim_known known;
-    struct sim_damage *damage; /* under way; NULL: none */
+    struct sim_damage *damage; /* in progress; NULL: none */
 };
 
 /* ---- world (sim_world.c) ---- */
 
-uint64_t sim_random(struct sim *sim, uint64_t below); /* below 0: 64 random bits */
+uint64_t sim_random(struct sim *sim, uint64_t below); /* a bound of 0 gives 64 random bits */
 bool sim_chance(struct sim *sim, uint32_t ppm);
 void sim_at(struct sim *sim, uint64_t at_us, sim_run_fn *run, void *arg);
 void sim_note(struct sim *sim, uint64_t value); /* into the fingerprint */
@@ -132,22 +131,22 @@ void sim_copy_all(struct sim *sim, void *arg);
 
 /* An event: one disk gets a bad sector, zeros at the end of its log, or is replaced by an older copy. */
 void sim_damage_begin(struct sim *sim, void *arg);
-/* Whether a message that arrives now is lost, because an older copy has not met its witness yet.
- * `message` is NULL for one that is not the core's. */
+/* True if a message that arrives now is lost, because an older copy has not met its witness yet. `message` is NULL
+ * for messages that are not for the Raft core. */
 bool sim_damage_drops(struct sim *sim, uint64_t from, uint64_t to,
                       const struct raft_message *message);
 
 /* ---- checks (sim_check.c) ---- */
 
-/* Notes that `key` goes with `value`; fails if it went with another one before. */
+/* Records the `value` of `key`. Fails if `key` had another value before. */
 void sim_only_one(struct sim *sim, struct omap *map, uint64_t key, uint64_t value,
                   const char *what);
 void sim_check_node(struct sim_node *node);
-/* Fails if the entry, which somebody has applied, does not lie durably in the logs of a majority. */
+/* Fails unless the entry, which some replica has applied, is durable in the logs of a majority. */
 void sim_check_majority(struct sim *sim, uint64_t index, uint64_t hash);
 /* A replica has become leader: it may be about to crash (sim_world.c). */
 void sim_new_leader(struct sim_node *node);
-/* A replica is being asked to take over: it may pause and do so when others have gone on. */
+/* A replica is asked to take over: it may pause, and take over after the others have moved on. */
 void sim_asked_to_lead(struct sim_node *node);
 void sim_check_end(struct sim *sim);
 

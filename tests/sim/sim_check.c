@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The invariants of the simulator that concern replicas: after every turn of a node, and at the
- * end, when all has been well for a while.
+ * The simulator's invariants of replicas. They are checked after every turn of a node, and at the end, after a while
+ * without faults.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -39,7 +39,7 @@ static bool is_in(const struct sim_durable *durable, uint64_t index, uint64_t ha
     return index <= durable->count && durable->hash[index - 1] == hash;
 }
 
-/* A log that its disk has lost counts as it was: its loss is no fault of ours. */
+/* A log that the disk has lost still counts, because the replica is not at fault. */
 static bool holds(const struct sim *sim, const struct raft_member *member, uint64_t index,
                   uint64_t hash)
 {
@@ -64,8 +64,8 @@ static const struct sim_node *newest_leader(const struct sim *sim)
     return leader;
 }
 
-/* The members are those that the leader counts by, of joint ones a majority of both kinds.
- * Not of an entry from before these members: those who had it need not be voters any more. */
+/* Counts by the leader's members; in joint consensus both sets need a majority. Skips entries from before these
+ * members, because the replicas that stored them may no longer be voters. */
 void sim_check_majority(struct sim *sim, uint64_t index, uint64_t hash)
 {
     const struct sim_node *leader = newest_leader(sim);
@@ -98,7 +98,7 @@ void sim_check_majority(struct sim *sim, uint64_t index, uint64_t hash)
 
 /* ---- after each turn ---- */
 
-/* Shows the entries that were applied since the last look to the model. */
+/* Passes the entries that were applied since the last call to the model. */
 static void show_applied(struct sim_node *node)
 {
     struct raft_entry *entries[512];
@@ -106,7 +106,8 @@ static void show_applied(struct sim_node *node)
     uint64_t index = node->applied_seen == 0 ? 1 : node->applied_seen + 1;
     uint64_t first = log_index_of_bytes(node->log, UINT64_MAX);
     if (index < first && node->applied_seen == 0) {
-        index = first; /* What lies before came with a snapshot, or was shown before a restart. */
+        /* Earlier entries came with a snapshot, or were passed on before a restart. */
+        index = first;
     }
     while (index <= applied) {
         struct raft_entry *entry = raft_entry_at(node->replica->raft, index);
@@ -114,7 +115,7 @@ static void show_applied(struct sim_node *node)
         if (entry != NULL) {
             entries[0] = raft_entry_ref(entry);
         } else {
-            sim_disk_fail_at(node->disk, 0, 0); /* It is we who read, not the replica. */
+            sim_disk_fail_at(node->disk, 0, 0); /* This read is the checker's, not the replica's. */
             CHECK(log_read(node->log, index, 1u << 20, 512, entries, &count) == ERR_OK);
         }
         for (size_t i = 0; i < count; i++, index++) {
@@ -126,8 +127,8 @@ static void show_applied(struct sim_node *node)
     }
 }
 
-/* A leader has everything that was committed in the terms before its own. One that learns late that
- * it was elected may lack what a newer leader has committed since. */
+/* A leader has every entry that was committed in earlier terms. A node that learns late of its election may lack
+ * entries that a newer leader has committed since. */
 static void check_complete(const struct sim_node *node, uint64_t term)
 {
     struct sim *sim = node->sim;
@@ -206,7 +207,7 @@ static bool note_created(void *arg, const uint8_t *name, size_t name_len, uint64
     return true;
 }
 
-/* Every acknowledged create stands in the tree, and no create stands in it twice. */
+/* Every acknowledged create is in the tree exactly once. */
 static void check_creates(struct sim *sim, struct sim_node *node)
 {
     struct found found = {.sim = sim, .tree = node->replica->tree, .once = omap_new()};
@@ -255,7 +256,7 @@ static const struct raft_members *members_in_the_end(struct sim *sim)
     sim_failed(sim, "nobody leads in the end", sim->node_count, 0);
 }
 
-/* One that knows that it was a member knows also that it is none any more. */
+/* A node that knows that it was a member also knows that it was removed. */
 static void check_left_out(const struct sim_node *node)
 {
     const struct replica *replica = node->replica;
@@ -266,7 +267,7 @@ static void check_left_out(const struct sim_node *node)
     }
 }
 
-/* Clocks were wrong by days, but are right since all healed. */
+/* Clocks were wrong by days, but have been right since the faults ended. */
 static void check_date(struct sim *sim, const struct sim_node *node)
 {
     int64_t ahead_ns =

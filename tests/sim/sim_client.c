@@ -1,25 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A simulated client: its connection, session and lease. It changes replicas at every trouble,
- * sometimes without any, ends its session or forgets it. What it asks is in sim_load.c.
+ * A simulated client: its connection, session and lease. It changes replicas after every error and sometimes without
+ * one. It may close or forget its session. Its requests are in sim_load.c.
  *
- * What it checks (sim_failed otherwise):
+ * Checks (a violation calls sim_failed):
  *   1. A confirmed ping was sent on this connection, and its session lived on for its whole timeout.
  *   2. States shown on one connection never go back.
- *   3. A replica welcomes nobody before it has what clients had seen anywhere when it started.
+ *   3. A replica welcomes no client before it has the newest state that any client had seen at its start.
  *   4. A session that is used is never told that it has expired while all is well.
- *   5. It is told that data was restored exactly when it has seen an entry that is gone.
+ *   5. A client is told that data was restored exactly when it has seen an entry that is gone.
  */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/check.h"
+#include "tests/lib/messages.h"
 #include "tests/sim/sim.h"
 
 #define TICK_US     20000u
 #define PING_US     200000u
-#define LEAVE_US    700000u  /* without a word */
+#define LEAVE_US    700000u  /* without a message */
 #define ATTACH_US   1000000u /* without a session */
 #define TIMEOUT_US  (SIM_SESSION_MS * 1000u)
 #define ROUNDING_US 2000u    /* clocks of replicas show milliseconds */
@@ -54,25 +55,20 @@ static void say_hello(struct sim_client *client)
     if (!sim_node_is_running(node)) {
         return;
     }
-    /* Whoever knows who the members are does not ask others, and in the end all of them answer. */
+    /* A client that knows the members asks no other nodes, and at the end all members answer. */
     if (sim->healing ? !replica_is_serving(node->replica)
                      : node->id == client->silent && sim->node_count > 1) {
         return;
     }
-    client->silent = node->id; /* until it says something */
+    client->silent = node->id; /* until the replica answers */
     client->conn = sim_serve_accept(client, node);
     client->hello_us = sim->now_us;
     client->ping = 0;
-    Wire__ClientHello hello = WIRE__CLIENT_HELLO__INIT;
-    hello.version = 1;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    message.body_case = WIRE__TO_REPLICA__BODY_HELLO;
-    message.hello = &hello;
-    sim_serve_post(client->conn, &message);
+    sim_serve_post(client->conn,
+                   TO_REPLICA(HELLO, hello, WIRE(ClientHello, client_hello, .version = 1)));
 }
 
-/* Opens a session or attaches to the own one. Asked without an answer before: sometimes with the
- * same nonce again. */
+/* Opens a session or attaches to the client's own. After an unanswered attempt it sometimes reuses the nonce. */
 static void ask_session(struct sim_client *client)
 {
     struct sim *sim = client->sim;
@@ -92,15 +88,12 @@ static void ask_session(struct sim_client *client)
     open.promises = client->promises;
     open.marked_zxid = client->marked_zxid;
     open.mark = client->mark;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    message.body_case = WIRE__TO_REPLICA__BODY_OPEN;
-    message.open = &open;
-    sim_serve_post(client->conn, &message);
+    sim_serve_post(client->conn, TO_REPLICA(OPEN, open, &open));
 }
 
 /* ---- session ---- */
 
-/* The session is gone, or this client forgets it. What was unanswered stays unknown. */
+/* The session is gone, or this client forgets it. The outcome of unanswered writes stays unknown. */
 static void session_lost(struct sim_client *client)
 {
     sim_trace(client->sim, "client %" PRIu64 " is without session %" PRIu64, client->id,
@@ -117,7 +110,7 @@ static void session_lost(struct sim_client *client)
     memset(client->cached, 0, sizeof client->cached);
 }
 
-/* What it has seen is not in the history of the ensemble any more. */
+/* True if the state that the client has seen is no longer in the history of the ensemble. */
 static bool knows_more(const struct sim_client *client)
 {
     return sim_model_hash(client->sim, client->zxid_seen) != client->seen_hash;
@@ -141,7 +134,7 @@ bool sim_client_has_lease(const struct sim_client *client)
     return client->session != 0 && client->sim->now_us < client->lease_us + TIMEOUT_US * 3 / 4;
 }
 
-/* The leader has confirmed what was sent then. */
+/* The leader has confirmed the message that was sent at that time. */
 static void lease_from(struct sim_client *client, uint64_t sent_us)
 {
     struct sim *sim = client->sim;
@@ -162,7 +155,7 @@ static void take_mark(struct sim_client *client, uint64_t zxid, uint64_t mark)
     }
 }
 
-/* What it has seen is gone. So is its session, if it has one, whatever the older data knows of it. */
+/* The state that the client has seen is gone. So is its session, even if the older data still has it. */
 static void begin_anew(struct sim_client *client)
 {
     sim_trace(client->sim, "client %" PRIu64 " hears that entry %" PRIu64 " is gone", client->id,
@@ -198,7 +191,7 @@ static void opened(struct sim_client *client, const Wire__Opened *answer)
         begin_anew(client);
     }
     if (client->conn == NULL) {
-        return; /* It begins with another connection. */
+        return; /* The client starts again on another connection. */
     }
     CHECK(answer->password.len == PASSWORD_BYTES);
     client->session = answer->session;
@@ -220,15 +213,10 @@ static void opened(struct sim_client *client, const Wire__Opened *answer)
 
 static void ping(struct sim_client *client)
 {
-    Wire__Ping body = WIRE__PING__INIT;
     client->ping++;
     client->ping_us[client->ping % SIM_PINGS] = client->sim->now_us;
     client->ping_at_us = client->sim->now_us + PING_US;
-    body.ping = client->ping;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    message.body_case = WIRE__TO_REPLICA__BODY_PING;
-    message.ping = &body;
-    sim_serve_post(client->conn, &message);
+    sim_serve_post(client->conn, TO_REPLICA(PING, ping, WIRE(Ping, ping, .ping = client->ping)));
 }
 
 static void ponged(struct sim_client *client, const Wire__Pong *pong)
@@ -237,7 +225,8 @@ static void ponged(struct sim_client *client, const Wire__Pong *pong)
     if (confirmed > client->ping || pong->ping > client->ping) {
         sim_failed(client->sim, "a ping was answered that was never sent", confirmed, client->ping);
     }
-    if (client->attached) { /* Before, it may be of another history than what this client knows. */
+    /* Before that, the replica may have another history than the client knows. */
+    if (client->attached) {
         take_mark(client, pong->applied_zxid, pong->mark);
     }
     if (client->attached && confirmed != 0 && client->ping - confirmed < SIM_PINGS) {
@@ -247,7 +236,7 @@ static void ponged(struct sim_client *client, const Wire__Pong *pong)
 
 /* ---- messages ---- */
 
-/* The connection shows a state; `now`: the state of that moment, not of something past. */
+/* The connection shows a state. `now`: it is the current state, not a past one. */
 static void shown(struct sim_client *client, uint64_t zxid, bool now)
 {
     struct sim *sim = client->sim;
@@ -335,12 +324,12 @@ void sim_client_cut_off(struct sim_client *client)
     client->away_until_us = sim->now_us + sim_random(sim, AWAY_US);
 }
 
-/* Things that clients do of themselves. */
+/* Spontaneous actions of clients. */
 static void whims(struct sim_client *client)
 {
     struct sim *sim = client->sim;
     if (sim->healing && sim->now_us > sim->healed_us + WHIMS_US) {
-        return; /* All are to find their places before the end. */
+        return; /* All clients must be connected before the end. */
     }
     if (sim_chance(sim, sim->rates.leave_ppm)) {
         sim_client_leave(client);
@@ -350,7 +339,7 @@ static void whims(struct sim_client *client)
     } else if (sim_chance(sim, sim->rates.close_ppm) && client->attached && !client->closing) {
         sim_load_close(client);
     } else if (sim_chance(sim, sim->rates.away_ppm) && client->attached && !sim->healing) {
-        /* Back in time or too late: its attach and the leader's close cross. */
+        /* The client returns just in time or too late: its attach races with the leader's close. */
         sim_client_leave(client);
         client->away_until_us = sim->now_us + TIMEOUT_US + sim_random(sim, RETURN_US);
     }

@@ -18,7 +18,7 @@ struct sim_node;
 #define SIM_CLIENTS    4u
 #define SIM_WINDOW     4u /* unanswered writes of a client */
 #define SIM_SESSION_MS 3000u
-#define SIM_PINGS      64u /* whose send times a client remembers */
+#define SIM_PINGS      64u /* pings whose send times a client remembers */
 #define SIM_LOCKED_INO 0u  /* the node whose locks are asked for */
 
 struct client_conn {
@@ -55,7 +55,7 @@ enum sim_write_kind {
     SIM_WRITE_GIVE,    /* it back */
     SIM_WRITE_GIVE_UP, /* waiting for it */
     SIM_WRITE_KEY,     /* one of its own is added or removed */
-    SIM_WRITE_OUTSIDE, /* a node where it does not reach */
+    SIM_WRITE_OUTSIDE, /* a node outside the key's directory */
     SIM_WRITE_CLOSE,   /* of the session */
 };
 
@@ -76,22 +76,22 @@ enum sim_lock_kind {
 
 enum sim_lock_state {
     SIM_LOCK_NONE,
-    SIM_LOCK_ASKED, /* a write that concerns it is under way */
+    SIM_LOCK_ASKED, /* a write for this lock is in flight */
     SIM_LOCK_WAITS,
-    SIM_LOCK_HELD, /* believed in while the lease lasts */
+    SIM_LOCK_HELD, /* trusted while the lease lasts */
 };
 
-/* What a client knows of its lock of one kind. */
+/* A client's knowledge of its lock of one kind. */
 struct sim_lock {
     enum sim_lock_state state;
     Wire__LockType type;
     uint64_t end;
     uint64_t ticket;
     uint64_t since; /* zxid of the grant */
-    uint64_t call;  /* of the LockRead under way; 0: none */
+    uint64_t call;  /* of the LockRead in flight; 0: none */
 };
 
-/* What a client with promises keeps of a register. */
+/* A client's cached copy of a register, under a promise. */
 struct sim_cached {
     bool valid;
     uint64_t ino;
@@ -106,9 +106,9 @@ struct sim_client {
     uint64_t silent; /* the replica that was asked last and has not welcomed; 0: none */
     bool promises;
     bool attached;
-    bool reclaiming;  /* what is cached is not yet known to be fresh */
+    bool reclaiming;  /* the cache is not yet known to be fresh */
     bool closing;     /* has asked for the end of its session */
-    bool holds_nonce; /* asked and not answered: may ask again with the same one */
+    bool holds_nonce; /* unanswered: the client may reuse the nonce */
     uint64_t session;
     uint64_t epoch;
     uint8_t password[PASSWORD_BYTES];
@@ -129,12 +129,12 @@ struct sim_client {
     uint64_t marked_zxid; /* the newest entry whose mark it knows; 0: none */
     uint64_t mark;
     uint64_t hello_us;
-    uint64_t away_until_us; /* connects to nobody before, unless all has healed */
+    uint64_t away_until_us; /* does not connect earlier, unless faults have ended */
     uint64_t last_heard_us;
     uint64_t ping; /* of this connection */
     uint64_t ping_at_us;
     uint64_t ping_us[SIM_PINGS];
-    uint64_t lease_us; /* send time of what was last confirmed, in this session */
+    uint64_t lease_us; /* send time of this session's last confirmed message */
     uint64_t setup;    /* setup writes done */
     uint64_t values;   /* given out */
     uint64_t writes_done;
@@ -151,7 +151,7 @@ void sim_serve_crashed(struct sim_node *node);
 struct client_conn *sim_serve_accept(struct sim_client *client, struct sim_node *node);
 void sim_serve_post(struct client_conn *conn, const Wire__ToReplica *message); /* NULL: close */
 
-/* ---- clients (sim_client.c) and what they ask (sim_load.c) ---- */
+/* ---- clients (sim_client.c) and their requests (sim_load.c) ---- */
 
 void sim_client_init(struct sim *sim, struct sim_client *client, uint64_t id);
 void sim_client_receive(struct client_conn *conn, const Wire__ToClient *message); /* NULL: closed */
@@ -167,7 +167,7 @@ void sim_load_resend(struct sim_client *client);
 void sim_load_answered(struct sim_client *client, const Wire__Answer *answer);
 void sim_load_event(struct sim_client *client, const Wire__Event *event);
 void sim_load_reclaim(struct sim_client *client);
-/* The connection has shown the state `zxid`: what is cached must be as fresh. */
+/* The connection has shown the state `zxid`: the cache must be at least as fresh. */
 void sim_load_shown(struct sim_client *client, uint64_t zxid);
 void sim_load_close(struct sim_client *client);
 
@@ -178,17 +178,17 @@ void sim_key_use(struct sim_node *node, struct client_conn *conn, const Wire__To
 
 /* ---- their locks (sim_lock.c) ---- */
 
-/* Asks for a lock or gives one back, as it comes. */
+/* Requests or releases a lock, at random. */
 void sim_lock_begin(struct sim_client *client);
 void sim_lock_fill(const struct sim_write *write, Wire__LockOp *out);
 void sim_lock_answered(struct sim_client *client, const struct sim_write *write,
                        const Wire__Answer *answer);
 void sim_lock_granted(struct sim_client *client, const Wire__Event *event);
-/* It is attached anew. */
+/* The client has attached to its session again. */
 void sim_lock_ask_again(struct sim_client *client);
-/* False: the answer is no LockRead's. */
+/* Returns false if the answer is not for a LockRead. */
 bool sim_lock_read_answered(struct sim_client *client, const Wire__Answer *answer);
-/* No two believe in what excludes each other. */
+/* No two clients believe that they hold conflicting locks. */
 void sim_lock_check(struct sim_client *client);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The disk of one replica, the victim, returns something else than was written (docs/consensus.md,
+ * The disk of one replica, the victim, returns other bytes than were written (docs/consensus.md,
  * "Damaged and old disks"). Often it happens at the worst time:
  *
  *     begin     a minority is switched off and falls behind; the victim's folder may be copied
@@ -8,8 +8,8 @@
  *     meet      an older copy meets its witness
  *     finish    the minority returns, and all others that have the lost entries are switched off
  *
- * The faults stay within what replicas can notice. The file `end` has been synced before sectors go bad.
- * An older copy is noticed by the witness, a leader that knows all that the victim had. Until the
+ * Replicas can notice all of these faults. The file `end` has been synced before sectors go bad.
+ * An older copy is noticed by the witness, a leader that knows every entry that the victim had. Until the
  * witness has reached it, all other messages of the victim are lost; if that takes too long, the victim
  * gets its true folder back.
  */
@@ -20,7 +20,7 @@
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
 
-#define AGAIN_US   2000u    /* until it looks again whether the moment has come */
+#define AGAIN_US   2000u    /* between checks whether the moment has come */
 #define LOOK_US    200u     /* the same while the victim waits for its witness */
 #define BEHIND_US  600000u  /* the minority misses at most so much, if the moment comes at once */
 #define MEET_US    1500000u /* a leader without a majority steps down and asks for votes */
@@ -32,7 +32,7 @@ struct sim_damage {
     struct sim_node *victim;
     bool is_behind[SIM_NODES_MAX];
     bool has_copy;
-    struct sim_node copy; /* the older folder; while the victim has that one, the true folder */
+    struct sim_node copy;           /* the older folder; while the victim uses it, the true one */
     const struct sim_node *witness; /* NULL: the victim waits for none */
     uint64_t witness_life;
     uint64_t term;
@@ -57,7 +57,7 @@ static void switch_off(struct sim_node *node)
     }
 }
 
-/* The victim is down: the checks count on its log as it is now, whatever it loses. */
+/* The victim is down. The checks count its log as it is now, whatever it loses later. */
 static void give_credit(struct sim_node *victim, const struct sim_durable *durable)
 {
     victim->is_damaged = true;
@@ -128,7 +128,7 @@ static void meet(struct sim *sim, void *arg)
             sim_failed(sim, "an old copy has forgotten its term", victim->id, damage->term);
         }
         sim_trace(sim, "node %" PRIu64 " has met its witness", victim->id);
-        /* Its messages that are still under way are lost, too. */
+        /* Its messages in flight are lost, too. */
         for (size_t i = 0; i < sim->node_count; i++) {
             if (&sim->node[i] != victim) {
                 sim_net_break(sim, victim, &sim->node[i]);
@@ -142,7 +142,7 @@ static void meet(struct sim *sim, void *arg)
     }
 }
 
-/* Whether the node leads the victim's term and knows all that the victim has. */
+/* True if the node leads the victim's term and knows every entry that the victim has. */
 static bool is_witness(const struct sim_node *node, const struct sim_node *victim)
 {
     struct raft_status status;
@@ -180,7 +180,7 @@ static bool put_copy_back(struct sim *sim)
     give_credit(victim, &damage->copy.durable);
     sim_node_start(victim);
     if (victim->log_state.last_index >= victim->credit.count) {
-        take_back(sim); /* It may have forgotten nothing but votes: nobody can notice that. */
+        take_back(sim); /* The victim may have forgotten only votes, which no replica can notice. */
     } else {
         meet(sim, NULL);
     }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keys in the simulator. Each client adds and removes one that is bound to /q, and tries to make nodes outside
- * with it, by the session that it has anyway. Whatever is on its way while the key comes and goes, none of these
- * may succeed.
+ * Keys in the simulator. Each client adds and removes a key that is bound to /q, and uses it in its normal session
+ * to create nodes outside /q. No such create may succeed, even while the key is being added or removed.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a simulated client asks: writes of some kinds, several at a time, and one read at a time.
+ * The requests of a simulated client: writes of several kinds, several at a time, and one read at a time.
  * Unanswered writes are sent again under the same numbers after a change of replica.
  *
- * What it checks (sim_failed otherwise):
+ * Checks (a violation calls sim_failed):
  *   1. Every answer is that of the model at its zxid (sim_model.c).
- *   2. A read shows at least what this client has seen before (reads never go back, own writes are
- *      read), and behind a barrier at least what anybody had seen when it was asked for.
+ *   2. A read shows at least the state that this client has seen before (reads never go back, own writes are
+ *      read), and after a barrier at least the state that any client had seen when the barrier was requested.
  *   3. A cached register whose change was not announced has not changed in any state shown since.
  *   4. Nobody gets the lock while another holds it in its lease.
- * What it notes: the data of acknowledged creates, which must each stand once in the end.
+ * The client records the data of acknowledged creates. At the end, each must be in the tree exactly once.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/check.h"
+#include "tests/lib/messages.h"
 #include "tests/sim/sim.h"
 
 #define SETUP_WRITES 2u
@@ -52,30 +53,21 @@ static void send_op(struct sim_client *client, const struct sim_write *write, Wi
             below = client->write[i].sequence;
         }
     }
-    Wire__Request request = WIRE__REQUEST__INIT;
-    request.call = write->sequence << 1;
-    request.sequence = write->sequence;
-    request.answered_below = below;
-    request.tell_me = write->kind == SIM_WRITE_MULTI;
-    request.body_case = WIRE__REQUEST__BODY_OP;
-    request.op = op;
-    Wire__Identity identity = WIRE__IDENTITY__INIT;
-    identity.trusted = true;
-    request.identity = write->kind == SIM_WRITE_OUTSIDE ? &identity : NULL; /* sim_key.c */
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    message.body_case = WIRE__TO_REPLICA__BODY_REQUEST;
-    message.request = &request;
-    sim_serve_post(client->conn, &message);
+    Wire__Request *request =
+        WIRE(Request, request, .call = write->sequence << 1, .sequence = write->sequence,
+             .answered_below = below, .tell_me = write->kind == SIM_WRITE_MULTI,
+             .body_case = WIRE__REQUEST__BODY_OP, .op = op);
+    request->identity = write->kind == SIM_WRITE_OUTSIDE ? WIRE(Identity, identity, .trusted = true)
+                                                         : NULL; /* sim_key.c */
+    sim_serve_post(client->conn, TO_REPLICA(REQUEST, request, request));
 }
 
 static void send_create(struct sim_client *client, const struct sim_write *write, const char *path)
 {
     char data[48];
     int len = snprintf(data, sizeof data, "%" PRIu64 ":%" PRIu64, client->id, write->value);
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    create.at = &at;
+    create.at = AT(path);
     bool is_dir = strcmp(path, "/q") == 0 || write->kind == SIM_WRITE_DIR;
     create.kind = is_dir ? WIRE__KIND__KIND_DIR : WIRE__KIND__KIND_FILE;
     create.mode = 0755;
@@ -86,26 +78,15 @@ static void send_create(struct sim_client *client, const struct sim_write *write
     if (!is_dir && write->kind != SIM_WRITE_SETUP) {
         create.data = wire_bytes(data, (size_t)len);
     }
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_CREATE;
-    op.create = &create;
-    send_op(client, write, &op);
+    send_op(client, write, OP(CREATE, create, &create));
 }
 
 static void send_set(struct sim_client *client, const struct sim_write *write, const char *path)
 {
     char data[32];
     int len = snprintf(data, sizeof data, "%" PRIu64, write->value);
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    Wire__WriteOp patch = WIRE__WRITE_OP__INIT;
-    patch.at = &at;
-    patch.truncate = true;
-    patch.append = wire_bytes(data, (size_t)len);
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_WRITE;
-    op.write = &patch;
-    send_op(client, write, &op);
+    send_op(client, write,
+            REQUEST_WRITE(AT(path), .truncate = true, .append = wire_bytes(data, (size_t)len))->op);
 }
 
 /* The parts of a value: one digit, and the others. */
@@ -121,181 +102,103 @@ static void send_stage(struct sim_client *client, const struct sim_write *write)
     uint64_t value = write->value / 2;
     uint32_t part = (uint32_t)(write->value % 2);
     int len = snprintf(data, sizeof data, "%" PRIu64, value);
-    Wire__StageOp stage = WIRE__STAGE_OP__INIT;
-    stage.stage = value;
-    stage.part = part;
-    stage.append = part == 0 ? wire_bytes(data, 1) : wire_bytes(data + 1, (size_t)len - 1);
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_STAGE;
-    op.stage = &stage;
-    send_op(client, write, &op);
+    send_op(client, write,
+            REQUEST_STAGE(value, .part = part,
+                          .append = part == 0 ? wire_bytes(data, 1)
+                                              : wire_bytes(data + 1, (size_t)len - 1))
+                ->op);
 }
 
 static void send_commit(struct sim_client *client, const struct sim_write *write, const char *path)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    Wire__WriteOp patch = WIRE__WRITE_OP__INIT;
-    patch.at = &at;
-    patch.truncate = true;
-    patch.stage = write->value;
-    patch.stage_parts = parts_of(write->value);
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_WRITE;
-    op.write = &patch;
-    send_op(client, write, &op);
+    Wire__WriteOp *patch = WRITE_OP(.at = AT(path), .truncate = true, .stage = write->value);
+    patch->stage_parts = parts_of(write->value);
+    send_op(client, write, OP(WRITE, write, patch));
 }
 
 static void send_drop(struct sim_client *client, const struct sim_write *write)
 {
-    Wire__StageOp stage = WIRE__STAGE_OP__INIT;
-    stage.stage = write->value;
-    stage.drop = true;
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_STAGE;
-    op.stage = &stage;
-    send_op(client, write, &op);
+    send_op(client, write, REQUEST_STAGE(write->value, .drop = true)->op);
 }
 
-/* Sets the attribute, or removes it by each fourth value. */
+/* Sets the attribute; every fourth value removes it. */
 static void send_xattr(struct sim_client *client, const struct sim_write *write, const char *path)
 {
     uint8_t value[8];
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    Wire__XattrOp xattr = WIRE__XATTR_OP__INIT;
-    xattr.at = &at;
-    xattr.name = wire_bytes("user.sim", 8);
-    xattr.remove = write->value % 4 == 0;
+    Wire__XattrOp *xattr = XATTR_OP(.at = AT(path), .name = wire_bytes("user.sim", 8),
+                                    .remove = write->value % 4 == 0);
     put_be64(value, write->value);
-    if (!xattr.remove) {
-        xattr.value = wire_bytes(value, sizeof value);
+    if (!xattr->remove) {
+        xattr->value = wire_bytes(value, sizeof value);
     }
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_XATTR;
-    op.xattr = &xattr;
-    send_op(client, write, &op);
+    send_op(client, write, OP(XATTR, xattr, xattr));
 }
 
-/* A create and a set; in each fourth value with a condition that does not hold. */
+/* A create and a set. Every fourth value adds a condition that fails. */
 static void send_multi(struct sim_client *client, const struct sim_write *write, const char *path)
 {
     char data[48];
     char value[32];
     int data_len = snprintf(data, sizeof data, "%" PRIu64 ":%" PRIu64, client->id, write->value);
     int value_len = snprintf(value, sizeof value, "%" PRIu64, write->value);
-    Wire__Address create_at = WIRE__ADDRESS__INIT;
-    create_at.path = wire_bytes("/q/n-", 5);
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    create.at = &create_at;
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.mode = 0755;
-    create.sequential = true;
-    create.data = wire_bytes(data, (size_t)data_len);
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    Wire__WriteOp patch = WIRE__WRITE_OP__INIT;
-    patch.at = &at;
-    patch.truncate = true;
-    patch.append = wire_bytes(value, (size_t)value_len);
-    Wire__Address none = WIRE__ADDRESS__INIT;
-    none.path = wire_bytes("/none", 5);
-    Wire__CheckOp check = WIRE__CHECK_OP__INIT;
-    check.at = &none;
+    Wire__CreateOp *create =
+        CREATE_OP(.at = AT("/q/n-"), .kind = WIRE__KIND__KIND_FILE, .mode = 0755,
+                  .sequential = true, .data = wire_bytes(data, (size_t)data_len));
+    Wire__WriteOp *patch =
+        WRITE_OP(.at = AT(path), .truncate = true, .append = wire_bytes(value, (size_t)value_len));
     Wire__Part parts[] = {WIRE__PART__INIT, WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1], &parts[2]};
     parts[0].body_case = WIRE__PART__BODY_CREATE;
-    parts[0].create = &create;
+    parts[0].create = create;
     parts[1].body_case = WIRE__PART__BODY_WRITE;
-    parts[1].write = &patch;
+    parts[1].write = patch;
     parts[2].body_case = WIRE__PART__BODY_CHECK;
-    parts[2].check = &check;
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    multi.parts = pointers;
-    multi.n_parts = write->value % 4 == 0 ? 3 : 2;
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    send_op(client, write, &op);
+    parts[2].check = WIRE(CheckOp, check_op, .at = AT("/none"));
+    send_op(client, write, REQUEST_MULTI(pointers, write->value % 4 == 0 ? 3 : 2)->op);
 }
 
 static void send_link(struct sim_client *client, const struct sim_write *write, const char *path,
                       const char *to_path)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__Address to = WIRE__ADDRESS__INIT;
-    Wire__LinkOp link = WIRE__LINK_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    to.path = wire_bytes(to_path, strlen(to_path));
-    link.at = &at;
-    link.to = &to;
-    op.body_case = WIRE__OP__BODY_LINK;
-    op.link = &link;
-    send_op(client, write, &op);
+    send_op(client, write, REQUEST_LINK(AT(path), .to = AT(to_path))->op);
 }
 
 static void send_remove(struct sim_client *client, const struct sim_write *write, const char *path)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
-    remove.at = &at;
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_REMOVE;
-    op.remove = &remove;
-    send_op(client, write, &op);
+    send_op(client, write, REQUEST_REMOVE(AT(path))->op);
 }
 
 static void send_sweep(struct sim_client *client, const struct sim_write *write)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.ino = write->value;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
-    remove.at = &at;
-    remove.owned = true;
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_REMOVE;
-    op.remove = &remove;
-    send_op(client, write, &op);
+    send_op(client, write, REQUEST_REMOVE(AT_INO(write->value), .owned = true)->op);
 }
 
 static void send_lock(struct sim_client *client, const struct sim_write *write)
 {
     Wire__LockOp lock = WIRE__LOCK_OP__INIT;
     sim_lock_fill(write, &lock);
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_LOCK;
-    op.lock = &lock;
-    send_op(client, write, &op);
+    send_op(client, write, OP(LOCK, lock, &lock));
 }
 
 static void send_close(struct sim_client *client, const struct sim_write *write)
 {
-    Wire__SessionCloseOp close = WIRE__SESSION_CLOSE_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_SESSION_CLOSE;
-    op.session_close = &close;
-    send_op(client, write, &op);
+    send_op(client, write,
+            OP(SESSION_CLOSE, session_close, WIRE(SessionCloseOp, session_close_op, )));
 }
 
-/* Adds the key, or removes it by each other value; in either case it may be so already. */
+/* Adds the key; every second value removes it. The key may already be in that state. */
 static void send_key(struct sim_client *client, const struct sim_write *write)
 {
     const uint8_t secret[KEY_SECRET_BYTES] = {(uint8_t)write->value};
     char name[16];
     int len = snprintf(name, sizeof name, "k%" PRIu64, client->id);
-    Wire__KeyOp key = WIRE__KEY_OP__INIT;
-    key.name = wire_bytes(name, (size_t)len);
-    key.remove = write->value % 2 == 0;
-    if (!key.remove) {
-        key.path = wire_bytes("/q", 2);
-        key.secret = wire_bytes(secret, sizeof secret);
+    Wire__KeyOp *key =
+        WIRE(KeyOp, key_op, .name = wire_bytes(name, (size_t)len), .remove = write->value % 2 == 0);
+    if (!key->remove) {
+        key->path = wire_bytes("/q", 2);
+        key->secret = wire_bytes(secret, sizeof secret);
     }
-    Wire__Op op = WIRE__OP__INIT;
-    op.body_case = WIRE__OP__BODY_KEY;
-    op.key = &key;
-    send_op(client, write, &op);
+    send_op(client, write, OP(KEY, key, key));
 }
 
 static void send_write(struct sim_client *client, const struct sim_write *write)
@@ -415,7 +318,7 @@ static size_t free_writes(const struct sim_client *client)
     return count;
 }
 
-/* The next value, in parts: all at once, so that some may come too late. */
+/* Sends the next value in parts, all at once, so that some may arrive too late. */
 static void begin_staged(struct sim_client *client)
 {
     uint64_t value = client->values + 1;
@@ -429,7 +332,7 @@ static void begin_staged(struct sim_client *client)
     begin(client, SIM_WRITE_COMMIT, value);
 }
 
-/* What goes with the session: a directory, files in it, and its end before that of the session. */
+/* Ephemeral nodes: a directory, files in it, and its removal before the session ends. */
 static void begin_ephemeral(struct sim_client *client)
 {
     if (is_under_way(client, SIM_WRITE_DIR) || is_under_way(client, SIM_WRITE_SWEEP)) {
@@ -445,7 +348,8 @@ static void begin_ephemeral(struct sim_client *client)
     }
 }
 
-/* Starts a write if there is room. Setup goes alone; one of each kind but creates at a time. */
+/* Starts a write if there is room. Setup writes run alone. Except for creates, only one write of each kind is in
+ * flight. */
 static void begin_write(struct sim_client *client)
 {
     uint64_t dice = sim_random(client->sim, 100);
@@ -465,14 +369,14 @@ static void begin_write(struct sim_client *client)
         begin(client, SIM_WRITE_MULTI, ++client->values);
     } else if (dice < 60) {
         if (client->has_lock) {
-            client->has_lock = false; /* From here on it may be another's. */
+            client->has_lock = false; /* From here on another client may hold it. */
             begin(client, SIM_WRITE_UNLOCK, 0);
         } else if (!is_under_way(client, SIM_WRITE_LOCK) &&
                    !is_under_way(client, SIM_WRITE_UNLOCK)) {
             begin(client, SIM_WRITE_LOCK, ++client->values);
         }
     } else if (dice < 76 && client->sim->level_zxid != UINT64_MAX) {
-        /* All replicas know it, and what they apply from now on lies behind that. */
+        /* All replicas know the level, so every entry that they apply from now on comes after it. */
         if (dice < 70) {
             sim_lock_begin(client);
         } else if (dice < 72) {
@@ -492,7 +396,7 @@ static void locked(struct sim_client *client)
 {
     struct sim *sim = client->sim;
     if (client->closing || !sim_client_has_lease(client)) {
-        return; /* It may be another's by now. */
+        return; /* Another client may hold it by now. */
     }
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
         const struct sim_client *other = &sim->client[i];
@@ -517,11 +421,11 @@ static void write_answered(struct sim_client *client, struct sim_write *write,
         if (err != ERR_OK || sim_model_closed_us(sim, client->session) == UINT64_MAX) {
             sim_failed(sim, "a close was answered wrongly", client->session, (uint64_t)err);
         }
-        return; /* The end of the connection follows. */
+        return; /* The connection closes next. */
     }
     write->sequence = 0;
     if (err == ERR_UNSUPPORTED && answer->zxid < client->sim->level_zxid) {
-        return; /* Not all replicas have told that they know it. */
+        return; /* Not all replicas have reported that they know the level. */
     }
     sim_model_check_write(client, done.sequence, answer);
     client->writes_done++;
@@ -534,7 +438,7 @@ static void write_answered(struct sim_client *client, struct sim_write *write,
     } else if (err == ERR_STAGE_LOST) {
         begin(client, SIM_WRITE_DROP, done.value);
     } else if (err == ERR_OK && (done.kind == SIM_WRITE_SET || done.kind == SIM_WRITE_COMMIT)) {
-        struct sim_cached *own = &client->cached[client->id]; /* The maker gets no event. */
+        struct sim_cached *own = &client->cached[client->id]; /* The writer gets no event. */
         own->zxid = answer->zxid > own->zxid ? answer->zxid : own->zxid;
     } else if (err == ERR_OK && done.kind == SIM_WRITE_LOCK) {
         locked(client);
@@ -551,27 +455,19 @@ static void send_read(struct sim_client *client, bool barrier)
 {
     char path[32];
     (void)snprintf(path, sizeof path, "/r%" PRIu64, client->read_of);
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    Wire__DataRead data = WIRE__DATA_READ__INIT;
     Wire__SyncRead sync = WIRE__SYNC_READ__INIT;
-    data.at = &at;
-    data.bytes_max = 64;
-    Wire__Request request = WIRE__REQUEST__INIT;
+    Wire__DataRead *data = WIRE(DataRead, data_read, .at = AT(path), .bytes_max = 64);
     client->read_call = ++client->last_call << 1 | 1;
-    request.call = client->read_call;
-    request.zxid_seen = client->zxid_seen;
+    Wire__Request *request =
+        WIRE(Request, request, .call = client->read_call, .zxid_seen = client->zxid_seen);
     if (barrier) {
-        request.body_case = WIRE__REQUEST__BODY_SYNC;
-        request.sync = &sync;
+        request->body_case = WIRE__REQUEST__BODY_SYNC;
+        request->sync = &sync;
     } else {
-        request.body_case = WIRE__REQUEST__BODY_DATA;
-        request.data = &data;
+        request->body_case = WIRE__REQUEST__BODY_DATA;
+        request->data = data;
     }
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    message.body_case = WIRE__TO_REPLICA__BODY_REQUEST;
-    message.request = &request;
-    sim_serve_post(client->conn, &message);
+    sim_serve_post(client->conn, TO_REPLICA(REQUEST, request, request));
 }
 
 static void begin_read(struct sim_client *client)
@@ -631,7 +527,7 @@ void sim_load_answered(struct sim_client *client, const Wire__Answer *answer)
 void sim_load_event(struct sim_client *client, const Wire__Event *event)
 {
     struct client_conn *conn = client->conn;
-    /* A Reclaim tells what was missed, as it is now. */
+    /* A Reclaim reports the missed changes, in their current state. */
     bool is_change = !client->reclaiming && event->kind != WIRE__EVENT_KIND__EVENT_RESYNC &&
                      event->kind != WIRE__EVENT_KIND__EVENT_REVOKED;
     if (event->zxid < conn->event_zxid || (is_change && event->zxid <= conn->zxid)) {
@@ -682,13 +578,10 @@ void sim_load_reclaim(struct sim_client *client)
     }
     client->reclaiming = true;
     reclaim.nodes = nodes;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    message.body_case = WIRE__TO_REPLICA__BODY_RECLAIM;
-    message.reclaim = &reclaim;
-    sim_serve_post(client->conn, &message);
+    sim_serve_post(client->conn, TO_REPLICA(RECLAIM, reclaim, &reclaim));
 }
 
-/* The kernel has dropped a node: its promise goes back, unless a newer answer crosses. */
+/* The kernel has dropped a node: the client returns its promise, unless a newer answer races with that. */
 static void forget(struct sim_client *client)
 {
     struct sim_cached *cached = &client->cached[sim_random(client->sim, SIM_CLIENTS)];
@@ -699,13 +592,8 @@ static void forget(struct sim_client *client)
     Wire__Forget__One *nodes[1] = {&one};
     one.ino = cached->ino;
     one.grant = cached->grant;
-    Wire__Forget body = WIRE__FORGET__INIT;
-    body.n_nodes = 1;
-    body.nodes = nodes;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    message.body_case = WIRE__TO_REPLICA__BODY_FORGET;
-    message.forget = &body;
-    sim_serve_post(client->conn, &message);
+    sim_serve_post(client->conn,
+                   TO_REPLICA(FORGET, forget, WIRE(Forget, forget, .n_nodes = 1, .nodes = nodes)));
     cached->valid = false;
 }
 

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The locks that simulated clients ask for: an flock and a semaphore of the root, waited for or not,
- * given back, given up. A client asks for one thing of each at a time.
+ * The locks that simulated clients ask for: an flock and a semaphore of the root, with or without waiting, released
+ * or cancelled. A client has one request for each at a time.
  *
- * What it checks (sim_failed otherwise):
+ * Checks (a violation calls sim_failed):
  *   1. No two clients believe in locks that exclude each other. A client believes while its lease
  *      lasts, as it measures it itself (docs/consensus.md, "Leases").
- *   2. Who is told that it has a lock has it since the entry that the model says; who is told that
- *      it waits, waits.
+ *   2. A granted lock is held since the entry that the model names. A client that is told to wait waits in the model.
  */
 #include <inttypes.h>
 
 #include "common/check.h"
+#include "tests/lib/messages.h"
 #include "tests/sim/sim.h"
 
 #define SLOTS_MAX 3u
@@ -54,7 +54,7 @@ void sim_lock_check(struct sim_client *client)
     }
 }
 
-/* It is told that it has the lock. */
+/* The client learns that it has the lock. */
 static void held(struct sim_client *client, enum sim_lock_kind kind)
 {
     struct sim *sim = client->sim;
@@ -63,10 +63,10 @@ static void held(struct sim_client *client, enum sim_lock_kind kind)
     lock->state = SIM_LOCK_HELD;
     lock->since = sim_locks_granted(sim_model_locks(sim), lock->ticket);
     if (!believes(client, kind)) {
-        return; /* It may be another's by now. */
+        return; /* Another client may hold it by now. */
     }
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
-        /* One that was given later may have been told earlier. */
+        /* A later grant may have been reported earlier. */
         const struct sim_client *other = &sim->client[i];
         others += believes(other, kind) && other->lock[kind].since < lock->since;
     }
@@ -76,7 +76,7 @@ static void held(struct sim_client *client, enum sim_lock_kind kind)
     sim_lock_check(client);
 }
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 void sim_lock_begin(struct sim_client *client)
 {
@@ -98,7 +98,7 @@ void sim_lock_begin(struct sim_client *client)
         break;
     case SIM_LOCK_WAITS:
         if (sim_random(sim, 4) != 0) {
-            return; /* Mostly it waits on. */
+            return; /* Usually the client keeps waiting. */
         }
         write.kind = SIM_WRITE_GIVE_UP;
         write.value = lock->ticket;
@@ -107,7 +107,7 @@ void sim_lock_begin(struct sim_client *client)
         return;
     }
     if (sim_load_begin(client, &write)) {
-        lock->state = SIM_LOCK_ASKED; /* From here on nothing is believed. */
+        lock->state = SIM_LOCK_ASKED; /* From here on the client no longer relies on the lock. */
         lock->type = write.type;
         lock->end = write.value;
     }
@@ -139,7 +139,7 @@ void sim_lock_answered(struct sim_client *client, const struct sim_write *write,
         lock->ticket = answer->zxid;
     }
     if (err != ERR_OK || write->kind == SIM_WRITE_GIVE) {
-        lock->state = SIM_LOCK_NONE; /* locked by others, given up, given back */
+        lock->state = SIM_LOCK_NONE; /* locked by others, cancelled, released */
     } else if (answer->queued) {
         lock->state = SIM_LOCK_WAITS; /* for an event */
     } else {
@@ -171,20 +171,15 @@ void sim_lock_ask_again(struct sim_client *client)
         if (lock->state != SIM_LOCK_WAITS) {
             continue;
         }
-        Wire__LockRead read = WIRE__LOCK_READ__INIT;
-        read.ino = SIM_LOCKED_INO;
-        read.space = space_of((enum sim_lock_kind)kind);
-        read.ticket = lock->ticket;
-        Wire__Request request = WIRE__REQUEST__INIT;
+        Wire__LockRead *read = WIRE(LockRead, lock_read, .ino = SIM_LOCKED_INO);
+        read->space = space_of((enum sim_lock_kind)kind);
+        read->ticket = lock->ticket;
         lock->call = ++client->last_call << 1 | 1;
-        request.call = lock->call;
-        request.zxid_seen = client->zxid_seen;
-        request.body_case = WIRE__REQUEST__BODY_LOCK;
-        request.lock = &read;
-        Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-        message.body_case = WIRE__TO_REPLICA__BODY_REQUEST;
-        message.request = &request;
-        sim_serve_post(client->conn, &message);
+        Wire__ToReplica *message =
+            TO_REPLICA(REQUEST, request,
+                       WIRE(Request, request, .call = lock->call, .zxid_seen = client->zxid_seen,
+                            .body_case = WIRE__REQUEST__BODY_LOCK, .lock = read));
+        sim_serve_post(client->conn, message);
     }
 }
 

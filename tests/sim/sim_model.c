@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the log means, in the plainest way: a map of paths, the sessions and the answers that each
+ * The simplest possible model of the log: a map of paths, the sessions and the answers that each
  * command must get. Fed with every entry by the first replica that applies it; later ones must
  * apply the same bytes. Knows only the operations that simulated clients use.
  *
- * What it checks (sim_failed otherwise):
+ * Checks (a violation calls sim_failed):
  *   1. An index holds the same entry on all replicas, before and after crashes.
- *   2. What is applied lies durably in the logs of a majority (sim_check.c).
+ *   2. An applied entry is durable in the logs of a majority (sim_check.c).
  *   3. Answers of writes and reads are those of the model at their zxid.
  *   4. A session lives for its whole timeout after the last thing that was confirmed to its client.
  *   5. After each entry the tree has as many nodes as the model, and its locks; in the end it is the
@@ -28,7 +28,7 @@
 #define ROUNDING_US  2000u /* clocks of replicas show milliseconds */
 #define NAME_MAX_SIM 64u
 
-/* What an entry did. */
+/* The result of an entry. */
 struct outcome {
     struct raft_entry *entry;
     uint64_t hash; /* of the entry; 0: nobody has applied it */
@@ -36,7 +36,7 @@ struct outcome {
     uint64_t session;
     uint64_t sequence;
     enum err err;
-    uint64_t first; /* the index that did it, if this is a repetition */
+    uint64_t first; /* of a repeated command: the index of the first */
     char name[NAME_MAX_SIM];
     bool queued; /* a lock that had to be waited for */
 };
@@ -54,7 +54,7 @@ struct model_session {
 struct model_node {
     uint64_t ino;
     uint64_t owner;
-    uint64_t within; /* session of the ephemeral directory that it lies in; 0: none */
+    uint64_t within; /* session of its ephemeral parent directory; 0: none */
     uint64_t creates;
     uint64_t xattr; /* value of its attribute; 0: it has none */
 };
@@ -201,7 +201,7 @@ static enum err session_attach(struct sim_model *model, const Wire__SessionAttac
     return ERR_OK;
 }
 
-/* Check 4. A client that asked for the end itself, or has forgotten its session, does not mind. */
+/* Check 4. It does not apply to a client that closed or forgot its session. */
 static void check_lease(struct sim *sim, uint64_t session)
 {
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
@@ -228,7 +228,7 @@ static void parts_drop(struct sim_model *model, uint64_t session, uint64_t stage
     }
 }
 
-/* Removes what the session owns, and what lies in its directories. */
+/* Removes the session's nodes and the contents of its directories. */
 static void nodes_drop(struct sim_model *model, uint64_t session)
 {
     const struct omap_entry *entry = omap_seek(model->nodes, NULL, 0);
@@ -275,8 +275,8 @@ static void node_put(struct sim_model *model, const void *path, size_t path_len,
     CHECK(omap_put(model->nodes, path, path_len, value, sizeof *node + data->len) == ERR_OK);
 }
 
-/* Counts a create below the directory of `path`; false: there is none. *out_session: the session with
- * which what lies there goes, or 0. */
+/* Counts a create in the directory of `path`; returns false if that directory is missing. *out_session is the
+ * session that owns the directory's contents, or 0. */
 static bool count_create(struct sim_model *model, const char *path, uint64_t *out_number,
                          uint64_t *out_session)
 {
@@ -346,7 +346,7 @@ static enum err stage(struct sim_model *model, uint64_t session, const Wire__Sta
     return ERR_OK;
 }
 
-/* The parts of a stage one behind the other; false: not these are there. */
+/* Concatenates the parts of a stage. Returns false unless exactly these parts are there. */
 static bool parts_gather(const struct sim_model *model, uint64_t session, const Wire__WriteOp *op,
                          struct buffer *out)
 {
@@ -427,7 +427,7 @@ static enum err write_data(struct sim_model *model, uint64_t index, uint64_t ses
     return err;
 }
 
-/* The node with this ino and all below it, if the session owns it. */
+/* Removes the node with this ino and its subtree, if the session owns it. */
 static enum err remove_owned(struct sim_model *model, uint64_t session, uint64_t ino)
 {
     const struct omap_entry *entry = omap_seek(model->nodes, NULL, 0);
@@ -444,7 +444,7 @@ static enum err remove_owned(struct sim_model *model, uint64_t session, uint64_t
         return ERR_NO_NODE;
     }
     int len = snprintf(path, sizeof path, "%.*s", (int)entry->key_len, (const char *)entry->key);
-    /* Of all names only those below it begin so. */
+    /* Only the paths below the node have this prefix. */
     while (entry != NULL && memcmp(entry->key, path, (size_t)len) == 0) {
         const struct omap_entry *next = omap_next(model->nodes, entry);
         omap_remove(model->nodes, entry->key, entry->key_len);
@@ -465,7 +465,7 @@ static enum err remove_node(struct sim_model *model, uint64_t session, const Wir
     return ERR_OK;
 }
 
-/* Both changes that send_multi asks for, or none, as the condition behind them never holds. */
+/* Applies both changes of send_multi, or neither if the condition follows, which never holds. */
 static enum err multi(struct sim_model *model, uint64_t index, const Wire__Command *command,
                       struct outcome *outcome)
 {
@@ -660,7 +660,7 @@ void sim_model_check_write(struct sim_client *client, uint64_t sequence, const W
     }
 }
 
-/* The place behind the last moment <= zxid. */
+/* Returns the position after the last moment <= zxid. */
 static size_t moments_until(const struct recent_changes *history, uint64_t zxid)
 {
     size_t count = history->count;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the log means. Included by sim.h.
+ * The model of the log. Included by sim.h.
  */
 #ifndef QUORUMFS_TESTS_SIM_MODEL_H
 #define QUORUMFS_TESTS_SIM_MODEL_H
@@ -24,15 +24,15 @@ struct sim_model *sim_model_new(void);
 void sim_model_free(struct sim_model *model);
 /* A node has applied these entries. */
 void sim_model_applied(struct sim_node *node, struct raft_entry *entry);
-/* The entries behind the first `count` are gone, and with them what they did. */
+/* Drops the entries after the first `count`, with their effects. */
 void sim_model_cut(struct sim *sim, uint64_t count);
 uint64_t sim_model_count(const struct sim *sim);
 /* sim_entry_hash of the entry that was applied there; 0: none was. */
 uint64_t sim_model_hash(const struct sim *sim, uint64_t index);
-/* The first applied entry that does not lie there; 0: all do. */
+/* Returns the first applied entry that is missing there; 0: none is missing. */
 uint64_t sim_model_missing(const struct sim *sim, const struct sim_durable *durable);
 uint64_t sim_entry_hash(const struct raft_entry *entry);
-/* Fails unless the answer is what the model says of the command that stands at its zxid. */
+/* Fails unless the answer equals the model's result for the command at its zxid. */
 void sim_model_check_write(struct sim_client *client, uint64_t sequence,
                            const Wire__Answer *answer);
 /* Fails unless the answer shows the register as it is at its zxid. */
@@ -44,9 +44,9 @@ uint64_t sim_model_closed_us(const struct sim *sim, uint64_t session);
 /* Compares the tree of a replica that has applied everything with the model. */
 void sim_model_check_tree(struct sim_node *node);
 const struct sim_locks *sim_model_locks(const struct sim *sim);
-/* What can be compared after each entry, of a replica that has applied all that the model has. */
+/* Makes the comparisons that are possible after each entry. The replica must have applied every entry of the model. */
 void sim_model_check_step(struct sim_node *node);
-/* The next living session behind `after`; 0: none. */
+/* The next living session after `after`; 0: none. */
 uint64_t sim_model_session(const struct sim *sim, uint64_t after);
 
 /* ---- its registers with two names (sim_model_link.c) ---- */
@@ -65,16 +65,16 @@ enum err sim_locks_apply(struct sim_locks *locks, uint64_t index, uint64_t sessi
                          const Wire__LockOp *op, bool *out_queued);
 /* The end of a session. */
 void sim_locks_drop(struct sim_locks *locks, uint64_t index, uint64_t session);
-/* The entry that granted the lock that was asked for then; 0: none has. */
+/* Returns the entry that granted the lock requested at that index; 0: none has. */
 uint64_t sim_locks_granted(const struct sim_locks *locks, uint64_t ticket);
-/* Whether it was waited for behind entry `zxid`. */
+/* True if the lock was still waited for after entry `zxid`. */
 bool sim_locks_waited(const struct sim_locks *locks, uint64_t ticket, uint64_t zxid);
 void sim_locks_check(struct sim_node *node, const struct sim_locks *locks);
 
-/* ---- keys (sim_key.c): the id of that of each client ---- */
+/* ---- keys (sim_key.c): the id of each client's key ---- */
 
 enum err sim_keys_change(uint64_t keys[SIM_CLIENTS], uint64_t index, const Wire__KeyOp *op);
-/* What comes of an operation outside with this key. */
+/* The result of an operation outside the key's directory. */
 enum err sim_keys_outside(const uint64_t keys[SIM_CLIENTS], uint64_t key);
 
 #endif

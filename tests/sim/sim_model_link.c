@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Registers with two names, in the map of paths of the model: /r0, /r1 ..., and perhaps /l0, /l1 ... too. Called by
- * sim_model.c, for which each name is a node with data of its own.
+ * Registers with two names, in the map of paths of the model: /r0, /r1 ..., and perhaps /l0, /l1 ... too. In
+ * sim_model.c each name is a node with data of its own.
  *
  * Invariant: both names of a register have the same value.
  */
@@ -20,7 +20,7 @@ size_t sim_register_of(const Wire__Address *at)
     return of;
 }
 
-/* Gives the name `to` what `from` has. */
+/* Copies the value of `from` to the name `to`. */
 static void copy(struct omap *nodes, const uint8_t *from, const uint8_t *to)
 {
     struct buffer value = {0};

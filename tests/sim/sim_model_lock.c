@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the log means for locks, in the plainest way: a list of all that were ever asked for, in order.
- * Fed by sim_model.c. Knows only what simulated clients ask: one owner each, which asks for no
- * second lock of a kind while it has one.
+ * The simplest possible model of locks: a list of all requests, in order. It knows only the requests of simulated
+ * clients: one owner each, which asks for no second lock of a kind while it has one.
  *
- * What it checks (sim_failed otherwise): the locks of a tree are those of the list, held and waiting,
+ * Check (a violation calls sim_failed): the locks of a tree are those of the list, held and waiting,
  * since the same entries, in the same order.
  */
 #include <stdlib.h>
@@ -20,7 +19,7 @@ struct model_lock {
     struct tree_lock lock; /* zxid: of the grant; while it waits, its ticket */
     enum lock_space space;
     uint64_t ticket;  /* of the entry that asked */
-    uint64_t granted; /* the entry that gave it; 0: none has */
+    uint64_t granted; /* the entry that granted it; 0: none has */
     uint64_t ended;   /* the entry since which it neither waits nor is held; UINT64_MAX: none */
 };
 
@@ -57,7 +56,7 @@ static bool conflict(const struct model_lock *a, const struct model_lock *b)
            (a->lock.type == LOCK_WRITE || b->lock.type == LOCK_WRITE);
 }
 
-/* Whether it may be held now: few enough others are, and nobody who came before waits. */
+/* True if the lock can be granted now: few enough others hold it, and no earlier request waits. */
 static bool fits(const struct sim_locks *locks, const struct model_lock *wanted)
 {
     uint64_t held = 0;
@@ -81,7 +80,7 @@ static void grant(struct model_lock *lock, uint64_t index)
     lock->lock.zxid = index;
 }
 
-/* Something was given back: those who wait, in order. */
+/* After a release, grants the waiting requests in order. */
 static void grant_all(struct sim_locks *locks, uint64_t index)
 {
     for (size_t i = 0; i < locks->count; i++) {
@@ -213,7 +212,7 @@ struct comparison {
     enum lock_space space;
     bool waiting;
     size_t count;
-    uint64_t ticket; /* of the one before */
+    uint64_t ticket; /* of the previous lock */
 };
 
 static bool compare_one(void *arg, const struct tree_lock *lock)

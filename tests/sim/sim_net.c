@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The network between the simulated replicas: connections that break and come back, messages that
- * are delayed, lost, doubled and overtake each other. Handed messages by the replica's
- * environment; hands them to the replica of the other node.
+ * are delayed, lost, doubled and overtake each other.
  *
- * Invariant: what was sent on one connection, or to one life of a node, never reaches a later one.
+ * Invariant: a message sent on one connection, or to one life of a node, never reaches a later one.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -26,7 +25,7 @@ static struct sim_link *link_of(struct sim *sim, uint64_t a, uint64_t b)
     return a < b ? &sim->link[a - 1][b - 1] : &sim->link[b - 1][a - 1];
 }
 
-/* Two nodes that are to find each other, or one that hears that the other is gone. */
+/* The event that connects two nodes, or tells one node that the other is gone. */
 struct meeting {
     struct sim_node *a;
     struct sim_node *b;
@@ -41,14 +40,14 @@ static void meet_later(struct sim_node *a, struct sim_node *b, uint64_t after_us
     sim_at(a->sim, a->sim->now_us + after_us, run, meeting);
 }
 
-/* `to` hears who `from` is. False: it takes it for a stranger. */
+/* `to` receives the hello of `from`. Returns false if `to` takes it for a stranger. */
 static bool hello(struct sim_node *to, const struct sim_node *from)
 {
     struct replica_hello hello;
     sim_node_time(to);
     replica_own_hello(from->replica, &hello);
     enum err err = replica_peer_hello(to->replica, &hello, /* why */ NULL);
-    /* One that was added may be refused until the next turn; who was removed refuses all. */
+    /* An added node may be refused until the next turn. A removed node refuses all others. */
     if (err != ERR_OK && !members_has_left(to->replica) && from->id <= from->sim->founders &&
         raft_members_find(members_now(to->replica), from->id) != NULL) {
         sim_failed(to->sim, "a hello was judged wrongly", from->id, (uint64_t)err);
@@ -151,7 +150,7 @@ bool sim_net_is_connected(void *context, uint64_t id)
 
 /* ---- messages ---- */
 
-/* A message on its way: either for the core or packed. */
+/* A message in flight: either for the core or packed. */
 struct packet {
     struct sim_node *to;
     uint64_t number; /* of the connection */
@@ -186,8 +185,8 @@ static void hand_over(struct sim_node *node, struct packet *packet)
     bool told_other = err == ERR_STRANGER && node->credit_incarnation != 0;
     bool removed = err == ERR_MALFORMED && peers_find(node->replica->peers, packet->from) == NULL;
     if (told_other || removed) {
-        /* It was told to join, by one that had itself not known of the ensemble when they met; or
-         * the sender is no member any more. */
+        /* The receiver was told to join by a node that did not know the ensemble itself when they met; or the sender
+         * is no longer a member. */
         sim_net_break(node->sim, node, &node->sim->node[packet->from - 1]);
     } else if (err != ERR_OK) {
         sim_failed(node->sim, "a replica refused a message of another", packet->from,
@@ -268,7 +267,7 @@ static struct packet *packet_raft(struct sim_node *from, const struct raft_messa
     return packet;
 }
 
-/* One vote a term across crashes. Who has lost its folder is another voter. */
+/* A node votes once a term, also across crashes. A node that has lost its folder counts as another voter. */
 static void check_votes(struct sim_node *node, const struct raft_message *message)
 {
     struct sim *sim = node->sim;
@@ -280,7 +279,7 @@ static void check_votes(struct sim_node *node, const struct raft_message *messag
     }
 }
 
-/* What is said in a term is said when that term is durable. A pre-vote is about one to come. */
+/* A node sends messages of a term only when that term is durable. A pre-vote names a future term. */
 static void check_term(struct sim_node *node, const struct raft_message *message)
 {
     bool to_come = message->type == RAFT_MSG_PREVOTE ||

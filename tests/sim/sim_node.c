@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A simulated replica: the real replica, core, log and tree in virtual time. Handed messages
- * by sim_net.c and sim_serve.c, what is durable by sim_save.c.
+ * A simulated replica: the real replica, core, log and tree in virtual time.
  *
  * Invariants:
- *   1. What was under way for an earlier life of a node is dropped (`life`).
- *   2. What comes to a paused node waits in its backlog and is done in order of arrival.
+ *   1. Events for an earlier life of a node are dropped (`life`).
+ *   2. Events for a paused node wait in its backlog and run in order of arrival.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -40,7 +39,7 @@ bool sim_node_awake(struct sim_node *node, sim_run_fn *run, void *arg)
     return false;
 }
 
-/* Does what came during the pause. */
+/* Runs the events that arrived during the pause. */
 static void backlog_run(struct sim_node *node)
 {
     struct sim_event *events = node->backlog;
@@ -126,7 +125,7 @@ static void disk_space(void *context, uint64_t *out_total, uint64_t *out_free)
     *out_free = 0;
 }
 
-/* All are always dialed, but the connection to one that was dropped ends. */
+/* All nodes are always dialed, but the connection to a dropped node ends. */
 static void members(void *context, const struct raft_members *members)
 {
     struct sim_node *node = context;
@@ -363,7 +362,8 @@ void sim_node_wipe(struct sim_node *node)
     node->disk = sim_disk_new(sim_random(sim, 0));
     CHECK(node->disk != NULL);
     if (node->is_damaged) {
-        free(node->durable.hash); /* It has the credit of before the damage. */
+        /* The node still counts as having its entries from before the damage. */
+        free(node->durable.hash);
     } else {
         free(node->credit.hash);
         node->credit = node->durable;

@@ -48,14 +48,14 @@ struct sim_durable {
 struct sim_node {
     struct sim *sim;
     uint64_t id;
-    uint64_t life; /* counts starts and crashes: what was on its way to an old life is dropped */
+    uint64_t life; /* counts starts and crashes: events for an old life are dropped */
     bool up;
     bool failed; /* will crash at the end of this turn, sends nothing any more */
     uint64_t paused_until_us;
-    struct sim_event *backlog; /* what waits for the end of the pause, in order */
+    struct sim_event *backlog; /* events that wait for the end of the pause, in order */
     size_t backlog_count;
     size_t backlog_capacity;
-    uint64_t clock_ms; /* what its monotonic clock shows above the simulator's */
+    uint64_t clock_ms; /* offset of its monotonic clock from the simulator's */
     int64_t skew_ns;   /* of its wall clock */
     int64_t wrong_ns;  /* the same, while that is wrong; else 0 */
     struct replica *replica;
@@ -66,26 +66,25 @@ struct sim_node {
     struct log *log;
     struct log_state log_state;
     struct sim_durable durable;
-    struct sim_durable
-        credit; /* what it had said to have before it lost its folder or entries ... */
+    struct sim_durable credit;   /* its acknowledged log before it lost its folder or entries ... */
     uint64_t credit_incarnation; /* ... as this incarnation; 0: it never did */
-    bool is_damaged;             /* its disk may have lost what it had said to have */
+    bool is_damaged;             /* its disk may have lost acknowledged entries */
     bool has_saved_loss;         /* another replica has told it so, and that is durable */
     uint64_t term_durable;
     uint64_t vote_durable;
     struct omap *rows;           /* all rows, as the tree sees them */
-    struct omap *flushed;        /* what a crash leaves */
+    struct omap *flushed;        /* the rows that survive a crash */
     struct kv kv;                /* over rows */
     struct buffer state_before;  /* the state row as of the entry before, for a planted bug */
-    bool giving[SIM_PEERS];      /* a snapshot to that node is under way */
-    bool installing;             /* rows are those of a snapshot: the log is to fit them */
+    bool giving[SIM_PEERS];      /* a snapshot to that node is in flight */
+    bool installing;             /* the rows come from a snapshot: the log must follow them */
     struct sim_durable incoming; /* installing: the entries in it */
     uint64_t full_until_us;
     uint64_t sync_us_max;
     struct sim_save *saves;
     struct sim_save **saves_end;
     bool saving;
-    uint64_t turn_at_us;   /* the turn that the last one asked for */
+    uint64_t turn_at_us;   /* the time that the last turn asked to wake at */
     uint64_t soon_at_us;   /* the turn for the events since the last one; 0: none */
     uint64_t shown_before; /* the newest state that clients had seen when it started */
     uint64_t applied_seen;
@@ -97,11 +96,11 @@ struct sim_node {
 /* The connection of two nodes. */
 struct sim_link {
     bool up;
-    uint64_t number;     /* of this connection: what was sent on an earlier one is lost */
+    uint64_t number;     /* of this connection: messages of an earlier one are lost */
     uint64_t last_us[2]; /* in order: the last delivery so far to the lower, higher id */
 };
 
-/* The first `count` of them; hash is to be freed. */
+/* Copies the first `count` hashes. The caller frees `hash`. */
 struct sim_durable sim_durable_copy(const struct sim_durable *from, uint64_t count);
 
 /* ---- network between replicas (sim_net.c) ---- */
@@ -109,7 +108,7 @@ struct sim_durable sim_durable_copy(const struct sim_durable *from, uint64_t cou
 void sim_net_send_raft(void *context, const struct raft_message *message);
 void sim_net_send(void *context, uint64_t to, const Wire__PeerMessage *message);
 bool sim_net_is_connected(void *context, uint64_t id);
-/* The connections of a node that starts; of one that has crashed. */
+/* Open the connections of a starting node, and break those of a crashed node. */
 void sim_net_open(struct sim_node *node);
 void sim_net_close(struct sim_node *node);
 void sim_net_break(struct sim *sim, struct sim_node *a, struct sim_node *b);
@@ -123,17 +122,17 @@ void sim_node_crash(struct sim_node *node);
 void sim_node_stop(struct sim_node *node); /* if it is up; it starts again later */
 void sim_node_wipe(struct sim_node *node);
 void sim_node_pause(struct sim_node *node, uint64_t until_us);
-void sim_node_done(struct sim_node *node); /* frees what belongs to a node that is down */
-/* The folder of a node that is down, and what is known of it; to be put back once, or done with. */
+void sim_node_done(struct sim_node *node); /* frees the memory of a stopped node */
+/* A copy of a stopped node's folder and of the simulator's facts about it. Put it back once, or free it. */
 void sim_node_copy(struct sim_node *to, const struct sim_node *from);
 void sim_node_put_back(struct sim_node *node, const struct sim_node *copy);
 bool sim_node_is_running(const struct sim_node *node);
-/* An event is about to be handed to the replica: false: it is put off until the pause ends. */
+/* Call this before passing an event to the replica. Returns false if the event is put off until the pause ends. */
 bool sim_node_awake(struct sim_node *node, sim_run_fn *run, void *arg);
-/* The clock of the replica is brought up to date: to be called before events are handed in. */
+/* Updates the replica's clock. Call this before passing events to it. */
 void sim_node_time(struct sim_node *node);
 void sim_node_turn(struct sim_node *node);
-void sim_node_soon(struct sim_node *node); /* a turn for what was handed in */
+void sim_node_soon(struct sim_node *node); /* schedules a turn for those events */
 
 /* ---- log of a node (sim_save.c) ---- */
 
@@ -145,7 +144,7 @@ uint64_t sim_save_index_of_bytes(void *context, uint64_t bytes);
 void sim_save_compact(void *context, uint64_t index);
 /* False: the log refuses its damaged disk. */
 bool sim_save_open(struct sim_node *node);
-/* A snapshot was put in the place of the rows: the log goes on behind it. */
+/* A snapshot has replaced the rows: the log continues after it. */
 void sim_save_fit(struct sim_node *node);
 void sim_save_found(struct sim_node *node, const struct replica_identity *identity);
 void sim_save_crash(struct sim_node *node);
@@ -156,7 +155,7 @@ void sim_save_crash(struct sim_node *node);
 void sim_sectors_spoil_one(struct sim_node *node);
 /* The last written sectors of the log become zeros, or are cut off. */
 void sim_sectors_lose_end(struct sim_node *node);
-/* On a copy of the disk: a bit that changes in the last group must be seen, whatever the crash has left. */
+/* Checks on a copy of the disk that the log notices a changed bit in its last group, whatever the crash has left. */
 void sim_sectors_check_last_group(struct sim_node *node);
 
 /* ---- store of a node (sim_store.c) ---- */

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Operators stop all replicas and copy their data folders; later they put the copies back, while clients
- * live on. What happened in between is gone, and other entries get the same numbers.
+ * live on. The entries in between are gone, and other entries get the same numbers.
  *
- * Of the checks only what they remember is copied: the model is made anew from the entries that are left
- * (sim_model_cut). What clients must be told is checked in sim_client.c.
+ * Only the history of the checks is copied: the model is made anew from the entries that are left
+ * (sim_model_cut). sim_client.c checks that clients learn of the restore.
  */
 #include <inttypes.h>
 #include <stdlib.h>

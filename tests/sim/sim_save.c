@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The log of a simulated replica: the real one over a virtual disk, with what its thread does in
- * virtual time. Handed work by the replica's environment; hands back what became durable.
+ * The log of a simulated replica: the real one over a virtual disk, with the work of its thread in virtual time.
  *
  * Invariants:
- *   1. Saves are done in order; what was under way for an earlier life of a node is dropped.
- *   2. node->durable is what the log would show after a crash of the worst kind.
+ *   1. Saves are done in order; saves of an earlier life of a node are dropped.
+ *   2. node->durable holds the entries that survive a crash of the worst kind.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -26,7 +25,7 @@ static void save_free(struct sim_save *save)
     free(save);
 }
 
-/* What the log thread would report of this work. */
+/* The log thread's report for this work. */
 static void save_report(const struct log_save *work, struct log_saved *saved)
 {
     if (work->save_term) {
@@ -142,7 +141,7 @@ static void save_note(struct sim_node *node, const struct log_save *work)
     }
 }
 
-/* What the log holds after a start must begin with what it held durably before. */
+/* After a start, the log must begin with the entries that were durable before. */
 static void durable_read(struct sim_node *node)
 {
     struct raft_entry *entries[512];
@@ -245,7 +244,7 @@ static void save_next(struct sim_node *node)
     sim_at(sim, sim->now_us + 20 + sim_random(sim, node->sync_us_max), save_done, event);
 }
 
-/* What PLANT_EARLY_SAVED reports before it is true. */
+/* PLANT_EARLY_SAVED reports this before it is true. */
 struct lie {
     struct sim_node *node;
     uint64_t life;
@@ -411,12 +410,12 @@ bool sim_save_open(struct sim_node *node)
          state->vote != node->vote_durable)) {
         sim_failed(sim, "a crash took a durable vote", node->id, state->term);
     }
-    node->term_durable = state->term; /* It may have become durable as we crashed. */
+    node->term_durable = state->term; /* The entry may have become durable during the crash. */
     node->vote_durable = state->vote;
     return true;
 }
 
-/* The first entry of a new ensemble; it replaces that of a forming that was cut off. */
+/* The first entry of a new ensemble. It replaces the entry of an interrupted attempt to form one. */
 void sim_save_found(struct sim_node *node, const struct replica_identity *identity)
 {
     struct buffer members = {0};

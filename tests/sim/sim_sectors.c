@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sectors that a simulated disk returns otherwise than they were written. The node is down, and the log
- * meets them at its next start.
+ * Damages sectors of a simulated disk while its node is down. The log finds the damage at its next start.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -55,7 +54,7 @@ static struct choice choose(struct sim *sim, struct sim_disk *disk,
     return choice;
 }
 
-/* Up to the last one that is not zeros. */
+/* Counts up to the last sector that is not all zeros. */
 static uint64_t written_sectors(const struct sim_disk *disk, const char *path)
 {
     uint64_t len = 0;
@@ -128,7 +127,7 @@ void sim_sectors_check_last_group(struct sim_node *node)
                                   .segment_bytes = sim->rates.segment_bytes};
     struct log_state state;
     struct log *log = NULL;
-    /* The first start drops what the crash has torn. */
+    /* The first start drops the torn end of the log. */
     CHECK(log_open(&options, &log, &state, NULL) == ERR_OK);
     log_close(log);
     struct choice file = choose(sim, disk, note_newest);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The connections between simulated clients and replicas: bytes in order, both ways, with delay,
- * until one side closes or the replica dies. What a client sent before it left still arrives.
+ * until one side closes or the replica dies. Bytes that a client sent before it left still arrive.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "server/native/native.h"
 #include "tests/sim/sim.h"
 
-/* A message on its way, in either direction; empty: the connection is closed. */
+/* A message in flight, in either direction. An empty message closes the connection. */
 struct letter {
     struct client_conn *conn;
     struct buffer bytes;
@@ -33,7 +33,7 @@ static void letter_free(struct letter *letter)
     free(letter);
 }
 
-/* Sends in order: not before what was sent last. */
+/* Sends in order: the message does not arrive before the previous one. */
 static void letter_post(struct sim *sim, struct letter *letter, uint64_t *last_us, sim_run_fn *run)
 {
     uint64_t at = sim->now_us + 20 + sim_random(sim, sim->rates.delay_us_max);
@@ -58,7 +58,7 @@ static void arrives_at_client(struct sim *sim, void *arg)
     letter_free(letter);
 }
 
-/* PLANT_EVENT_LATE: events wait while what was said behind them passes. PLANT_RESYNC_LOST. */
+/* PLANT_EVENT_LATE: later messages overtake events. PLANT_RESYNC_LOST is planted here too. */
 static bool is_spoilt(struct sim_node *node, struct client_conn *conn,
                       const Wire__ToClient *message)
 {

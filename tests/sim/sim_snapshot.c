@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Snapshots between simulated replicas: the rows of one at a moment, which take the place of those
- * of another after some time; either may crash before. Handed wishes by the replica's
- * environment; the receiver starts again with what it took, as the daemon does.
+ * Snapshots between simulated replicas. The rows of the sender at one moment replace the receiver's rows some time
+ * later; either node may crash before that. The receiver then restarts, as the daemon does.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -32,7 +31,7 @@ static void giving_free(struct giving *giving)
     free(giving);
 }
 
-/* The receiver ends, with what it took in the place of its rows, and starts again. */
+/* The receiver stops, replaces its rows with the snapshot, and starts again. */
 static void install(struct giving *giving)
 {
     struct sim_node *to = giving->to;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store of a simulated replica, in memory: all rows as the tree sees them, and those that a
- * crash leaves, which are an older state of all rows together, as RocksDB without its own log.
+ * The store of a simulated replica, in memory. It has the rows that the tree sees, and the rows that survive a
+ * crash. The latter are a consistent older state, as in RocksDB without its write-ahead log.
  */
 #include <string.h>
 
@@ -27,7 +27,7 @@ static bool get_durable(void *context, const void *key, size_t key_len, struct b
 static const uint8_t state_key[] = {'M', 's'};
 #define STATE_TERM 9u /* where the term stands in the state row (server/tree/tree.c) */
 
-/* PLANT_DEDUP_DROPPED: an entry of a new term forgets all answers that are kept. */
+/* PLANT_DEDUP_DROPPED: an entry of a new term drops all stored answers. */
 static void drop_answers(struct sim_node *node)
 {
     const struct omap_entry *entry = omap_seek(node->rows, "W", 1);

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The program `sim-teeth`: would the simulator find a bug? `sim-teeth SEEDS [FIRST]` plants one bug
- * of common/plant.h after the other and runs seeds until one fails; a bug that holds out for SEEDS
- * seeds is a tooth that is missing. Writes TAP. `sim-teeth SEEDS FIRST NAME` plants only that bug,
- * `sim-teeth --plant NAME --seed N` shows with a trace how a seed meets it. Built with
- * QUORUMFS_PLANTS, see `make sim-teeth`.
+ * The program `sim-teeth`: shows that the simulator finds bugs. `sim-teeth SEEDS [FIRST]` plants one bug of
+ * common/plant.h after the other and runs seeds until one fails; a bug that survives SEEDS seeds fails the test.
+ * Writes TAP. `sim-teeth SEEDS FIRST NAME` plants only that bug, `sim-teeth --plant NAME --seed N` shows with a
+ * trace how a seed meets it. Built with QUORUMFS_PLANTS, see `make sim-teeth`.
  *
  * Each seed runs in a process of its own, each bug has a process that counts. A seed that fails
  * without the bug, too, has found something else and does not count.
@@ -108,7 +107,7 @@ static _Noreturn void run_in_child(enum plant plant, uint64_t seed, int out)
     _exit(0);
 }
 
-/* What the failed check said, without the seed: `... us: what (a, b)` or a line of on_abort. */
+/* The message of the failed check, without the seed: `... us: what (a, b)` or a line of on_abort. */
 static void shorten(char *text)
 {
     char *from = strstr(text, " us: ");
@@ -121,7 +120,7 @@ static void shorten(char *text)
     memmove(text, from, strlen(from) + 1);
 }
 
-/* True: the seed fails, `why` says of what. */
+/* Returns true if the seed fails, with the reason in `why`. */
 static bool fails(enum plant plant, uint64_t seed, char why[static TEXT_BYTES])
 {
     int ends[2];
@@ -153,7 +152,7 @@ static bool fails(enum plant plant, uint64_t seed, char why[static TEXT_BYTES])
 
 /* ---- one bug ---- */
 
-/* Tells in one line how it went; returns whether all is as it should be. */
+/* Prints the result in one line. Returns true if it is the expected result. */
 static bool hunt(enum plant plant, uint64_t seeds, uint64_t first, char line[static TEXT_BYTES])
 {
     char why[TEXT_BYTES];
@@ -172,7 +171,7 @@ static bool hunt(enum plant plant, uint64_t seeds, uint64_t first, char line[sta
     return false;
 }
 
-/* The same build without a bug: else everything would be found. */
+/* Runs the same build without a bug: if that failed, every bug would seem to be found. */
 static bool graze(uint64_t first, char line[static TEXT_BYTES])
 {
     char why[TEXT_BYTES];

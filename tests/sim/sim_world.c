@@ -185,7 +185,8 @@ static void cut_some(struct sim *sim, void *arg)
     if (sim->healing) {
         return;
     }
-    bool one = sim_chance(sim, 300000); /* One alone, or any ways, also in one direction. */
+    /* Cuts off one node, or cuts random links, also in one direction only. */
+    bool one = sim_chance(sim, 300000);
     size_t alone = (size_t)sim_random(sim, sim->node_count);
     for (size_t i = 0; i < sim->node_count && sim_chance(sim, 800000); i++) {
         alone = sim->node[i].led ? i : alone;
@@ -283,7 +284,7 @@ static void hand_some(struct sim *sim, void *arg)
     sim_at(sim, next_fault(sim, sim->rates.hand_every_us), hand_some, NULL);
 }
 
-/* One clock, mostly a leader's, is days away from the others; with the next fault it is right again. */
+/* Moves one clock, usually the leader's, by days. The next fault of this kind corrects it. */
 static void jump_some(struct sim *sim, void *arg)
 {
     (void)arg;
@@ -318,7 +319,7 @@ static void fail_some(struct sim *sim, void *arg)
     sim_at(sim, next_fault(sim, sim->rates.error_every_us), fail_some, NULL);
 }
 
-/* With fewer voters than three a lost folder would be the loss of a majority. */
+/* With fewer than three voters, losing a folder would lose the majority. */
 static bool may_lose_voter(const struct sim *sim, const struct raft_members *members)
 {
     size_t voters = 0;
@@ -328,7 +329,7 @@ static bool may_lose_voter(const struct sim *sim, const struct raft_members *mem
     return voters > (sim->rates.wipe_at_us > 0 || sim->rates.damage_at_us > 0 ? 3 : 1);
 }
 
-/* What an operator may ask for. False: nothing. */
+/* Chooses a change that an operator may request. Returns false if there is none. */
 static bool draw_change(struct sim *sim, const struct sim_node *leader, Wire__MembersChange *change)
 {
     static const enum _Wire__MembersAction actions[] = {
@@ -362,13 +363,12 @@ static void change_some(struct sim *sim, void *arg)
     for (size_t i = 0; i < sim->node_count; i++) {
         struct sim_node *node = &sim->node[i];
         Wire__MembersChange change = WIRE__MEMBERS_CHANGE__INIT;
-        Wire__MembersAsk ask = WIRE__MEMBERS_ASK__INIT;
-        ask.change = &change;
+        Wire__MembersAsk *ask = WIRE(MembersAsk, members_ask, .change = &change);
         if (sim_node_is_running(node) && node->led && draw_change(sim, node, &change)) {
             sim_trace(sim, "node %" PRIu64 " is asked for change %d of %" PRIu64, node->id,
                       (int)change.action, change.id);
             sim_node_time(node);
-            CHECK(member_requests_take(node->replica, sim->node_count > i + 1 ? i + 2 : i, &ask) ==
+            CHECK(member_requests_take(node->replica, sim->node_count > i + 1 ? i + 2 : i, ask) ==
                   ERR_OK);
             sim_node_soon(node);
         }
@@ -400,7 +400,7 @@ static void flush_some(struct sim *sim, void *arg)
     sim_at(sim, next_fault(sim, sim->rates.flush_every_us), flush_some, NULL);
 }
 
-/* From here on all is well: a majority must commit and all must converge. */
+/* Ends all faults: from now on a majority must commit and all replicas must converge. */
 static void heal(struct sim *sim, void *arg)
 {
     (void)arg;
@@ -481,7 +481,7 @@ static void draw_rates(struct sim *sim)
     rates->close_ppm = sim_chance(sim, 500000) ? (uint32_t)sim_random(sim, 10000) : 0;
 }
 
-/* Replicas and clients that come back when the others have just gone on, or are about to. */
+/* Replicas and clients return just after the others have moved on, or just before. */
 static void draw_late(struct sim *sim)
 {
     struct sim_rates *rates = &sim->rates;
@@ -489,9 +489,8 @@ static void draw_late(struct sim *sim)
     rates->away_ppm = sim_chance(sim, 300000) ? (uint32_t)sim_random(sim, 10000) : 0;
 }
 
-/* Leaders that hardly get anything to the others before they die: logs with many different ends
- * (figure 8 of the Raft paper). Some live long enough to bring the end of theirs to a majority, which
- * takes an append that is refused and one that is not. */
+/* Leaders die before they replicate much, so logs get many different ends (figure 8 of the Raft paper). Some live
+ * long enough to replicate their end to a majority, which takes one refused and one accepted append. */
 static void draw_churn(struct sim *sim)
 {
     struct sim_rates *rates = &sim->rates;
@@ -510,7 +509,7 @@ static void draw_churn(struct sim *sim)
     rates->wipe_at_us = 0;
 }
 
-/* Clients that were away for longer than the log reaches cannot be told, so it keeps all. */
+/* The log keeps all entries, because a client that was away for longer than the log reaches could not be told. */
 static void draw_copy(struct sim *sim)
 {
     struct sim_rates *rates = &sim->rates;
@@ -606,7 +605,7 @@ static void sim_done(struct sim *sim)
         }
         sim_node_done(&sim->node[i]);
     }
-    /* What is still queued owns memory: let it run out against nodes that are down. */
+    /* Queued events own memory: run them against the stopped nodes. */
     while (sim->heap_count > 0) {
         struct sim_event event = take_next(sim);
         event.run(sim, event.arg);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The date of a majority: one wrong clock changes nothing, and without a majority time goes on.
+ * Tests of the date that a majority agrees on: one wrong clock changes nothing, and time advances without a
+ * majority.
  */
 #include "server/ensemble/agreed_time.h"
 
@@ -22,7 +23,7 @@ struct world {
     struct agreed_time time;
     struct raft_members members;
     uint64_t now_ms;
-    int64_t ahead_ns[6]; /* of the true date, by replica */
+    int64_t ahead_ns[6]; /* offset from the true date, by replica */
     bool is_away[6];
     int64_t last_ns;
 };
@@ -40,7 +41,7 @@ static int64_t true_ns(const struct world *world)
     return TODAY + (int64_t)world->now_ms * MS;
 }
 
-/* All that are there tell their clocks; how far the agreed date is ahead of the true one. */
+/* All running replicas report their clocks. Returns how far the agreed date is ahead of the true one. */
 static int64_t ahead(struct world *world)
 {
     for (size_t id = 1; id <= world->members.count; id++) {
@@ -74,14 +75,14 @@ static void wrong_clock_of_the_leader_changes_no_date(void **state)
         assert_int_equal(ahead_after(&world, 100000), 0);
         world.ahead_ns[1] = 0;
         assert_int_equal(ahead_after(&world, 50), 0);
-        /* Nor is it believed when nothing was agreed before. */
+        /* The wrong clock is also ignored when no date was agreed before. */
         world_init(&world, 3);
         world.ahead_ns[1] = wrong[i];
         assert_int_equal(ahead(&world), 0);
     }
 }
 
-static void clocks_that_are_seconds_apart_agree_and_the_own_one_counts(void **state)
+static void a_replica_uses_its_own_clock_if_the_clocks_are_only_seconds_apart(void **state)
 {
     struct world world;
 
@@ -113,7 +114,7 @@ static void without_a_majority_time_goes_on_from_the_last_agreed_date(void **sta
     assert_int_equal(ahead_after(&world, 50), 2 * DAY);
 }
 
-static void after_a_start_the_earliest_clock_behind_the_log_is_the_guess(void **state)
+static void after_a_start_the_earliest_clock_later_than_the_log_is_the_guess(void **state)
 {
     struct world world;
 
@@ -124,7 +125,7 @@ static void after_a_start_the_earliest_clock_behind_the_log_is_the_guess(void **
     world.ahead_ns[1] = 2 * DAY;
     assert_int_equal(ahead(&world), 0);
     assert_int_equal(ahead_after(&world, 50), 0);
-    /* Both are behind what was told before. */
+    /* Both clocks are earlier than the date that was reported before. */
     world_init(&world, 3);
     world.is_away[3] = true;
     world.last_ns = true_ns(&world);
@@ -133,7 +134,7 @@ static void after_a_start_the_earliest_clock_behind_the_log_is_the_guess(void **
     assert_int_equal(ahead(&world), 0);
 }
 
-static void single_replica_has_but_its_own_clock(void **state)
+static void a_single_replica_uses_its_own_clock(void **state)
 {
     struct world world;
 
@@ -145,8 +146,8 @@ static void single_replica_has_but_its_own_clock(void **state)
     assert_int_equal(ahead_after(&world, 1), 0);
 }
 
-/* Learners, strangers and those that were not heard of for long have no say. */
-static void only_voters_that_are_there_count(void **state)
+/* Learners, strangers and replicas that were silent for long do not count. */
+static void only_voters_that_are_up_count(void **state)
 {
     struct world world;
 
@@ -170,11 +171,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(wrong_clock_of_the_leader_changes_no_date),
-        cmocka_unit_test(clocks_that_are_seconds_apart_agree_and_the_own_one_counts),
+        cmocka_unit_test(a_replica_uses_its_own_clock_if_the_clocks_are_only_seconds_apart),
         cmocka_unit_test(without_a_majority_time_goes_on_from_the_last_agreed_date),
-        cmocka_unit_test(after_a_start_the_earliest_clock_behind_the_log_is_the_guess),
-        cmocka_unit_test(single_replica_has_but_its_own_clock),
-        cmocka_unit_test(only_voters_that_are_there_count),
+        cmocka_unit_test(after_a_start_the_earliest_clock_later_than_the_log_is_the_guess),
+        cmocka_unit_test(a_single_replica_uses_its_own_clock),
+        cmocka_unit_test(only_voters_that_are_up_count),
     };
 
     logging_set_level(LOG_LEVEL_ERROR);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What replicas must agree on beside the log: the verdict over digests that differ, and the level
- * of features that all members know (docs/consensus.md, "Digests" and "Feature levels").
+ * Tests of the verdict on differing digests, and of the feature level that all members know (docs/consensus.md,
+ * "Digests" and "Feature levels").
  *
- * The replica under test is number 1 of an ensemble whose core does not run; the test says which
- * entries it has applied and what the others tell. Its tree is empty, so its own digest is the same
- * at every index: OWN here, and a digest of others that differs is any other number.
+ * The replica under test is number 1 of an ensemble whose core does not run. The test sets its applied entries and
+ * the messages of the others. Its tree is empty, so its own digest is OWN at every index; any other number is a
+ * differing digest.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -22,6 +22,7 @@
 #include "server/ensemble/agreement.h"
 #include "server/replica.h"
 #include "tests/lib/kv_memory.h"
+#include "tests/lib/messages.h"
 
 #define OTHER        77u
 #define ANOTHER      78u
@@ -36,7 +37,7 @@ struct fixture {
     uint64_t own;      /* digest */
     size_t fail_count; /* how often the replica said that it must stop */
     enum err fail_err;
-    uint64_t diverged; /* it noted that its tree is wrong at this entry; 0: it did not */
+    uint64_t diverged;              /* the entry at which it found its tree wrong; 0: none */
     size_t report_count[PEERS + 1]; /* messages with digests, by replica */
     uint64_t told_first;            /* index in the newest of them */
     size_t told_len;
@@ -163,14 +164,10 @@ static void apply(struct fixture *fixture, uint64_t index)
 static enum err tell_many(struct fixture *fixture, uint64_t id, uint64_t *index, size_t index_count,
                           uint64_t *digest, size_t digest_count)
 {
-    Wire__StateDigests digests = WIRE__STATE_DIGESTS__INIT;
-
-    digests.n_index = index_count;
-    digests.index = index;
-    digests.n_digest = digest_count;
-    digests.digest = digest;
+    Wire__StateDigests *digests = WIRE(StateDigests, state_digests, .n_index = index_count,
+                                       .index = index, .n_digest = digest_count, .digest = digest);
     return agreement_take_digests(fixture->replica, peers_find(fixture->replica->peers, id),
-                                  &digests);
+                                  digests);
 }
 
 static void tell(struct fixture *fixture, uint64_t id, uint64_t index, uint64_t digest)
@@ -183,7 +180,7 @@ static enum peer_alarm alarm_of(struct fixture *fixture, uint64_t id)
     return peers_find(fixture->replica->peers, id)->alarm;
 }
 
-/* ---- digests: who is right ---- */
+/* ---- digests: the verdict ---- */
 
 static void a_replica_that_differs_from_the_majority_stops(void **state)
 {
@@ -198,7 +195,7 @@ static void a_replica_that_differs_from_the_majority_stops(void **state)
     assert_int_equal(fixture->diverged, DIGEST_EVERY);
 }
 
-static void a_replica_that_comes_later_to_the_entry_than_the_majority_stops_there(void **state)
+static void a_replica_that_reaches_the_entry_after_the_majority_stops_there(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
@@ -236,7 +233,7 @@ static void digests_of_different_entries_are_not_compared(void **state)
     assert_int_equal(alarm_of(fixture, 2), PEER_AGREES);
 }
 
-static void of_two_replicas_that_differ_none_stops(void **state)
+static void neither_of_two_differing_replicas_stops(void **state)
 {
     struct fixture *fixture = fixture_of(state, 2, 2);
 
@@ -246,7 +243,7 @@ static void of_two_replicas_that_differ_none_stops(void **state)
     assert_int_equal(alarm_of(fixture, 2), PEER_DIFFERS);
 }
 
-static void of_three_replicas_that_all_differ_none_stops(void **state)
+static void none_of_three_differing_replicas_stops(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
@@ -258,7 +255,7 @@ static void of_three_replicas_that_all_differ_none_stops(void **state)
     assert_int_equal(alarm_of(fixture, 3), PEER_DIFFERS);
 }
 
-static void of_four_replicas_two_are_no_majority(void **state)
+static void two_of_four_replicas_are_no_majority(void **state)
 {
     struct fixture *fixture = fixture_of(state, 4, 4);
 
@@ -270,7 +267,7 @@ static void of_four_replicas_two_are_no_majority(void **state)
     assert_true(fixture->fail_count > 0);
 }
 
-static void the_one_that_differs_is_named_when_it_tells_last(void **state)
+static void the_differing_replica_is_named_when_it_reports_last(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
@@ -282,8 +279,8 @@ static void the_one_that_differs_is_named_when_it_tells_last(void **state)
     assert_int_equal(fixture->fail_count, 0);
 }
 
-/* Before the third has told, nobody can say who is right; after that it must be said. */
-static void the_one_that_differs_is_named_when_it_tells_first(void **state)
+/* No verdict is possible before the third replica reports; after that the verdict must come. */
+static void the_differing_replica_is_named_when_it_reports_first(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
@@ -308,7 +305,7 @@ static void a_learner_that_differs_makes_no_majority(void **state)
     assert_int_equal(alarm_of(fixture, 4), PEER_DIVERGED);
 }
 
-static void a_stranger_to_the_members_is_not_heard(void **state)
+static void the_digest_of_a_replica_that_is_no_member_is_ignored(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
@@ -320,8 +317,8 @@ static void a_stranger_to_the_members_is_not_heard(void **state)
     assert_int_equal(fixture->fail_count, 0);
 }
 
-/* What was said belongs to the incarnation that said it. */
-static void what_a_replica_told_in_a_former_life_is_forgotten(void **state)
+/* A digest belongs to the incarnation that reported it. */
+static void digests_of_an_earlier_incarnation_are_forgotten(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
@@ -333,7 +330,7 @@ static void what_a_replica_told_in_a_former_life_is_forgotten(void **state)
     assert_int_equal(fixture->fail_count, 0);
 }
 
-static void a_connection_that_begins_again_forgets_nothing(void **state)
+static void a_reconnect_keeps_the_reported_digests(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
@@ -344,7 +341,7 @@ static void a_connection_that_begins_again_forgets_nothing(void **state)
     assert_true(fixture->fail_count > 0);
 }
 
-static void digests_that_nobody_could_have_told_are_malformed(void **state)
+static void impossible_digests_are_malformed(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
     uint64_t index[DIGEST_NOTES + 1];
@@ -362,7 +359,7 @@ static void digests_that_nobody_could_have_told_are_malformed(void **state)
     assert_int_equal(tell_many(fixture, 2, index, 1, digest, 1), ERR_MALFORMED);
 }
 
-/* Index 0 marks a place of the ring that is empty: told, it would differ from our empty one. */
+/* Index 0 marks an empty slot of the ring: a reported digest for it would differ from our empty one. */
 static void a_digest_of_entry_0_is_malformed_and_no_verdict(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
@@ -375,22 +372,18 @@ static void a_digest_of_entry_0_is_malformed_and_no_verdict(void **state)
     assert_int_equal(alarm_of(fixture, 2), PEER_AGREES);
 }
 
-/* ---- digests: to whom they are told ---- */
+/* ---- digests: the receivers ---- */
 
 static void raise_tree(struct fixture *fixture, uint32_t level)
 {
-    Wire__Command command = WIRE__COMMAND__INIT;
-    Wire__FeatureLevelOp raise = WIRE__FEATURE_LEVEL_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     struct buffer bytes = {0};
     struct tree_entry entry = {.index = 1, .term = 1, .time_ns = 1, .command = true};
     struct tree_result result;
 
-    raise.level = level;
-    op.body_case = WIRE__OP__BODY_FEATURE_LEVEL;
-    op.feature_level = &raise;
-    command.op = &op;
-    assert_int_equal(wire_pack(&command.base, &bytes), ERR_OK);
+    Wire__Command *command = WIRE(Command, command,
+                                  .op = OP(FEATURE_LEVEL, feature_level,
+                                           WIRE(FeatureLevelOp, feature_level_op, .level = level)));
+    assert_int_equal(wire_pack(&command->base, &bytes), ERR_OK);
     entry.data = bytes.data;
     entry.len = bytes.len;
     assert_true(tree_apply(fixture->replica->tree, &entry, &result));
@@ -405,7 +398,7 @@ static void pass(struct fixture *fixture, uint64_t ms)
     agreement_turn(fixture->replica);
 }
 
-static void a_digest_is_told_once_to_each_other_replica(void **state)
+static void a_digest_is_sent_once_to_each_other_replica(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
@@ -425,20 +418,20 @@ static void a_digest_is_told_once_to_each_other_replica(void **state)
 
 /* ---- levels ---- */
 
-static void the_level_of_all_is_that_of_the_lowest(void **state)
+static void the_common_level_is_the_lowest_level_of_any_member(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
     assert_int_equal(agreement_common_level(fixture->replica), FEATURE_LEVEL_MAX);
     meet(fixture, 2, FEATURE_BASE);
     assert_int_equal(agreement_common_level(fixture->replica), FEATURE_BASE);
-    meet(fixture, 2, FEATURE_LEVEL_MAX + 5); /* From the future. */
+    meet(fixture, 2, FEATURE_LEVEL_MAX + 5); /* A level of a future release. */
     assert_int_equal(agreement_common_level(fixture->replica), FEATURE_LEVEL_MAX);
     fixture->replica->options.feature_level = FEATURE_BASE; /* Held back by its configuration. */
     assert_int_equal(agreement_common_level(fixture->replica), FEATURE_BASE);
 }
 
-static void a_replica_that_says_nothing_of_levels_knows_the_first(void **state)
+static void a_replica_that_reports_no_level_knows_only_the_first(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
@@ -446,7 +439,7 @@ static void a_replica_that_says_nothing_of_levels_knows_the_first(void **state)
     assert_true(agreement_common_level(fixture->replica) <= FEATURE_BASE);
 }
 
-static void a_learner_holds_the_level_too(void **state)
+static void a_learner_holds_the_level_back_too(void **state)
 {
     struct fixture *fixture = fixture_of(state, 4, 3);
 
@@ -454,7 +447,7 @@ static void a_learner_holds_the_level_too(void **state)
     assert_int_equal(agreement_common_level(fixture->replica), FEATURE_BASE);
 }
 
-static void a_member_that_was_not_met_holds_the_level(void **state)
+static void a_member_that_has_never_connected_holds_the_level_back(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
 
@@ -470,8 +463,8 @@ static void a_stranger_under_the_id_of_a_member_does_not_speak_for_it(void **sta
     assert_int_equal(agreement_common_level(fixture->replica), 0);
 }
 
-/* Such as a host with a copied configuration. It would else push the member out. */
-static void nobody_takes_the_place_of_a_member_that_is_connected(void **state)
+/* A host with a copied configuration, for example, would otherwise push the member out. */
+static void a_second_connection_does_not_replace_a_connected_member(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
     const struct replica_hello hello = {.id = 3, .incarnation = 999};
@@ -485,7 +478,7 @@ static void nobody_takes_the_place_of_a_member_that_is_connected(void **state)
     assert_int_equal(replica_peer_hello(fixture->replica, &hello, &why), ERR_OK);
 }
 
-static void who_does_not_know_the_level_of_its_tree_does_not_start(void **state)
+static void a_replica_that_does_not_know_the_level_of_its_tree_does_not_start(void **state)
 {
     struct fixture *fixture = fixture_of(state, 3, 3);
     struct log_state log_state = {.first_index = 1, .last_index = 1, .last_term = 1};
@@ -499,34 +492,34 @@ static void who_does_not_know_the_level_of_its_tree_does_not_start(void **state)
     assert_int_equal(replica_start(fixture->replica, &log_state, 0), ERR_UNSUPPORTED);
 }
 
-#define test(name) cmocka_unit_test_teardown(name, teardown)
+#define TEST(name) cmocka_unit_test_teardown(name, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(a_replica_that_differs_from_the_majority_stops),
-        test(a_replica_that_comes_later_to_the_entry_than_the_majority_stops_there),
-        test(replicas_that_agree_say_nothing),
-        test(digests_of_different_entries_are_not_compared),
-        test(of_two_replicas_that_differ_none_stops),
-        test(of_three_replicas_that_all_differ_none_stops),
-        test(of_four_replicas_two_are_no_majority),
-        test(the_one_that_differs_is_named_when_it_tells_last),
-        test(the_one_that_differs_is_named_when_it_tells_first),
-        test(a_learner_that_differs_makes_no_majority),
-        test(a_stranger_to_the_members_is_not_heard),
-        test(what_a_replica_told_in_a_former_life_is_forgotten),
-        test(a_connection_that_begins_again_forgets_nothing),
-        test(digests_that_nobody_could_have_told_are_malformed),
-        test(a_digest_of_entry_0_is_malformed_and_no_verdict),
-        test(a_digest_is_told_once_to_each_other_replica),
-        test(the_level_of_all_is_that_of_the_lowest),
-        test(a_replica_that_says_nothing_of_levels_knows_the_first),
-        test(a_learner_holds_the_level_too),
-        test(a_member_that_was_not_met_holds_the_level),
-        test(a_stranger_under_the_id_of_a_member_does_not_speak_for_it),
-        test(nobody_takes_the_place_of_a_member_that_is_connected),
-        test(who_does_not_know_the_level_of_its_tree_does_not_start),
+        TEST(a_replica_that_differs_from_the_majority_stops),
+        TEST(a_replica_that_reaches_the_entry_after_the_majority_stops_there),
+        TEST(replicas_that_agree_say_nothing),
+        TEST(digests_of_different_entries_are_not_compared),
+        TEST(neither_of_two_differing_replicas_stops),
+        TEST(none_of_three_differing_replicas_stops),
+        TEST(two_of_four_replicas_are_no_majority),
+        TEST(the_differing_replica_is_named_when_it_reports_last),
+        TEST(the_differing_replica_is_named_when_it_reports_first),
+        TEST(a_learner_that_differs_makes_no_majority),
+        TEST(the_digest_of_a_replica_that_is_no_member_is_ignored),
+        TEST(digests_of_an_earlier_incarnation_are_forgotten),
+        TEST(a_reconnect_keeps_the_reported_digests),
+        TEST(impossible_digests_are_malformed),
+        TEST(a_digest_of_entry_0_is_malformed_and_no_verdict),
+        TEST(a_digest_is_sent_once_to_each_other_replica),
+        TEST(the_common_level_is_the_lowest_level_of_any_member),
+        TEST(a_replica_that_reports_no_level_knows_only_the_first),
+        TEST(a_learner_holds_the_level_back_too),
+        TEST(a_member_that_has_never_connected_holds_the_level_back),
+        TEST(a_stranger_under_the_id_of_a_member_does_not_speak_for_it),
+        TEST(a_second_connection_does_not_replace_a_connected_member),
+        TEST(a_replica_that_does_not_know_the_level_of_its_tree_does_not_start),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of backup_write on a disk that loses what was written: the system tells it once, and not to the fsync.
+ * Tests of backup_write on a disk that loses written data: the system reports that once, and not to the fsync.
  *
  * link: -Wl,--wrap=sync_file_range
  */
@@ -53,7 +53,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Whether there is a file then. */
+/* Returns true if a file exists afterwards. */
 static bool save(const struct store_fixture *fixture, int errno_value, enum err *out_err)
 {
     atomic_bool stop = false;

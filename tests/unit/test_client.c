@@ -27,7 +27,7 @@ static void bad_server_lists_are_refused_with_a_sentence(void **state)
     assert_int_equal(0, uv_loop_close(&loop));
 }
 
-static void reasons_are_in_words_of_the_user(void **state)
+static void reasons_are_given_in_the_words_of_the_user(void **state)
 {
     (void)state;
     struct server server = {.address = NULL};
@@ -41,7 +41,7 @@ static void reasons_are_in_words_of_the_user(void **state)
     assert_string_equal("connection refused", server.reason);
 }
 
-static void why_each_server_cannot_be_used_is_told(void **state)
+static void the_error_says_why_each_server_cannot_be_used(void **state)
 {
     (void)state;
     struct bench *bench = bench_new(3);
@@ -66,7 +66,7 @@ static void why_each_server_cannot_be_used_is_told(void **state)
     bench_free(bench);
 }
 
-static void replicas_that_refuse_a_client_are_not_asked_in_a_hurry(void **state)
+static void replicas_that_refuse_a_client_are_retried_slowly(void **state)
 {
     (void)state;
     struct bench *bench = bench_new(2);
@@ -83,7 +83,7 @@ static void replicas_that_refuse_a_client_are_not_asked_in_a_hurry(void **state)
     assert_non_null(strstr((const char *)text.data, "0.sock: permission denied; unix:"));
     buffer_done(&text);
 
-    /* One that does not refuse is tried as often as ever. */
+    /* A replica that does not refuse is retried as often as before. */
     bench->fake[1].hello_err = 0;
     RUN_UNTIL(bench, bench->states[CLIENT_READY] == 1);
     timers.refused_min_ms = timers.refused_max_ms = BENCH_LIMIT_MS;
@@ -146,7 +146,7 @@ static void hosts_that_do_not_answer_get_no_more_time_than_at_first(void **state
     (void)close(fds[1]);
 }
 
-static void session_is_opened_and_its_status_is_told(void **state)
+static void a_session_is_opened_and_its_status_is_reported(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(1);
@@ -178,7 +178,7 @@ static void lost_connection_is_followed_by_an_attach_to_the_same_session(void **
     bench_free(bench);
 }
 
-static void replica_without_an_answer_to_the_hello_is_left(void **state)
+static void the_client_leaves_a_replica_that_does_not_answer_the_hello(void **state)
 {
     (void)state;
     struct bench *bench = bench_new(2);
@@ -192,7 +192,7 @@ static void replica_without_an_answer_to_the_hello_is_left(void **state)
     bench_free(bench);
 }
 
-static void silent_replica_is_left_after_the_pong_limit(void **state)
+static void the_client_leaves_a_silent_replica_after_the_pong_limit(void **state)
 {
     (void)state;
     struct bench *bench = bench_new(2);
@@ -209,7 +209,8 @@ static void silent_replica_is_left_after_the_pong_limit(void **state)
     bench_free(bench);
 }
 
-/* It may have too much to do, as thousands of clients have come: those who leave it only make others as slow. */
+/* The replica may be overloaded by thousands of new clients. Clients that leave it would only slow the others down
+ * too. */
 static void replica_that_answers_late_is_kept_if_no_other_one_answers_sooner(void **state)
 {
     (void)state;
@@ -233,12 +234,12 @@ static void replica_that_answers_late_is_kept_if_no_other_one_answers_sooner(voi
     bench_free(bench);
 }
 
-static void silent_replica_is_left_while_the_session_lives(void **state)
+static void the_client_leaves_a_silent_replica_before_the_session_expires(void **state)
 {
     (void)state;
     struct bench *bench = bench_new(2);
     struct client_timers timers = bench_timers;
-    timers.pong_limit_ms = BENCH_LIMIT_MS; /* As of one that has become slow. */
+    timers.pong_limit_ms = BENCH_LIMIT_MS; /* As from a replica that has become slow. */
     bench->fake[0].timeout_ms = 400;
     bench_client(bench, true, &timers);
     RUN_UNTIL(bench, bench->states[CLIENT_READY] == 1);
@@ -292,7 +293,7 @@ static void mounts_spread_over_the_servers_but_begin_with_one_of_their_host(void
     buffer_done(&error);
 }
 
-static void replica_that_sends_garbage_is_left(void **state)
+static void the_client_leaves_a_replica_that_sends_garbage(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(2);
@@ -302,7 +303,7 @@ static void replica_that_sends_garbage_is_left(void **state)
     bench_free(bench);
 }
 
-static void expired_session_is_told_and_a_new_one_is_opened(void **state)
+static void an_expired_session_is_reported_and_a_new_one_is_opened(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(1);
@@ -353,7 +354,7 @@ static void answer_that_the_session_expired_ends_all_writes(void **state)
     bench_free(bench);
 }
 
-static void behind_a_restore_nothing_is_written_until_the_promises_are_reclaimed(void **state)
+static void after_a_restore_nothing_is_written_until_the_promises_are_reclaimed(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(1);
@@ -448,7 +449,7 @@ static void session_of_a_process_that_is_gone_is_ended_by_its_key(void **state)
     bench_free(bench);
 }
 
-static void session_that_is_gone_is_told_to_whoever_resumes_it(void **state)
+static void resuming_a_session_that_is_gone_reports_the_loss(void **state)
 {
     (void)state;
     struct bench *bench = bench_new(1);
@@ -460,7 +461,7 @@ static void session_that_is_gone_is_told_to_whoever_resumes_it(void **state)
     bench_free(bench);
 }
 
-static void lease_tells_when_it_ends(void **state)
+static void the_end_of_the_lease_is_reported(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(1);
@@ -492,7 +493,7 @@ static void reads_go_on_without_a_leader_and_grant_nothing(void **state)
     assert_int_equal(0, status.leader);
     assert_true(status.stale_since_ms > 0);
 
-    bench->fake[0].leader = 3; /* The next pong tells. */
+    bench->fake[0].leader = 3; /* The next pong reports it. */
     RUN_UNTIL(bench, write->done);
     assert_int_equal(ERR_OK, write->err);
     assert_int_equal(2, bench->fake[0].opens);
@@ -514,7 +515,7 @@ static void client_moves_to_a_replica_that_knows_a_leader(void **state)
     bench_free(bench);
 }
 
-static void replica_of_another_ensemble_is_passed_over(void **state)
+static void a_replica_of_another_ensemble_is_skipped(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(3);
@@ -557,7 +558,7 @@ static void replica_that_knows_no_leader_keeps_the_attach_waiting(void **state)
     bench_free(bench);
 }
 
-/* The replica may have got older data since: it is to judge by what the client knows from before. */
+/* The replica may have been restored to older data, so it must check against the client's earlier knowledge. */
 static void marks_are_learned_only_while_attached(void **state)
 {
     (void)state;
@@ -570,14 +571,14 @@ static void marks_are_learned_only_while_attached(void **state)
     RUN_UNTIL(bench, bench->fake[0].hellos == 2);
     size_t pings = bench->fake[0].pings;
     RUN_UNTIL(bench, bench->fake[0].pings > pings + 1);
-    bench->fake[0].leader = 3; /* The next pong tells. */
+    bench->fake[0].leader = 3; /* The next pong reports it. */
     RUN_UNTIL(bench, bench->fake[0].opens == 2);
     assert_int_equal(5, bench->fake[0].open_mark);
     RUN_UNTIL(bench, bench->client->mark == 6);
     bench_free(bench);
 }
 
-static void events_are_told_in_order_and_move_zxid_seen(void **state)
+static void events_are_delivered_in_order_and_advance_zxid_seen(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(1);
@@ -594,7 +595,7 @@ static void events_are_told_in_order_and_move_zxid_seen(void **state)
     bench_free(bench);
 }
 
-static void forgets_of_a_turn_leave_in_one_message(void **state)
+static void the_forgets_of_a_turn_are_sent_in_one_message(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(1);
@@ -709,36 +710,36 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bad_server_lists_are_refused_with_a_sentence),
-        cmocka_unit_test(reasons_are_in_words_of_the_user),
-        cmocka_unit_test(why_each_server_cannot_be_used_is_told),
-        cmocka_unit_test(replicas_that_refuse_a_client_are_not_asked_in_a_hurry),
+        cmocka_unit_test(reasons_are_given_in_the_words_of_the_user),
+        cmocka_unit_test(the_error_says_why_each_server_cannot_be_used),
+        cmocka_unit_test(replicas_that_refuse_a_client_are_retried_slowly),
         cmocka_unit_test(replicas_that_do_not_answer_get_more_time_each_time),
         cmocka_unit_test(hosts_that_do_not_answer_get_no_more_time_than_at_first),
-        cmocka_unit_test(session_is_opened_and_its_status_is_told),
+        cmocka_unit_test(a_session_is_opened_and_its_status_is_reported),
         cmocka_unit_test(lost_connection_is_followed_by_an_attach_to_the_same_session),
-        cmocka_unit_test(replica_without_an_answer_to_the_hello_is_left),
-        cmocka_unit_test(silent_replica_is_left_after_the_pong_limit),
-        cmocka_unit_test(silent_replica_is_left_while_the_session_lives),
+        cmocka_unit_test(the_client_leaves_a_replica_that_does_not_answer_the_hello),
+        cmocka_unit_test(the_client_leaves_a_silent_replica_after_the_pong_limit),
+        cmocka_unit_test(the_client_leaves_a_silent_replica_before_the_session_expires),
         cmocka_unit_test(replica_that_answers_late_is_kept_if_no_other_one_answers_sooner),
         cmocka_unit_test(client_without_calls_pings_as_seldom_as_the_replica_asks),
         cmocka_unit_test(mounts_spread_over_the_servers_but_begin_with_one_of_their_host),
-        cmocka_unit_test(replica_that_sends_garbage_is_left),
-        cmocka_unit_test(expired_session_is_told_and_a_new_one_is_opened),
+        cmocka_unit_test(the_client_leaves_a_replica_that_sends_garbage),
+        cmocka_unit_test(an_expired_session_is_reported_and_a_new_one_is_opened),
         cmocka_unit_test(answer_that_the_session_expired_ends_all_writes),
-        cmocka_unit_test(behind_a_restore_nothing_is_written_until_the_promises_are_reclaimed),
+        cmocka_unit_test(after_a_restore_nothing_is_written_until_the_promises_are_reclaimed),
         cmocka_unit_test(moved_session_is_attached_again_and_the_write_repeated),
         cmocka_unit_test(lease_grows_only_with_confirmed_pings_and_is_revived_by_an_attach),
         cmocka_unit_test(session_of_a_process_that_is_gone_is_ended_by_its_key),
-        cmocka_unit_test(session_that_is_gone_is_told_to_whoever_resumes_it),
-        cmocka_unit_test(lease_tells_when_it_ends),
+        cmocka_unit_test(resuming_a_session_that_is_gone_reports_the_loss),
+        cmocka_unit_test(the_end_of_the_lease_is_reported),
         cmocka_unit_test(reads_go_on_without_a_leader_and_grant_nothing),
         cmocka_unit_test(client_moves_to_a_replica_that_knows_a_leader),
-        cmocka_unit_test(replica_of_another_ensemble_is_passed_over),
+        cmocka_unit_test(a_replica_of_another_ensemble_is_skipped),
         cmocka_unit_test(leader_of_another_ensemble_does_not_take_the_client_over),
         cmocka_unit_test(replica_that_knows_no_leader_keeps_the_attach_waiting),
         cmocka_unit_test(marks_are_learned_only_while_attached),
-        cmocka_unit_test(events_are_told_in_order_and_move_zxid_seen),
-        cmocka_unit_test(forgets_of_a_turn_leave_in_one_message),
+        cmocka_unit_test(events_are_delivered_in_order_and_advance_zxid_seen),
+        cmocka_unit_test(the_forgets_of_a_turn_are_sent_in_one_message),
         cmocka_unit_test(forgets_do_not_outlive_their_connection),
         cmocka_unit_test(reclaim_ends_when_all_its_parts_are_answered),
         cmocka_unit_test(reclaim_ends_with_the_connection),

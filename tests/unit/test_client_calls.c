@@ -4,6 +4,8 @@
  */
 #include "tests/lib/client_bench.h"
 
+#include "tests/lib/messages.h"
+
 static const struct fake_request *last_request(const struct fake_replica *fake)
 {
     assert_true(fake->request_count > 0);
@@ -99,7 +101,7 @@ static void window_holds_writes_back_until_the_oldest_is_answered(void **state)
         bench_write(bench, 0);
     }
     RUN_UNTIL(bench, fake->request_count == WRITES_IN_FLIGHT_MAX);
-    /* An answer in the middle frees no slot: the oldest binds the window. */
+    /* An answer in the middle frees no slot: the oldest write holds the window. */
     fake_answer(fake, fake->request[100].call, ERR_OK);
     struct bench_call *read = bench_read(bench, 0);
     RUN_UNTIL(bench, fake->request_count == WRITES_IN_FLIGHT_MAX + 1); /* Reads pass. */
@@ -115,7 +117,7 @@ static void window_holds_writes_back_until_the_oldest_is_answered(void **state)
     bench_free(bench);
 }
 
-static void held_write_fails_with_no_leader_and_later_ones_at_once(void **state)
+static void a_waiting_write_fails_without_a_leader_and_later_ones_fail_at_once(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(1);
@@ -129,7 +131,7 @@ static void held_write_fails_with_no_leader_and_later_ones_at_once(void **state)
     assert_int_equal(0, fake->request_count); /* Surely not applied. */
 
     struct bench_call *later = bench_write(bench, 3600000);
-    RUN_UNTIL(bench, later->done); /* Not after its hour. */
+    RUN_UNTIL(bench, later->done); /* It does not wait for its timeout of an hour. */
     assert_int_equal(ERR_NO_LEADER, later->err);
     assert_int_equal(0, patient->done);
 
@@ -177,7 +179,7 @@ static void sent_write_is_given_up_by_a_cancel_with_a_new_number(void **state)
     assert_int_equal(WIRE__OP__BODY_CANCEL, fake->request[1].op);
     assert_int_equal(2, fake->request[1].sequence);
     assert_int_equal(1, fake->request[1].cancel_sequence);
-    /* The cancel may take the write back: its own answer counts no more. */
+    /* The cancel may undo the write, so the write's own answer no longer counts. */
     fake_answer(fake, fake->request[0].call, ERR_OK);
     struct bench_call *read = bench_read(bench, 0);
     RUN_UNTIL(bench, fake->request_count == 3);
@@ -228,7 +230,7 @@ static void cancel_without_an_answer_is_a_timeout_and_is_delivered_later(void **
     fake->request_count = 0;
     fake_break(fake);
     RUN_UNTIL(bench, fake->request_count == 2);
-    /* The write itself is not sent again: it would be done now. */
+    /* The write itself is not resent, because it would be applied now. */
     assert_int_equal(2, fake->request[0].sequence);
     assert_int_equal(1, fake->request[0].answered_below);
     assert_int_equal(3, fake->request[1].sequence);
@@ -245,7 +247,7 @@ static void cancel_without_an_answer_is_a_timeout_and_is_delivered_later(void **
     bench_free(bench);
 }
 
-static void cancel_goes_out_although_no_write_may(void **state)
+static void a_cancel_is_sent_even_when_no_write_may_be_sent(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(1);
@@ -265,8 +267,7 @@ static void cancel_goes_out_although_no_write_may(void **state)
     bench_free(bench);
 }
 
-static void
-write_that_was_said_to_have_failed_is_taken_back_when_its_answer_comes_late(void **state)
+static void a_write_that_was_reported_as_failed_is_undone_when_its_answer_comes_late(void **state)
 {
     (void)state;
     struct bench *bench = bench_new(1);
@@ -301,7 +302,7 @@ write_that_was_said_to_have_failed_is_taken_back_when_its_answer_comes_late(void
     bench_free(bench);
 }
 
-static void canceled_call_ends_as_far_as_it_had_come(void **state)
+static void a_cancelled_call_ends_according_to_its_progress(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(1);
@@ -312,7 +313,7 @@ static void canceled_call_ends_as_far_as_it_had_come(void **state)
     RUN_UNTIL(bench, fake->request_count == 2);
     client_cancel(bench->client, read->call);
     client_cancel(bench->client, write->call);
-    client_cancel(bench->client, write->call); /* A second time: nothing. */
+    client_cancel(bench->client, write->call); /* A second cancel does nothing. */
     assert_int_equal(0, read->done);
     RUN_UNTIL(bench, read->done);
     assert_int_equal(ERR_CANCELED, read->err);
@@ -348,7 +349,7 @@ static void resent_read_carries_the_newest_zxid(void **state)
     bench_free(bench);
 }
 
-static void what_an_old_replica_would_not_understand_is_not_sent_to_it(void **state)
+static void an_old_replica_gets_no_request_that_it_would_not_understand(void **state)
 {
     (void)state;
     struct call_options options = {.done = bench_done};
@@ -372,7 +373,7 @@ static void what_an_old_replica_would_not_understand_is_not_sent_to_it(void **st
 }
 
 /* Replicas are upgraded one by one, so the next one may be older than the one before. */
-static void what_waited_is_not_sent_to_an_old_replica_that_would_not_understand_it(void **state)
+static void an_old_replica_gets_no_waiting_request_that_it_would_not_understand(void **state)
 {
     (void)state;
     struct bench *bench = bench_attached(2);
@@ -416,13 +417,9 @@ static void client_without_a_session_reads_and_may_not_write(void **state)
     assert_int_equal(ERR_OK, read->err);
     assert_int_equal(0, bench->fake[0].opens);
 
-    Wire__Request request = WIRE__REQUEST__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     struct call_options options = {.done = bench_done};
     enum err err = ERR_OK;
-    request.body_case = WIRE__REQUEST__BODY_OP;
-    request.op = &op;
-    assert_null(client_call(bench->client, &request, &options, &err));
+    assert_null(client_call(bench->client, REQUEST(OP, op, WIRE(Op, op, )), &options, &err));
     assert_int_equal(ERR_INVALID, err);
     bench_free(bench);
 }
@@ -437,7 +434,7 @@ static uint64_t next_random(uint64_t *seed)
     return *seed;
 }
 
-/* Over many breaks each number is only ever used for one call, in order, and each call ends once. */
+/* Over many broken connections each number is used for only one call, in order, and each call ends once. */
 static void numbers_stay_bound_to_their_calls_over_random_breaks(void **state)
 {
     (void)state;
@@ -489,18 +486,17 @@ int main(void)
         cmocka_unit_test(unanswered_writes_are_resent_in_order_with_their_numbers),
         cmocka_unit_test(answer_that_comes_twice_counts_once),
         cmocka_unit_test(window_holds_writes_back_until_the_oldest_is_answered),
-        cmocka_unit_test(held_write_fails_with_no_leader_and_later_ones_at_once),
+        cmocka_unit_test(a_waiting_write_fails_without_a_leader_and_later_ones_fail_at_once),
         cmocka_unit_test(write_without_any_replica_fails_with_no_leader),
         cmocka_unit_test(sent_write_is_given_up_by_a_cancel_with_a_new_number),
         cmocka_unit_test(given_up_write_that_was_applied_ends_with_its_own_answer),
         cmocka_unit_test(cancel_without_an_answer_is_a_timeout_and_is_delivered_later),
-        cmocka_unit_test(cancel_goes_out_although_no_write_may),
-        cmocka_unit_test(
-            write_that_was_said_to_have_failed_is_taken_back_when_its_answer_comes_late),
-        cmocka_unit_test(canceled_call_ends_as_far_as_it_had_come),
+        cmocka_unit_test(a_cancel_is_sent_even_when_no_write_may_be_sent),
+        cmocka_unit_test(a_write_that_was_reported_as_failed_is_undone_when_its_answer_comes_late),
+        cmocka_unit_test(a_cancelled_call_ends_according_to_its_progress),
         cmocka_unit_test(resent_read_carries_the_newest_zxid),
-        cmocka_unit_test(what_an_old_replica_would_not_understand_is_not_sent_to_it),
-        cmocka_unit_test(what_waited_is_not_sent_to_an_old_replica_that_would_not_understand_it),
+        cmocka_unit_test(an_old_replica_gets_no_request_that_it_would_not_understand),
+        cmocka_unit_test(an_old_replica_gets_no_waiting_request_that_it_would_not_understand),
         cmocka_unit_test(client_without_a_session_reads_and_may_not_write),
         cmocka_unit_test(numbers_stay_bound_to_their_calls_over_random_breaks),
     };

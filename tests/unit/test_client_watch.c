@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * fs/client/watch: what is asked of which replica, and what is handed over when.
+ * Tests of fs/client/watch: its requests to replicas, and when it delivers changes.
  */
 #include "tests/lib/client_bench.h"
 
 #include "fs/client/watch.h"
+#include "tests/lib/messages.h"
 
-/* What one watch has been given. */
+/* The changes that one watch has received. */
 struct seen {
     struct client_watch *watch;
     size_t batches;
@@ -72,14 +73,13 @@ static void begin(struct bench *bench, struct seen *seen, bool has_since, uint64
     assert_int_equal(ERR_OK, client_watch(bench->client, &options, &seen->watch));
 }
 
-/* Sends changes number first..last of entry `of`; all up to `zxid` has been told then. */
+/* Sends the changes first..last of entry `of`. The stream is then complete up to `zxid`. */
 static void send_changes(struct fake_replica *fake, uint64_t of, uint32_t first, uint32_t last,
                          uint64_t zxid)
 {
     Wire__Change change[8];
     Wire__Change *pointers[8];
     Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
 
     for (uint32_t number = first; number <= last; number++) {
         Wire__Change *one = &change[changes.n_changes];
@@ -93,9 +93,7 @@ static void send_changes(struct fake_replica *fake, uint64_t of, uint32_t first,
     changes.watch = fake->watch;
     changes.changes = pointers;
     changes.zxid = zxid;
-    message.body_case = WIRE__TO_CLIENT__BODY_WATCH_CHANGES;
-    message.watch_changes = &changes;
-    fake_send(fake, &message);
+    fake_send(fake, TO_CLIENT(WATCH_CHANGES, watch_changes, &changes));
 }
 
 static void send_told(struct fake_replica *fake, uint64_t zxid)
@@ -105,29 +103,18 @@ static void send_told(struct fake_replica *fake, uint64_t zxid)
 
 static void send_end(struct fake_replica *fake, enum err err)
 {
-    Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-
-    changes.watch = fake->watch;
-    changes.err = (int32_t)err;
-    message.body_case = WIRE__TO_CLIENT__BODY_WATCH_CHANGES;
-    message.watch_changes = &changes;
-    fake_send(fake, &message);
+    fake_send(fake, TO_CLIENT(WATCH_CHANGES, watch_changes,
+                              WIRE(WatchChanges, watch_changes, .watch = fake->watch,
+                                   .err = (int32_t)err)));
 }
 
 static void send_gap(struct fake_replica *fake, uint64_t from, uint64_t to)
 {
-    Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-
-    changes.watch = fake->watch;
-    changes.gap = true;
-    changes.gap_from = from;
-    changes.gap_to = to;
-    changes.zxid = to;
-    message.body_case = WIRE__TO_CLIENT__BODY_WATCH_CHANGES;
-    message.watch_changes = &changes;
-    fake_send(fake, &message);
+    Wire__ToClient *message =
+        TO_CLIENT(WATCH_CHANGES, watch_changes,
+                  WIRE(WatchChanges, watch_changes, .watch = fake->watch, .gap = true,
+                       .gap_from = from, .gap_to = to, .zxid = to));
+    fake_send(fake, message);
 }
 
 /* A client without a session, and a watch that the first replica was asked for. */
@@ -152,7 +139,7 @@ static void bad_paths_are_refused_at_once(void **state)
     bench_free(bench);
 }
 
-static void nothing_is_asked_for_before_the_owner_is_ready(void **state)
+static void no_changes_are_requested_before_the_owner_is_ready(void **state)
 {
     (void)state;
     struct seen seen = {0};
@@ -180,7 +167,7 @@ static void nothing_is_asked_for_before_the_owner_is_ready(void **state)
     bench_free(bench);
 }
 
-static void the_next_replica_is_asked_from_where_the_stream_stands(void **state)
+static void the_stream_resumes_at_its_position_on_the_next_replica(void **state)
 {
     (void)state;
     struct seen seen = {0};
@@ -202,7 +189,7 @@ static void the_next_replica_is_asked_from_where_the_stream_stands(void **state)
     bench_free(bench);
 }
 
-static void a_stream_that_breaks_in_the_middle_of_an_entry_goes_on_there(void **state)
+static void a_stream_that_breaks_in_the_middle_of_an_entry_resumes_there(void **state)
 {
     (void)state;
     struct seen seen = {0};
@@ -217,7 +204,7 @@ static void a_stream_that_breaks_in_the_middle_of_an_entry_goes_on_there(void **
     RUN_UNTIL(bench, bench->fake[1].watches == 1);
     assert_int_equal(41, bench->fake[1].watch_zxid);
     assert_int_equal(5, bench->fake[1].watch_skip);
-    /* That the new replica stands there too takes nothing away. */
+    /* The new replica is at the same position, and no change is lost. */
     send_told(&bench->fake[1], 41);
     RUN_UNTIL(bench, seen.tolds == 2);
     fake_break(&bench->fake[1]);
@@ -228,7 +215,7 @@ static void a_stream_that_breaks_in_the_middle_of_an_entry_goes_on_there(void **
     bench_free(bench);
 }
 
-static void a_gap_is_told_and_the_stream_goes_on_behind_it(void **state)
+static void a_gap_is_reported_and_the_stream_continues_after_it(void **state)
 {
     (void)state;
     struct seen seen = {0};
@@ -248,12 +235,13 @@ static void a_gap_is_told_and_the_stream_goes_on_behind_it(void **state)
     bench_free(bench);
 }
 
-static void reads_wait_for_the_state_that_the_stream_has_told(void **state)
+static void reads_wait_for_the_state_that_the_stream_has_reported(void **state)
 {
     (void)state;
     struct seen seen = {0};
     struct bench *bench = bench_watching(1, &seen, true, 4000);
-    send_told(&bench->fake[0], 4000); /* Only what the owner gave: it may never be. */
+    /* Reads do not wait for a position that the owner gave: the ensemble may never reach it. */
+    send_told(&bench->fake[0], 4000);
     RUN_UNTIL(bench, seen.tolds == 1);
     bench_read(bench, 0);
     RUN_UNTIL(bench, bench->fake[0].request_count == 1);
@@ -279,7 +267,8 @@ static void a_watch_may_be_ended_by_its_own_callback(void **state)
     client_watch_more(seen.watch);
     RUN_UNTIL(bench, bench->fake[0].watch_mores == 1);
     send_changes(&bench->fake[0], 2, 1, 1, 2);
-    send_changes(&bench->fake[0], 3, 1, 1, 3); /* On its way when the first one ended it. */
+    /* This change was in flight when the first one ended the watch. */
+    send_changes(&bench->fake[0], 3, 1, 1, 3);
     RUN_UNTIL(bench, bench->fake[0].unwatches == 1);
     begin(bench, &other, false, 0);
     RUN_UNTIL(bench, bench->fake[0].watches == 2);
@@ -289,7 +278,7 @@ static void a_watch_may_be_ended_by_its_own_callback(void **state)
     bench_free(bench);
 }
 
-static void a_batch_that_nobody_asked_for_breaks_the_connection(void **state)
+static void an_unrequested_batch_breaks_the_connection(void **state)
 {
     (void)state;
     struct seen seen = {0};
@@ -301,7 +290,7 @@ static void a_batch_that_nobody_asked_for_breaks_the_connection(void **state)
     bench_free(bench);
 }
 
-static void what_the_replica_refuses_is_told_and_not_asked_again(void **state)
+static void a_refused_watch_is_reported_and_not_retried(void **state)
 {
     (void)state;
     struct seen seen = {0};
@@ -335,14 +324,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bad_paths_are_refused_at_once),
-        cmocka_unit_test(nothing_is_asked_for_before_the_owner_is_ready),
-        cmocka_unit_test(the_next_replica_is_asked_from_where_the_stream_stands),
-        cmocka_unit_test(a_stream_that_breaks_in_the_middle_of_an_entry_goes_on_there),
-        cmocka_unit_test(a_gap_is_told_and_the_stream_goes_on_behind_it),
-        cmocka_unit_test(reads_wait_for_the_state_that_the_stream_has_told),
+        cmocka_unit_test(no_changes_are_requested_before_the_owner_is_ready),
+        cmocka_unit_test(the_stream_resumes_at_its_position_on_the_next_replica),
+        cmocka_unit_test(a_stream_that_breaks_in_the_middle_of_an_entry_resumes_there),
+        cmocka_unit_test(a_gap_is_reported_and_the_stream_continues_after_it),
+        cmocka_unit_test(reads_wait_for_the_state_that_the_stream_has_reported),
         cmocka_unit_test(a_watch_may_be_ended_by_its_own_callback),
-        cmocka_unit_test(a_batch_that_nobody_asked_for_breaks_the_connection),
-        cmocka_unit_test(what_the_replica_refuses_is_told_and_not_asked_again),
+        cmocka_unit_test(an_unrequested_batch_breaks_the_connection),
+        cmocka_unit_test(a_refused_watch_is_reported_and_not_retried),
         cmocka_unit_test(a_replica_that_knows_no_watches_is_not_asked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -86,7 +86,7 @@ static void too_many_lines_are_refused(void **state)
     buffer_done(&list);
 }
 
-static void open_is_what_says_nothing(void **state)
+static void only_an_empty_acl_or_all_rights_for_anyone_is_open(void **state)
 {
     struct buffer list = {0};
     (void)state;
@@ -102,7 +102,7 @@ static void open_is_what_says_nothing(void **state)
 }
 
 /* Every cut of a list, in memory of just that length, for the sanitizers. */
-static void no_cut_is_read_beyond(void **state)
+static void a_truncated_list_is_not_read_beyond_its_end(void **state)
 {
     struct buffer list = {0};
     (void)state;
@@ -117,7 +117,7 @@ static void no_cut_is_read_beyond(void **state)
         (void)acl_is_open(cut, len);
         free(cut);
     }
-    assert_int_equal(valid, 4); /* behind no line, and behind each of the three */
+    assert_int_equal(valid, 4); /* before the first line, and after each of the three */
     buffer_done(&list);
 }
 
@@ -147,8 +147,8 @@ int main(void)
         cmocka_unit_test(text_comes_back_as_it_was_set),
         cmocka_unit_test(bad_text_is_refused),
         cmocka_unit_test(too_many_lines_are_refused),
-        cmocka_unit_test(open_is_what_says_nothing),
-        cmocka_unit_test(no_cut_is_read_beyond),
+        cmocka_unit_test(only_an_empty_acl_or_all_rights_for_anyone_is_open),
+        cmocka_unit_test(a_truncated_list_is_not_read_beyond_its_end),
         cmocka_unit_test(networks_have_their_addresses),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

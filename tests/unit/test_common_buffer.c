@@ -23,7 +23,7 @@ static void zeroed_buffer_is_empty_and_can_be_freed(void **state)
     assert_int_equal(buffer.len, 0);
 }
 
-static void appended_bytes_stand_in_order_across_growth(void **state)
+static void appended_bytes_stay_in_order_when_the_buffer_grows(void **state)
 {
     struct buffer buffer = {0};
 
@@ -101,7 +101,7 @@ static void appending_nothing_accepts_a_null_pointer(void **state)
     buffer_done(&buffer);
 }
 
-static void printf_appends_and_closes_with_a_nul(void **state)
+static void printf_appends_and_ends_with_a_nul(void **state)
 {
     struct buffer buffer = {.max = 11};
 
@@ -167,12 +167,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(zeroed_buffer_is_empty_and_can_be_freed),
-        cmocka_unit_test(appended_bytes_stand_in_order_across_growth),
+        cmocka_unit_test(appended_bytes_stay_in_order_when_the_buffer_grows),
         cmocka_unit_test(numbers_are_big_endian_and_come_back),
         cmocka_unit_test(append_beyond_the_maximum_changes_nothing),
         cmocka_unit_test(absurd_length_without_a_maximum_is_refused),
         cmocka_unit_test(appending_nothing_accepts_a_null_pointer),
-        cmocka_unit_test(printf_appends_and_closes_with_a_nul),
+        cmocka_unit_test(printf_appends_and_ends_with_a_nul),
         cmocka_unit_test(printf_longer_than_the_first_capacity_is_whole),
         cmocka_unit_test(reserve_gives_room_and_leaves_the_length),
         cmocka_unit_test(consume_removes_from_the_front),

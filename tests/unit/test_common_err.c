@@ -64,7 +64,7 @@ static void only_ok_is_zero_and_has_no_errno(void **state)
     }
 }
 
-/* They cross the wire and lie in stored answers: a release must not change them. */
+/* Error numbers are sent on the wire and stored in answers, so a release must not change them. */
 static void numbers_stay_as_they_were_released(void **state)
 {
     (void)state;

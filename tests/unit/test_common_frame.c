@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of common/frame: the first code that sees bytes of strangers.
+ * Tests of common/frame, the first code that sees untrusted bytes.
  */
 #include "common/frame.h"
 
@@ -61,7 +61,7 @@ static void frame_comes_back_whole(void **state)
     buffer_done(&buffer);
 }
 
-static void frames_behind_each_other_come_back_one_by_one(void **state)
+static void consecutive_frames_come_back_one_by_one(void **state)
 {
     struct buffer buffer = {0};
     struct frame frame = {0};
@@ -143,7 +143,7 @@ static void bytes_moved_from_message_to_raw_are_refused(void **state)
     buffer_done(&buffer);
 }
 
-static void wrong_magic_is_told_at_its_first_byte(void **state)
+static void wrong_magic_is_reported_at_its_first_byte(void **state)
 {
     static const uint8_t first_bytes[] = {0x00, 'a', 'z', 'G', 0x16, 0xd0, 0xff};
 
@@ -156,7 +156,7 @@ static void wrong_magic_is_told_at_its_first_byte(void **state)
     assert_int_equal(parse_copy((const uint8_t *)"\xd1QF\x02", 4), FRAME_MALFORMED);
 }
 
-static void forbidden_lengths_are_told_before_the_body_is_there(void **state)
+static void forbidden_lengths_are_reported_before_the_body_arrives(void **state)
 {
     static const struct {
         uint32_t message_len;
@@ -244,13 +244,13 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(frame_comes_back_whole),
-        cmocka_unit_test(frames_behind_each_other_come_back_one_by_one),
+        cmocka_unit_test(consecutive_frames_come_back_one_by_one),
         cmocka_unit_test(frame_cut_anywhere_is_partial),
         cmocka_unit_test(frame_with_any_bit_flipped_is_never_whole),
         cmocka_unit_test(flipped_bit_outside_the_lengths_is_malformed),
         cmocka_unit_test(bytes_moved_from_message_to_raw_are_refused),
-        cmocka_unit_test(wrong_magic_is_told_at_its_first_byte),
-        cmocka_unit_test(forbidden_lengths_are_told_before_the_body_is_there),
+        cmocka_unit_test(wrong_magic_is_reported_at_its_first_byte),
+        cmocka_unit_test(forbidden_lengths_are_reported_before_the_body_arrives),
         cmocka_unit_test(largest_frame_comes_back_and_one_more_byte_is_refused),
         cmocka_unit_test(too_many_raw_bytes_are_refused_and_cut_away),
         cmocka_unit_test(begin_in_a_full_buffer_changes_nothing),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of common/logging and common/check: what they write to stderr, read through a pipe.
+ * Tests of common/logging and common/check. The tests read stderr through a pipe.
  */
 #include "common/logging.h"
 
@@ -41,7 +41,7 @@ static void capture_open(struct capture *capture)
     close(ends[1]);
 }
 
-/* Gives stderr back; what was written is in `text`. */
+/* Restores stderr. `text` has the captured output. */
 static void capture_close(struct capture *capture, char *text, size_t text_bytes)
 {
     ssize_t len = read(capture->pipe_read, text, text_bytes - 1);
@@ -76,7 +76,7 @@ static void line_has_time_level_module_event_and_pairs(void **state)
                          "level=info at=replica event=leader_change term=7 leader=2\n$");
 }
 
-static void line_without_pairs_ends_behind_the_event(void **state)
+static void a_line_without_pairs_ends_after_the_event(void **state)
 {
     struct capture capture;
     char text[4096];
@@ -202,7 +202,7 @@ static size_t lines_of(const char *text)
     return count;
 }
 
-static void who_is_refused_again_and_again_makes_one_line(void **state)
+static void repeated_refusals_of_one_client_make_one_line(void **state)
 {
     struct capture capture;
     char text[65536];
@@ -223,7 +223,7 @@ static void who_is_refused_again_and_again_makes_one_line(void **state)
     assert_int_equal(lines_of(text), 3);
     assert_matches(text, "client=192.0.2.1:1000 reason=\"a wrong key\" action=closed\n");
 
-    /* However many reasons a stranger makes up. */
+    /* That holds however many different reasons a stranger provokes. */
     capture_open(&capture);
     for (int i = 0; i < 1000; i++) {
         (void)snprintf(reason, sizeof(reason), "unknown key 'x%d'", i);
@@ -238,14 +238,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(line_has_time_level_module_event_and_pairs),
-        cmocka_unit_test(line_without_pairs_ends_behind_the_event),
+        cmocka_unit_test(a_line_without_pairs_ends_after_the_event),
         cmocka_unit_test(less_important_levels_are_off_until_asked_for),
         cmocka_unit_test(control_characters_in_values_cannot_forge_a_line),
         cmocka_unit_test(overlong_line_is_cut_and_still_one_line),
         cmocka_unit_test(logging_keeps_errno),
         cmocka_unit_test(failed_check_shows_place_and_values_and_aborts),
         cmocka_unit_test(clocks_do_not_run_backwards),
-        cmocka_unit_test(who_is_refused_again_and_again_makes_one_line),
+        cmocka_unit_test(repeated_refusals_of_one_client_make_one_line),
     };
 
     return cmocka_run_group_tests_name("common_logging", tests, NULL, NULL);

@@ -56,7 +56,7 @@ static void names_end_at_their_limit(void **state)
     assert_int_equal(path_name_check(name, NAME_BYTES_MAX + 1, NAME_BYTES_MAX), ERR_NAME_TOO_LONG);
 }
 
-static void paths_are_judged_name_by_name(void **state)
+static void paths_are_checked_name_by_name(void **state)
 {
     static const char *const good[] = {"/", "/a", "/a/b", "/a/.b/..c", "/ /\n"};
     static const char *const bad[] = {"",     "a",   "a/b",  "//",    "/a/", "/a//b",
@@ -147,7 +147,7 @@ int main(void)
         cmocka_unit_test(names_are_any_bytes_but_slash_and_nul),
         cmocka_unit_test(dot_and_dot_dot_are_no_names_but_longer_ones_are),
         cmocka_unit_test(names_end_at_their_limit),
-        cmocka_unit_test(paths_are_judged_name_by_name),
+        cmocka_unit_test(paths_are_checked_name_by_name),
         cmocka_unit_test(paths_end_at_their_limits),
         cmocka_unit_test(walking_gives_each_name_once_and_in_order),
         cmocka_unit_test(root_has_no_names),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the admitting replica writes into the commands of native clients.
+ * Tests of the fields that the admitting replica fills into the commands of native clients.
  */
 #include "server/native/complete_op.h"
 
@@ -13,6 +13,7 @@
 
 #include "common/limits.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 
 static uint8_t default_bytes[] = "default";
 static uint8_t own_bytes[] = "own";
@@ -38,7 +39,7 @@ static Wire__Op op_of_create(Wire__CreateOp *create)
     return op;
 }
 
-static void a_new_node_gets_it_unless_it_has_one(void **state)
+static void a_new_node_gets_the_default_acl_unless_it_has_one(void **state)
 {
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     Wire__Op op = op_of_create(&create);
@@ -48,7 +49,7 @@ static void a_new_node_gets_it_unless_it_has_one(void **state)
     assert_int_equal(complete_op_init(&with, &op, &with_acl), ERR_OK);
     assert_bytes(&with.op.create->acl, "default");
     complete_op_done(&with);
-    assert_bytes(&create.acl, ""); /* what came in is as it was */
+    assert_bytes(&create.acl, ""); /* the incoming message is unchanged */
     create.acl = wire_bytes(own_bytes, sizeof own_bytes - 1);
     assert_int_equal(complete_op_init(&with, &op, &with_acl), ERR_OK);
     assert_bytes(&with.op.create->acl, "own");
@@ -57,8 +58,7 @@ static void a_new_node_gets_it_unless_it_has_one(void **state)
 
 static void without_a_default_nothing_is_filled_in(void **state)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__Op op = op_of_create(&create);
+    Wire__Op op = op_of_create(CREATE_OP());
     struct complete_op with;
     (void)state;
 
@@ -67,34 +67,30 @@ static void without_a_default_nothing_is_filled_in(void **state)
     complete_op_done(&with);
 }
 
-static void a_setattr_gets_it_only_if_it_sets_an_acl(void **state)
+static void a_setattr_is_completed_only_if_it_sets_an_acl(void **state)
 {
     Wire__SetattrOp setattr = WIRE__SETATTR_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     struct complete_op with;
     (void)state;
 
-    op.body_case = WIRE__OP__BODY_SETATTR;
-    op.setattr = &setattr;
+    Wire__Op *op = OP(SETATTR, setattr, &setattr);
     setattr.set_mode = true;
-    assert_int_equal(complete_op_init(&with, &op, &with_acl), ERR_OK);
+    assert_int_equal(complete_op_init(&with, op, &with_acl), ERR_OK);
     assert_bytes(&with.op.setattr->acl, "");
     complete_op_done(&with);
     setattr.set_mode = false;
     setattr.set_acl = true;
-    assert_int_equal(complete_op_init(&with, &op, &with_acl), ERR_OK);
+    assert_int_equal(complete_op_init(&with, op, &with_acl), ERR_OK);
     assert_bytes(&with.op.setattr->acl, "default");
     complete_op_done(&with);
 }
 
-static void parts_of_a_transaction_get_it_too(void **state)
+static void parts_of_a_transaction_are_completed_too(void **state)
 {
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
     Wire__Part parts[2] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1]};
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     struct complete_op with;
     (void)state;
 
@@ -102,11 +98,7 @@ static void parts_of_a_transaction_get_it_too(void **state)
     parts[0].remove = &remove;
     parts[1].body_case = WIRE__PART__BODY_CREATE;
     parts[1].create = &create;
-    multi.parts = pointers;
-    multi.n_parts = 2;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    assert_int_equal(complete_op_init(&with, &op, &with_acl), ERR_OK);
+    assert_int_equal(complete_op_init(&with, REQUEST_MULTI(pointers, 2)->op, &with_acl), ERR_OK);
     assert_int_equal(with.op.multi->n_parts, 2);
     assert_ptr_equal(with.op.multi->parts[0]->remove, &remove);
     assert_bytes(&with.op.multi->parts[1]->create->acl, "default");
@@ -117,32 +109,24 @@ static void parts_of_a_transaction_get_it_too(void **state)
 
 static void parts_of_a_transaction_have_no_more_rights_than_the_client(void **state)
 {
-    Wire__WriteOp claimed = WIRE__WRITE_OP__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     Wire__Part parts[2] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1]};
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     struct op_context context = plain;
     struct complete_op with;
     (void)state;
 
-    claimed.bytes_max = FILE_BYTES_LIMIT;
-    claimed.keeps_face = true;
-    claimed.fence = 7;
+    Wire__WriteOp *claimed =
+        WRITE_OP(.bytes_max = FILE_BYTES_LIMIT, .keeps_face = true, .fence = 7);
     parts[0].body_case = WIRE__PART__BODY_WRITE;
-    parts[0].write = &claimed;
-    create.content = &claimed;
+    parts[0].write = claimed;
+    Wire__CreateOp *create = CREATE_OP(.content = claimed);
     parts[1].body_case = WIRE__PART__BODY_CREATE;
-    parts[1].create = &create;
-    multi.parts = pointers;
-    multi.n_parts = 2;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
+    parts[1].create = create;
+    Wire__Op *op = REQUEST_MULTI(pointers, 2)->op;
     context.file_bytes_max = 2 * FILE_BYTES_MAX;
     context.fence = 9;
     context.keeps_face = true;
-    assert_int_equal(complete_op_init(&with, &op, &context), ERR_OK);
+    assert_int_equal(complete_op_init(&with, op, &context), ERR_OK);
     for (size_t i = 0; i < 2; i++) {
         const Wire__Part *part = with.op.multi->parts[i];
         const Wire__WriteOp *write = i == 0 ? part->write : part->create->content;
@@ -152,16 +136,16 @@ static void parts_of_a_transaction_have_no_more_rights_than_the_client(void **st
     }
     complete_op_done(&with);
     context.level = FEATURE_FILES; /* at which parts have none of these fields */
-    assert_int_equal(complete_op_init(&with, &op, &context), ERR_OK);
+    assert_int_equal(complete_op_init(&with, op, &context), ERR_OK);
     assert_int_equal(with.op.multi->parts[0]->write->bytes_max, 0);
     assert_int_equal(with.op.multi->parts[0]->write->fence, 0);
     complete_op_done(&with);
 }
 
-static void only_an_admin_says_by_which_key_a_node_was_made(void **state)
+static void only_an_admin_may_name_the_key_that_made_a_node(void **state)
 {
     static const char holder[] =
-        "host 1 mkdir\0key 0123"; /* a zero and eight bytes behind the text */
+        "host 1 mkdir\0key 0123"; /* a zero and eight bytes after the text */
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     Wire__Op op = op_of_create(&create);
     struct op_context context = plain;
@@ -183,29 +167,24 @@ static void only_an_admin_says_by_which_key_a_node_was_made(void **state)
 
 static void a_transaction_cannot_hide_its_parts_in_a_stage(void **state)
 {
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     struct complete_op with;
     (void)state;
 
-    multi.stage = 1;
-    multi.stage_parts = 1;
-    multi.part_count = 1;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    assert_int_equal(complete_op_init(&with, &op, &plain), ERR_UNSUPPORTED);
+    Wire__Op *op =
+        OP(MULTI, multi, WIRE(MultiOp, multi_op, .stage = 1, .stage_parts = 1, .part_count = 1));
+    assert_int_equal(complete_op_init(&with, op, &plain), ERR_UNSUPPORTED);
     complete_op_done(&with);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_new_node_gets_it_unless_it_has_one),
+        cmocka_unit_test(a_new_node_gets_the_default_acl_unless_it_has_one),
         cmocka_unit_test(without_a_default_nothing_is_filled_in),
-        cmocka_unit_test(a_setattr_gets_it_only_if_it_sets_an_acl),
-        cmocka_unit_test(parts_of_a_transaction_get_it_too),
+        cmocka_unit_test(a_setattr_is_completed_only_if_it_sets_an_acl),
+        cmocka_unit_test(parts_of_a_transaction_are_completed_too),
         cmocka_unit_test(parts_of_a_transaction_have_no_more_rights_than_the_client),
-        cmocka_unit_test(only_an_admin_says_by_which_key_a_node_was_made),
+        cmocka_unit_test(only_an_admin_may_name_the_key_that_made_a_node),
         cmocka_unit_test(a_transaction_cannot_hide_its_parts_in_a_stage),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

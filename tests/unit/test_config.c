@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The configuration file: what is read, and the one sentence for each thing that is wrong.
+ * Tests of the configuration file: the values that are read, and the message for each error.
  */
 #include "server/host/config.h"
 
@@ -22,7 +22,7 @@
 #define TEXT_BYTES     4096u
 #define SENTENCE_BYTES 512u
 
-/* A file that is good, to put something wrong in front of or behind. */
+/* A valid file. Tests put a wrong line before or after it. */
 #define HEAD    "id = 1\ndata = /d\n"
 #define MEMBERS "[members]\n1 = 127.0.0.1:2888\n"
 
@@ -107,7 +107,7 @@ static void expect_good(struct fixture *fixture, const char *text)
     assert_int_equal(fixture->error.len, 0);
 }
 
-/* That the error is "FILE:LINE: sentence"; line 0: "FILE: sentence". */
+/* Checks that the error is "FILE:LINE: sentence", or "FILE: sentence" for line 0. */
 static void expect_sentence(struct fixture *fixture, int line, const char *sentence)
 {
     char wanted[TEXT_BYTES];
@@ -138,7 +138,7 @@ static void expect_refusals(struct fixture *fixture, const struct refusal *refus
 
 /* ---- good files ---- */
 
-static void without_a_file_it_is_a_single_replica_on_the_loopback(void **state)
+static void the_default_is_a_single_replica_on_the_loopback(void **state)
 {
     struct fixture *fixture = *state;
     const struct config *config = &fixture->config;
@@ -156,7 +156,7 @@ static void without_a_file_it_is_a_single_replica_on_the_loopback(void **state)
     assert_true(config->members.member[0].voter);
 }
 
-static void the_least_file_takes_the_defaults(void **state)
+static void the_smallest_file_takes_the_defaults(void **state)
 {
     struct fixture *fixture = *state;
     const struct config *config = &fixture->config;
@@ -182,7 +182,7 @@ static void the_least_file_takes_the_defaults(void **state)
     assert_string_equal(config->members.member[0].address, "127.0.0.1:2888");
 }
 
-static void every_key_is_taken(void **state)
+static void every_key_is_read(void **state)
 {
     struct fixture *fixture = *state;
     const struct config *config = &fixture->config;
@@ -288,7 +288,7 @@ static void indents_and_a_missing_last_newline_mean_nothing(void **state)
     assert_int_equal(fixture->config.members.count, 1);
 }
 
-static void the_example_is_good_but_for_its_key(void **state)
+static void the_example_is_valid_except_for_its_key(void **state)
 {
     struct fixture *fixture = *state;
     static const char key_line[] = "\nkey_file = /etc/quorumfs/peer.key";
@@ -311,7 +311,7 @@ static void the_example_is_good_but_for_its_key(void **state)
     assert_int_equal(fixture->config.members.count, 3);
 }
 
-/* ---- as people save it ---- */
+/* ---- files as people save them ---- */
 
 static const char plain[] = "id = 2\n"
                             "data = /var/lib/\xC3\xA9t\xC3\xA9\n"
@@ -358,7 +358,7 @@ static void quotes_comments_capitals_and_blanks_mean_the_same(void **state)
     }
 }
 
-static void marks_and_line_ends_mean_the_same(void **state)
+static void byte_order_marks_and_line_ends_make_no_difference(void **state)
 {
     static const char *const ends[] = {"\n", "\r\n", "\r"};
     char text[TEXT_BYTES];
@@ -393,7 +393,7 @@ static size_t as_utf16(const char *text, uint8_t *to, bool big_endian, bool has_
     return len;
 }
 
-static void utf_16_means_the_same(void **state)
+static void a_file_in_utf_16_means_the_same(void **state)
 {
     uint8_t bytes[TEXT_BYTES];
 
@@ -403,7 +403,7 @@ static void utf_16_means_the_same(void **state)
     }
 }
 
-static void half_a_character_of_utf_16_is_told_with_its_line(void **state)
+static void half_a_character_of_utf_16_is_reported_with_its_line(void **state)
 {
     struct fixture *fixture = *state;
     static const uint8_t bytes[] = {0xFF, 0xFE, 'i', 0, '\n', 0, 0x01, 0xD8, 'x', 0};
@@ -412,7 +412,7 @@ static void half_a_character_of_utf_16_is_told_with_its_line(void **state)
     expect_sentence(fixture, 2, "this is not valid UTF-16: save the file as UTF-8");
 }
 
-static void a_path_in_quotes_may_have_signs_of_comments(void **state)
+static void a_path_in_quotes_may_contain_comment_characters(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -421,7 +421,7 @@ static void a_path_in_quotes_may_have_signs_of_comments(void **state)
     assert_string_equal(fixture->config.socket, "/run/a#b;c");
 }
 
-/* Older programs made a folder of this name: its replica must not begin with an empty one. */
+/* Older programs made a folder of this name: its replica must not start with an empty folder. */
 static void a_folder_whose_name_holds_the_comment_stays_in_use(void **state)
 {
     struct fixture *fixture = *state;
@@ -440,7 +440,7 @@ static void a_folder_whose_name_holds_the_comment_stays_in_use(void **state)
 
 /* ---- bad lines ---- */
 
-static void a_line_that_is_no_line_is_refused(void **state)
+static void a_malformed_line_is_refused(void **state)
 {
     static const struct refusal refusals[] = {
         {"id = 1\nnonsense\n", 2, "expected KEY = VALUE or [SECTION]"},
@@ -458,7 +458,7 @@ static void a_line_that_is_no_line_is_refused(void **state)
     EXPECT_REFUSALS(*state, refusals);
 }
 
-static void the_first_error_of_a_file_is_the_one_that_is_told(void **state)
+static void the_first_error_of_a_file_is_reported(void **state)
 {
     static const struct refusal refusals[] = {
         {"id = 1\nnonsense\nid = x\n[foo]\n", 2, "expected KEY = VALUE or [SECTION]"},
@@ -494,7 +494,7 @@ static void a_zero_byte_is_refused(void **state)
     expect_sentence(fixture, 2, "found a zero byte: this is not a text file");
 }
 
-static void a_file_that_cannot_be_read_is_told(void **state)
+static void an_unreadable_file_is_reported(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -508,7 +508,7 @@ static void a_file_that_cannot_be_read_is_told(void **state)
 
 /* ---- bad values ---- */
 
-static void a_key_twice_is_refused(void **state)
+static void a_repeated_key_is_refused(void **state)
 {
     static const struct refusal refusals[] = {
         {"id = 1\nid = 1\n", 2, "id = 1: this key is given twice"},
@@ -630,9 +630,9 @@ static void a_bad_member_is_refused(void **state)
     EXPECT_REFUSALS(*state, refusals);
 }
 
-/* ---- what is wrong with the whole ---- */
+/* ---- errors of the whole file ---- */
 
-static void what_is_missing_is_told(void **state)
+static void a_missing_setting_is_reported(void **state)
 {
     static const struct refusal refusals[] = {
         {"", 0, "id is missing"},
@@ -651,7 +651,7 @@ static void what_is_missing_is_told(void **state)
     EXPECT_REFUSALS(*state, refusals);
 }
 
-static void an_address_of_two_is_refused(void **state)
+static void an_address_that_is_used_twice_is_refused(void **state)
 {
     static const struct refusal refusals[] = {
         {HEAD "key_file = $\n" MEMBERS "2 = b\n3 = 127.0.0.1\n", 0,
@@ -763,33 +763,33 @@ static void clients_are_told_the_address_that_most_can_reach(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(without_a_file_it_is_a_single_replica_on_the_loopback),
-        TEST(the_least_file_takes_the_defaults),
-        TEST(every_key_is_taken),
+        TEST(the_default_is_a_single_replica_on_the_loopback),
+        TEST(the_smallest_file_takes_the_defaults),
+        TEST(every_key_is_read),
         TEST(a_size_may_have_a_unit),
         TEST(a_size_out_of_bounds_is_refused),
         TEST(members_are_sorted_voters_of_no_incarnation),
         TEST(indents_and_a_missing_last_newline_mean_nothing),
-        TEST(the_example_is_good_but_for_its_key),
+        TEST(the_example_is_valid_except_for_its_key),
         TEST(quotes_comments_capitals_and_blanks_mean_the_same),
-        TEST(marks_and_line_ends_mean_the_same),
-        TEST(utf_16_means_the_same),
-        TEST(half_a_character_of_utf_16_is_told_with_its_line),
-        TEST(a_path_in_quotes_may_have_signs_of_comments),
+        TEST(byte_order_marks_and_line_ends_make_no_difference),
+        TEST(a_file_in_utf_16_means_the_same),
+        TEST(half_a_character_of_utf_16_is_reported_with_its_line),
+        TEST(a_path_in_quotes_may_contain_comment_characters),
         TEST(a_folder_whose_name_holds_the_comment_stays_in_use),
-        TEST(a_line_that_is_no_line_is_refused),
-        TEST(the_first_error_of_a_file_is_the_one_that_is_told),
+        TEST(a_malformed_line_is_refused),
+        TEST(the_first_error_of_a_file_is_reported),
         TEST(a_path_that_is_too_long_is_refused_not_cut),
         TEST(a_zero_byte_is_refused),
-        TEST(a_file_that_cannot_be_read_is_told),
-        TEST(a_key_twice_is_refused),
+        TEST(an_unreadable_file_is_reported),
+        TEST(a_repeated_key_is_refused),
         TEST(a_bad_number_is_refused),
         TEST(a_feature_level_that_is_not_known_is_refused),
         TEST(a_bad_path_or_level_is_refused),
         TEST(a_bad_address_is_refused),
         TEST(a_bad_member_is_refused),
-        TEST(what_is_missing_is_told),
-        TEST(an_address_of_two_is_refused),
+        TEST(a_missing_setting_is_reported),
+        TEST(an_address_that_is_used_twice_is_refused),
         TEST(timers_must_fit_together),
         TEST(a_key_file_that_is_missing_or_no_file_is_refused),
         TEST(a_key_file_open_to_others_is_refused),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a client whose key is bound to a directory learns of changes, and the end of a key.
+ * Tests of clients whose key is bound to a directory: the changes that they learn of, and the removal of a key.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -45,7 +45,7 @@ static void write_to(const char *path)
 
 /* ---- events ---- */
 
-static void changes_inside_are_told(void **state)
+static void changes_inside_are_reported(void **state)
 {
     (void)state;
     look_around();
@@ -60,7 +60,7 @@ static void changes_inside_are_told(void **state)
     expect_event(2, WIRE__EVENT_KIND__EVENT_RENAMED, bound.ino[IN_FILE], bound.ino[IN_DIR]);
 }
 
-static void a_node_that_leaves_is_removed_and_told_of_no_more(void **state)
+static void a_node_that_moves_out_is_reported_as_removed_and_never_again(void **state)
 {
     (void)state;
     look_around();
@@ -74,7 +74,7 @@ static void a_node_that_leaves_is_removed_and_told_of_no_more(void **state)
     assert_int_equal(bound_ask(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_STALE);
 }
 
-static void a_node_that_comes_is_created(void **state)
+static void a_node_that_moves_in_is_reported_as_created(void **state)
 {
     (void)state;
     look_around();
@@ -86,7 +86,7 @@ static void a_node_that_comes_is_created(void **state)
     assert_int_equal(bound.events[1].kind, WIRE__EVENT_KIND__EVENT_CREATED);
 }
 
-static void of_an_exchange_over_the_border_each_side_is_told(void **state)
+static void an_exchange_across_the_border_reports_a_removal_and_a_creation(void **state)
 {
     (void)state;
     look_around();
@@ -100,8 +100,8 @@ static void of_an_exchange_over_the_border_each_side_is_told(void **state)
     assert_true(bound.events[1].has_attr);
 }
 
-/* It changes at both, and is told of at the one inside. */
-static void of_a_file_with_a_name_outside_only_the_other_one_is_told(void **state)
+/* The file changes under both names, and is reported under the name inside. */
+static void a_file_with_a_name_outside_is_reported_only_under_its_name_inside(void **state)
 {
     const uint64_t ino = bound.ino[IN_FILE];
 
@@ -134,8 +134,8 @@ static void of_a_file_with_a_name_outside_only_the_other_one_is_told(void **stat
     assert_int_equal(bound_ask(REQUEST_LOOKUP(AT_INO(ino))), ERR_STALE);
 }
 
-/* A directory leaves with what is in it: of that the client hears once that it knows no more. */
-static void what_leaves_with_its_directory_is_withdrawn(void **state)
+/* A directory moves out with its contents. The client hears once that its knowledge of them is void. */
+static void promises_are_withdrawn_for_nodes_that_move_out_with_their_directory(void **state)
 {
     (void)state;
     assert_int_equal(bound_ask_root(REQUEST_CREATE(AT("/in/dir/deep"),
@@ -156,7 +156,7 @@ static void what_leaves_with_its_directory_is_withdrawn(void **state)
 
 /* ---- reclaim ---- */
 
-static void what_a_client_claims_to_have_known_outside_is_gone(void **state)
+static void a_reclaim_reports_nodes_outside_as_gone(void **state)
 {
     Wire__Reclaim__One rows[NODES];
     Wire__Reclaim__One *ones[NODES];
@@ -212,7 +212,7 @@ static void nothing_outside_can_be_watched(void **state)
     assert_int_equal(bound.watch_err, ERR_ACCESS);
 }
 
-static void a_stream_tells_what_crosses_the_border(void **state)
+static void a_stream_reports_nodes_that_cross_the_border(void **state)
 {
     (void)state;
     watch("/in");
@@ -247,8 +247,8 @@ static void a_bound_client_sees_the_sessions_of_its_key_alone(void **state)
     assert_int_equal(bound.root->session_count, 2);
 }
 
-/* A quota above limits the client, so it is told what is left, and no more. */
-static void of_a_quota_above_only_the_room_is_told(void **state)
+/* A quota above the directory limits the client, so the client learns the remaining space and nothing else. */
+static void a_quota_above_the_directory_shows_only_its_remaining_space(void **state)
 {
     (void)state;
     assert_int_equal(bound_ask_root(REQUEST_QUOTA(AT("/"), .set_nodes = true, .nodes_max = 100)),
@@ -286,8 +286,8 @@ static void a_removed_key_ends_connections_and_sessions(void **state)
     assert_int_equal(remove_key(), ERR_KEY_NONE);
 }
 
-/* What was on its way when the key went is refused: it stands behind the removal in the log. */
-static void a_command_behind_the_removal_of_its_key_is_refused(void **state)
+/* A command that was in flight when the key was removed is refused, because it follows the removal in the log. */
+static void a_command_after_the_removal_of_its_key_is_refused(void **state)
 {
     Wire__Request *remove = REQUEST_KEY(wire_bytes("web", 3), .remove = true);
     Wire__Request *write = REQUEST_WRITE(AT("/in/file"), .append = wire_bytes("late", 4));
@@ -304,7 +304,7 @@ static void a_command_behind_the_removal_of_its_key_is_refused(void **state)
     assert_int_equal(bound_ask(REQUEST_LOOKUP(AT("/in/file"))), ERR_KEY_REMOVED);
 }
 
-/* A host gets another key without losing what it has. */
+/* A host can change its key without losing its session. */
 static void a_session_goes_on_with_another_key(void **state)
 {
     struct client_origin origin = {.address = "host"};
@@ -327,22 +327,22 @@ static void a_session_goes_on_with_another_key(void **state)
 
 int main(void)
 {
-#define test(name) cmocka_unit_test_setup_teardown(name, bound_setup, bound_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, bound_setup, bound_teardown)
     const struct CMUnitTest tests[] = {
-        test(changes_inside_are_told),
-        test(a_node_that_leaves_is_removed_and_told_of_no_more),
-        test(a_node_that_comes_is_created),
-        test(of_an_exchange_over_the_border_each_side_is_told),
-        test(of_a_file_with_a_name_outside_only_the_other_one_is_told),
-        test(what_leaves_with_its_directory_is_withdrawn),
-        test(what_a_client_claims_to_have_known_outside_is_gone),
-        test(nothing_outside_can_be_watched),
-        test(a_stream_tells_what_crosses_the_border),
-        test(a_bound_client_sees_the_sessions_of_its_key_alone),
-        test(of_a_quota_above_only_the_room_is_told),
-        test(a_removed_key_ends_connections_and_sessions),
-        test(a_command_behind_the_removal_of_its_key_is_refused),
-        test(a_session_goes_on_with_another_key),
+        TEST(changes_inside_are_reported),
+        TEST(a_node_that_moves_out_is_reported_as_removed_and_never_again),
+        TEST(a_node_that_moves_in_is_reported_as_created),
+        TEST(an_exchange_across_the_border_reports_a_removal_and_a_creation),
+        TEST(a_file_with_a_name_outside_is_reported_only_under_its_name_inside),
+        TEST(promises_are_withdrawn_for_nodes_that_move_out_with_their_directory),
+        TEST(a_reclaim_reports_nodes_outside_as_gone),
+        TEST(nothing_outside_can_be_watched),
+        TEST(a_stream_reports_nodes_that_cross_the_border),
+        TEST(a_bound_client_sees_the_sessions_of_its_key_alone),
+        TEST(a_quota_above_the_directory_shows_only_its_remaining_space),
+        TEST(a_removed_key_ends_connections_and_sessions),
+        TEST(a_command_after_the_removal_of_its_key_is_refused),
+        TEST(a_session_goes_on_with_another_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

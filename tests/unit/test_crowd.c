@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What clients can queue costs a replica time in proportion: nothing is searched from the start for each of them, and a
- * turn does not look at all that waits.
+ * Tests that queued requests cost a replica linear time: the queue is not searched from the start for each request,
+ * and a turn does not visit all waiting requests.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,6 +16,7 @@
 #include "server/clients/client.h"
 #include "server/native/watch.h"
 #include "tests/lib/asker.h"
+#include "tests/lib/messages.h"
 
 #define FEW   1000u
 #define MANY  (16u * FEW)
@@ -36,7 +37,8 @@ static uint64_t processor_ns(void)
     return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
 }
 
-/* What one of `count` costs, in the best of some tries: others use the processor and its caches, too. */
+/* Returns the cost of one of `count` items. It takes the best of several tries, because other programs share the
+ * processor and its caches. */
 static double cost_of_one(void (*each)(struct replica_fixture *fixture, size_t count),
                           struct replica_fixture *fixture, size_t count)
 {
@@ -66,17 +68,10 @@ static void expect_proportion(struct replica_fixture *fixture,
 static void ask_for(struct replica_fixture *fixture, struct client_conn *conn, uint64_t call,
                     uint64_t zxid)
 {
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__LookupRead lookup = WIRE__LOOKUP_READ__INIT;
-    Wire__Request request = WIRE__REQUEST__INIT;
-
-    at.path = wire_bytes("/", 1);
-    lookup.at = &at;
-    request.call = call;
-    request.zxid_seen = zxid;
-    request.body_case = WIRE__REQUEST__BODY_LOOKUP;
-    request.lookup = &lookup;
-    replica_fixture_send(fixture, conn, &request);
+    Wire__Request *request = WIRE(Request, request, .call = call, .zxid_seen = zxid,
+                                  .body_case = WIRE__REQUEST__BODY_LOOKUP,
+                                  .lookup = WIRE(LookupRead, lookup_read, .at = AT("/")));
+    replica_fixture_send(fixture, conn, request);
 }
 
 static void sync_all(struct replica_fixture *fixture, size_t count)
@@ -91,7 +86,7 @@ static void sync_all(struct replica_fixture *fixture, size_t count)
     assert_int_equal(conn->answer_count - before, count);
 }
 
-static void syncs_cost_in_proportion(void **state)
+static void syncs_take_linear_time(void **state)
 {
     struct replica_fixture *fixture = *state;
 
@@ -112,7 +107,7 @@ static void turn_beside_many(struct replica_fixture *fixture, size_t count)
     }
 }
 
-static void reads_whose_entry_does_not_come_cost_no_turn(void **state)
+static void reads_that_wait_for_an_entry_do_not_slow_turns_down(void **state)
 {
     struct replica_fixture *fixture = *state;
     double few = 0;
@@ -126,7 +121,7 @@ static void reads_whose_entry_does_not_come_cost_no_turn(void **state)
     assert_true(many < 4 * few);
 }
 
-static void reads_that_wait_for_the_disk_are_looked_at_by_pages(void **state)
+static void reads_that_wait_for_the_disk_are_visited_in_batches(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
@@ -146,7 +141,7 @@ static void reads_that_wait_for_the_disk_are_looked_at_by_pages(void **state)
     assert_int_equal(conn->answer_count - before, FEW);
 }
 
-static void one_read_of_a_slow_client_is_looked_at_for_all(void **state)
+static void only_one_read_of_a_slow_client_is_visited(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
@@ -188,39 +183,31 @@ static void promise_all(struct replica_fixture *fixture, size_t count)
     free(watchers);
 }
 
-static void mounts_that_know_one_node_cost_in_proportion(void **state)
+static void mounts_that_cache_one_node_take_linear_time(void **state)
 {
     expect_proportion(*state, promise_all);
 }
 
 static void watch(struct replica_fixture *fixture, struct client_conn *conn)
 {
-    Wire__Watch watch = WIRE__WATCH__INIT;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-
-    watch.watch = 1;
-    watch.path = wire_bytes("/", 1);
-    message.body_case = WIRE__TO_REPLICA__BODY_WATCH;
-    message.watch = &watch;
-    replica_fixture_hand_in(fixture, conn, &message);
+    replica_fixture_hand_in(
+        fixture, conn,
+        TO_REPLICA(WATCH, watch, WIRE(Watch, watch, .watch = 1, .path = wire_bytes("/", 1))));
 }
 
 static void watch_all(struct replica_fixture *fixture, size_t count)
 {
     struct client_conn *conns = calloc(count, sizeof(*conns));
-    Wire__WatchMore more = WIRE__WATCH_MORE__INIT;
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
 
     assert_non_null(conns);
-    more.watch = 1;
-    message.body_case = WIRE__TO_REPLICA__BODY_WATCH_MORE;
-    message.watch_more = &more;
+    Wire__ToReplica *message =
+        TO_REPLICA(WATCH_MORE, watch_more, WIRE(WatchMore, watch_more, .watch = 1));
     for (size_t i = 0; i < count; i++) {
         replica_fixture_connect(fixture, &conns[i]);
         watch(fixture, &conns[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        replica_fixture_hand_in(fixture, &conns[i], &message);
+        replica_fixture_hand_in(fixture, &conns[i], message);
     }
     for (size_t i = 0; i < count; i++) {
         client_closed(fixture->replica, conns[i].client);
@@ -228,16 +215,16 @@ static void watch_all(struct replica_fixture *fixture, size_t count)
     free(conns);
 }
 
-static void clients_that_watch_files_cost_in_proportion(void **state)
+static void clients_that_watch_files_take_linear_time(void **state)
 {
     expect_proportion(*state, watch_all);
 }
 
-static void clients_whose_rows_are_on_the_disk_are_looked_at_by_pages(void **state)
+static void clients_whose_rows_are_on_the_disk_are_visited_in_batches(void **state)
 {
     struct replica_fixture *fixture = *state;
 
-    replica_fixture_pass_time(fixture, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(fixture, 1500); /* The leader checks the level once a second. */
     for (size_t i = 0; i < CONNS_MAX; i++) {
         (void)asker_attached_at(fixture, i);
     }
@@ -260,13 +247,13 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
-        TEST(syncs_cost_in_proportion),
-        TEST(reads_whose_entry_does_not_come_cost_no_turn),
-        TEST(reads_that_wait_for_the_disk_are_looked_at_by_pages),
-        TEST(one_read_of_a_slow_client_is_looked_at_for_all),
-        TEST(mounts_that_know_one_node_cost_in_proportion),
-        TEST(clients_that_watch_files_cost_in_proportion),
-        TEST(clients_whose_rows_are_on_the_disk_are_looked_at_by_pages),
+        TEST(syncs_take_linear_time),
+        TEST(reads_that_wait_for_an_entry_do_not_slow_turns_down),
+        TEST(reads_that_wait_for_the_disk_are_visited_in_batches),
+        TEST(only_one_read_of_a_slow_client_is_visited),
+        TEST(mounts_that_cache_one_node_take_linear_time),
+        TEST(clients_that_watch_files_take_linear_time),
+        TEST(clients_whose_rows_are_on_the_disk_are_visited_in_batches),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

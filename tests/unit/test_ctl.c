@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl without an ensemble: usage, help, paths, how values look.
+ * Tests of quorumctl without an ensemble: usage, help, paths and the format of values.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -29,7 +29,7 @@ static const struct command *const commands[] = {
 };
 #define COMMANDS (sizeof commands / sizeof commands[0])
 
-/* What was written to standard output and error by one run. */
+/* The standard output and standard error of one run. */
 static char output[OUTPUT_BYTES];
 
 static FILE *capture_file;
@@ -211,7 +211,7 @@ static void help_fits_80_columns_and_names_every_command(void **state)
     }
 }
 
-/* Whether a line of the help begins with the option, where the completion of bash looks for it. */
+/* True if a line of the help begins with the option, which is where bash completion looks for it. */
 static bool help_begins_a_line_with(const struct ctl_option *option)
 {
     char with_letter[64];
@@ -222,11 +222,11 @@ static bool help_begins_a_line_with(const struct ctl_option *option)
     (void)snprintf(without, sizeof without, "\n      --%s ", option->long_name);
     const char *at = strstr(output, with_letter);
     at = at != NULL ? at : strstr(output, without);
-    /* Both are as long. Its value follows at once, the text behind more blanks. */
+    /* Both have the same length. The option's value follows directly, its text after more blanks. */
     return at != NULL && (at[strlen(without)] != ' ') == option->has_value;
 }
 
-static void options_stand_in_help_and_man_page(void **state)
+static void options_appear_in_help_and_man_page(void **state)
 {
     (void)state;
     char *man = read_man_page();
@@ -249,11 +249,11 @@ static void options_stand_in_help_and_man_page(void **state)
             seen++;
         }
     }
-    assert_true(seen > COMMANDS); /* It looked at something. */
+    assert_true(seen > COMMANDS); /* The loop checked at least something. */
     free(man);
 }
 
-static void unreachable_ensemble_is_said_and_nothing_was_changed(void **state)
+static void an_unreachable_ensemble_is_reported_as_having_changed_nothing(void **state)
 {
     (void)state;
     assert_int_equal(1, ctl("--server unix:/nonexistent/sock --timeout 1 create /a b"));
@@ -266,7 +266,7 @@ static void unreachable_ensemble_is_said_and_nothing_was_changed(void **state)
     assert_non_null(strstr(output, "no quorumfs is mounted"));
 }
 
-static void what_fails_before_a_program_ran_exits_with_125(void **state)
+static void a_failure_before_the_program_runs_exits_with_125(void **state)
 {
     (void)state;
     static const char *const lines[] = {
@@ -282,8 +282,8 @@ static void what_fails_before_a_program_ran_exits_with_125(void **state)
     }
 }
 
-/* Where a row of the exit status stands: in the help of the command and in the man page. */
-static void exit_codes_stand_in_help_and_man_page(void **state)
+/* Each exit status must appear in the help of the command and in the man page. */
+static void exit_codes_appear_in_help_and_man_page(void **state)
 {
     (void)state;
     static const char *const commands_that_run[] = {"lock", "run", "elect"};
@@ -329,7 +329,7 @@ static void paths_are_cleaned_and_bad_ones_refused(void **state)
     buffer_done(&path);
 }
 
-static void path_outside_of_any_mount_is_one_of_the_tree(void **state)
+static void a_path_outside_any_mount_is_a_path_in_the_tree(void **state)
 {
     (void)state;
     struct ctl ctl = {.servers = "default"};
@@ -388,15 +388,13 @@ static void json_keeps_bytes_that_are_no_text(void **state)
 static void modes_and_times_look_as_ls_shows_them(void **state)
 {
     (void)state;
-    Wire__Attr attr = WIRE__ATTR__INIT;
     char text[40];
-    attr.kind = WIRE__KIND__KIND_DIR;
-    attr.mode = 01755;
-    ctl_mode_text(&attr, text);
+    Wire__Attr *attr = WIRE(Attr, attr, .kind = WIRE__KIND__KIND_DIR, .mode = 01755);
+    ctl_mode_text(attr, text);
     assert_string_equal("drwxr-xr-t", text);
-    attr.kind = WIRE__KIND__KIND_FILE;
-    attr.mode = 06640;
-    ctl_mode_text(&attr, text);
+    attr->kind = WIRE__KIND__KIND_FILE;
+    attr->mode = 06640;
+    ctl_mode_text(attr, text);
     assert_string_equal("-rwSr-S---", text);
     ctl_time_text(0, text);
     assert_string_equal("1970-01-01 00:00:00.000000000 UTC", text);
@@ -409,12 +407,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(wrong_usage_exits_with_2_and_a_hint),
         cmocka_unit_test(help_fits_80_columns_and_names_every_command),
-        cmocka_unit_test(options_stand_in_help_and_man_page),
-        cmocka_unit_test(unreachable_ensemble_is_said_and_nothing_was_changed),
-        cmocka_unit_test(what_fails_before_a_program_ran_exits_with_125),
-        cmocka_unit_test(exit_codes_stand_in_help_and_man_page),
+        cmocka_unit_test(options_appear_in_help_and_man_page),
+        cmocka_unit_test(an_unreachable_ensemble_is_reported_as_having_changed_nothing),
+        cmocka_unit_test(a_failure_before_the_program_runs_exits_with_125),
+        cmocka_unit_test(exit_codes_appear_in_help_and_man_page),
         cmocka_unit_test(paths_are_cleaned_and_bad_ones_refused),
-        cmocka_unit_test(path_outside_of_any_mount_is_one_of_the_tree),
+        cmocka_unit_test(a_path_outside_any_mount_is_a_path_in_the_tree),
         cmocka_unit_test(unprintable_bytes_of_names_are_escaped),
         cmocka_unit_test(json_keeps_bytes_that_are_no_text),
         cmocka_unit_test(modes_and_times_look_as_ls_shows_them),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How long a program may run that needs a session (fs/ctl/lease_guard.h), with a timeout of 16 s: a lease of
- * 12 s, then 2 s to end by itself, 1 s more until the launcher kills, 1 s more for the session.
+ * Tests of how long a program that needs a session may run (fs/ctl/lease_guard.h). With a timeout of 16 s the lease
+ * lasts 12 s, the program has 2 s to end by itself, the launcher kills it 1 s later, and the session lasts 1 s more.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -37,7 +37,7 @@ static int begin(void **state)
     return 0;
 }
 
-static void firm_as_long_as_the_lease_is_renewed(void **state)
+static void the_guard_is_firm_as_long_as_the_lease_is_renewed(void **state)
 {
     (void)state;
     for (uint64_t now_ms = BEGIN_MS; now_ms < 100u * TIMEOUT_MS; now_ms += LEASE_MS / 2) {
@@ -46,7 +46,7 @@ static void firm_as_long_as_the_lease_is_renewed(void **state)
     }
 }
 
-static void lease_that_ends_gives_an_eighth_of_the_timeout_to_end(void **state)
+static void the_program_has_an_eighth_of_the_timeout_to_end_after_the_lease(void **state)
 {
     (void)state;
     uint64_t until_ms = BEGIN_MS + LEASE_MS;
@@ -57,7 +57,7 @@ static void lease_that_ends_gives_an_eighth_of_the_timeout_to_end(void **state)
     assert_int_equal(LEASE_LOST, look_at(until_ms + 2000u, until_ms));
 }
 
-static void all_is_over_before_the_ensemble_can_end_the_session(void **state)
+static void the_program_is_killed_before_the_ensemble_can_end_the_session(void **state)
 {
     (void)state;
     uint64_t session_ends_ms = BEGIN_MS + TIMEOUT_MS; /* counted from the touch of the lease */
@@ -66,7 +66,7 @@ static void all_is_over_before_the_ensemble_can_end_the_session(void **state)
                     session_ends_ms - 1);
 }
 
-static void lease_that_was_revived_between_two_looks_is_firm(void **state)
+static void a_lease_that_was_revived_between_two_checks_is_firm(void **state)
 {
     (void)state;
     uint64_t now_ms = BEGIN_MS + LEASE_MS + 500u;
@@ -74,7 +74,7 @@ static void lease_that_was_revived_between_two_looks_is_firm(void **state)
     assert_int_equal(LEASE_VALID, look_at(now_ms, now_ms + LEASE_MS));
 }
 
-static void who_was_asked_to_end_is_not_asked_back(void **state)
+static void a_request_to_end_is_never_taken_back(void **state)
 {
     (void)state;
     uint64_t until_ms = BEGIN_MS + LEASE_MS;
@@ -95,13 +95,13 @@ static void lost_session_is_gone_at_once_and_for_good(void **state)
     assert_int_equal(LEASE_LOST, look_at(BEGIN_MS + 2, BEGIN_MS + 2 + LEASE_MS));
 }
 
-static void who_slept_beyond_the_lease_wakes_up_gone(void **state)
+static void a_program_that_slept_beyond_the_lease_is_ended_at_once(void **state)
 {
     (void)state;
     assert_int_equal(LEASE_LOST, look_at(BEGIN_MS + 10u * TIMEOUT_MS, BEGIN_MS + LEASE_MS));
 }
 
-static void nothing_begins_without_a_lease(void **state)
+static void no_program_starts_without_a_lease(void **state)
 {
     (void)state;
     const struct lease_guard_input late = seen_at(BEGIN_MS + LEASE_MS, BEGIN_MS + LEASE_MS);
@@ -110,7 +110,7 @@ static void nothing_begins_without_a_lease(void **state)
     assert_int_equal(LEASE_LOST, guard.state);
 }
 
-/* No step of time is so small that the moves come too late or in another order. */
+/* Even with the smallest timeout, the steps come in time and in order. */
 static void a_short_timeout_has_room_for_each_step(void **state)
 {
     (void)state;
@@ -125,14 +125,16 @@ static void a_short_timeout_has_room_for_each_step(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(firm_as_long_as_the_lease_is_renewed, begin),
-        cmocka_unit_test_setup(lease_that_ends_gives_an_eighth_of_the_timeout_to_end, begin),
-        cmocka_unit_test_setup(all_is_over_before_the_ensemble_can_end_the_session, begin),
-        cmocka_unit_test_setup(lease_that_was_revived_between_two_looks_is_firm, begin),
-        cmocka_unit_test_setup(who_was_asked_to_end_is_not_asked_back, begin),
+        cmocka_unit_test_setup(the_guard_is_firm_as_long_as_the_lease_is_renewed, begin),
+        cmocka_unit_test_setup(the_program_has_an_eighth_of_the_timeout_to_end_after_the_lease,
+                               begin),
+        cmocka_unit_test_setup(the_program_is_killed_before_the_ensemble_can_end_the_session,
+                               begin),
+        cmocka_unit_test_setup(a_lease_that_was_revived_between_two_checks_is_firm, begin),
+        cmocka_unit_test_setup(a_request_to_end_is_never_taken_back, begin),
         cmocka_unit_test_setup(lost_session_is_gone_at_once_and_for_good, begin),
-        cmocka_unit_test_setup(who_slept_beyond_the_lease_wakes_up_gone, begin),
-        cmocka_unit_test_setup(nothing_begins_without_a_lease, begin),
+        cmocka_unit_test_setup(a_program_that_slept_beyond_the_lease_is_ended_at_once, begin),
+        cmocka_unit_test_setup(no_program_starts_without_a_lease, begin),
         cmocka_unit_test(a_short_timeout_has_room_for_each_step),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

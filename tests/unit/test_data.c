@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/host/data: how a log goes on behind a snapshot that was installed. No entry goes that
- * this replica may have acknowledged and the snapshot lacks.
+ * Tests of server/host/data: how the log continues after an installed snapshot. It drops no entry that this replica
+ * may have acknowledged and that the snapshot lacks.
  */
 #include "server/host/data.h"
 
@@ -63,7 +63,7 @@ static enum err fit(uint64_t index, uint64_t term, struct log_state *out)
     return err;
 }
 
-static void a_log_that_holds_the_last_entry_of_the_snapshot_goes_on_behind_it(void **state)
+static void a_log_that_holds_the_last_entry_of_the_snapshot_continues_after_it(void **state)
 {
     struct log_state now;
 
@@ -91,7 +91,7 @@ static void a_log_that_ends_before_or_contradicts_the_snapshot_begins_anew(void 
     assert_int_equal(log_last_index(fixture.log), 9);
 }
 
-static void a_log_that_begins_behind_the_snapshot_is_not_given_up(void **state)
+static void a_log_that_begins_after_the_snapshot_is_not_discarded(void **state)
 {
     struct log_state now;
 
@@ -100,7 +100,7 @@ static void a_log_that_begins_behind_the_snapshot_is_not_given_up(void **state)
     log_fixture_check(&fixture, 6, 2, LEN);
 }
 
-static void a_log_that_cannot_be_read_is_not_given_up(void **state)
+static void an_unreadable_log_is_not_discarded(void **state)
 {
     struct log_state now;
 
@@ -112,19 +112,15 @@ static void a_log_that_cannot_be_read_is_not_given_up(void **state)
     log_fixture_check(&fixture, 6, 2, LEN);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, log_fixture_teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(
-            a_log_that_holds_the_last_entry_of_the_snapshot_goes_on_behind_it, setup,
-            log_fixture_teardown),
-        cmocka_unit_test_setup_teardown(
-            a_log_that_ends_before_or_contradicts_the_snapshot_begins_anew, setup,
-            log_fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_log_that_begins_behind_the_snapshot_is_not_given_up,
-                                        setup, log_fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_log_that_cannot_be_read_is_not_given_up, setup,
-                                        log_fixture_teardown),
+        TEST(a_log_that_holds_the_last_entry_of_the_snapshot_continues_after_it),
+        TEST(a_log_that_ends_before_or_contradicts_the_snapshot_begins_anew),
+        TEST(a_log_that_begins_after_the_snapshot_is_not_discarded),
+        TEST(an_unreadable_log_is_not_discarded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

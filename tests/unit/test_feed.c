@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/feed: which changes go to whom, when, and how much at once. A replica that has nothing
- * but a tree, recent changes and streams.
+ * Tests of the streams of changes: which client gets which changes, when, and how many at once. The replica has only
+ * a tree, recent changes and streams.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,7 +23,7 @@
 #define CHANGES_MAX 200u
 #define PATH_ROOM   300u
 
-/* What one client was sent last, and all in all. */
+/* The last message to one client, and totals of all messages. */
 struct client_conn {
     size_t messages;
     size_t bytes; /* of the last message */
@@ -118,13 +118,11 @@ static int world_teardown(void **state)
 static enum err watch(struct world *world, uint64_t number, const char *path, bool recursive,
                       const uint64_t *since)
 {
-    Wire__Watch message = WIRE__WATCH__INIT;
-    message.watch = number;
-    message.path = wire_bytes(path, strlen(path));
-    message.recursive = recursive;
-    message.has_since = since != NULL;
-    message.since_zxid = since != NULL ? *since : 0;
-    return feeds_watch(&world->replica, &world->client, &message);
+    Wire__Watch *message =
+        WIRE(Watch, watch, .watch = number, .path = wire_bytes(path, strlen(path)),
+             .recursive = recursive, .has_since = since != NULL,
+             .since_zxid = since != NULL ? *since : 0);
+    return feeds_watch(&world->replica, &world->client, message);
 }
 
 static void create(struct world *world, const char *path, enum node_kind kind)
@@ -145,7 +143,7 @@ static void turn(struct world *world)
     }
 }
 
-static void a_watch_is_answered_at_once_with_where_it_begins(void **state)
+static void a_watch_is_answered_at_once_with_its_starting_position(void **state)
 {
     struct world *world = *state;
     assert_int_equal(ERR_OK, watch(world, 1, "/", true, NULL));
@@ -178,7 +176,7 @@ static void changes_wait_until_the_client_is_ready(void **state)
     assert_int_equal(3, world->conn.messages);
 }
 
-static void only_the_node_and_its_children_are_told_unless_recursive(void **state)
+static void only_the_node_and_its_children_are_reported_unless_recursive(void **state)
 {
     struct world *world = *state;
     create(world, "/w", NODE_DIR);
@@ -206,7 +204,7 @@ static void only_the_node_and_its_children_are_told_unless_recursive(void **stat
     assert_string_equal("/f", world->conn.path);
 }
 
-static void a_stream_is_told_how_far_it_is_about_once_a_second(void **state)
+static void a_stream_reports_its_position_about_once_a_second(void **state)
 {
     struct world *world = *state;
     create(world, "/f", NODE_FILE);
@@ -219,7 +217,7 @@ static void a_stream_is_told_how_far_it_is_about_once_a_second(void **state)
     }
     assert_in_range(world->conn.messages, 3, 4);
     assert_true(world->conn.zxid > world->replica.applied_index - 11);
-    for (size_t i = 0; i < 30; i++) { /* Nothing happens: nothing is told. */
+    for (size_t i = 0; i < 30; i++) { /* Without changes no message is sent. */
         world->replica.now_ms += 1000;
         turn(world);
     }
@@ -247,7 +245,7 @@ static void a_stream_from_before_the_oldest_change_begins_with_a_gap(void **stat
     assert_string_equal("/f", world->conn.path);
 }
 
-static void a_reader_that_falls_behind_is_told_what_it_missed(void **state)
+static void a_reader_that_falls_behind_is_told_of_the_gap(void **state)
 {
     struct world *world = *state;
     create(world, "/f", NODE_FILE);
@@ -295,11 +293,12 @@ static void one_message_is_bounded(void **state)
     assert_in_range(messages, 1, 2);
 }
 
-static void who_asks_for_what_is_yet_to_come_gets_that_only(void **state)
+static void a_watch_from_a_future_position_gets_only_later_changes(void **state)
 {
     struct world *world = *state;
     create(world, "/f", NODE_FILE);
-    uint64_t since = world->replica.applied_index + 2; /* As one that another replica told. */
+    /* The position could come from another replica. */
+    uint64_t since = world->replica.applied_index + 2;
     assert_int_equal(ERR_OK, watch(world, 1, "/", true, &since));
     assert_int_equal(since, world->conn.zxid);
     feeds_more(&world->client, 1);
@@ -328,7 +327,7 @@ static void too_many_or_bad_watches_are_refused(void **state)
     assert_int_equal(ERR_MALFORMED, watch(world, 5, "/", true, NULL));
     world->client.phase = CLIENT_CONNECTED;
     assert_int_equal(ERR_MALFORMED, watch(world, 1002, "/", true, NULL));
-    feeds_more(&world->client, 4711); /* Unknown ones are no matter. */
+    feeds_more(&world->client, 4711); /* Unknown watches are ignored. */
     feeds_unwatch(&world->replica, &world->client, 4711);
 }
 
@@ -373,14 +372,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup, world_teardown)
-        TEST(a_watch_is_answered_at_once_with_where_it_begins),
+        TEST(a_watch_is_answered_at_once_with_its_starting_position),
         TEST(changes_wait_until_the_client_is_ready),
-        TEST(only_the_node_and_its_children_are_told_unless_recursive),
-        TEST(a_stream_is_told_how_far_it_is_about_once_a_second),
+        TEST(only_the_node_and_its_children_are_reported_unless_recursive),
+        TEST(a_stream_reports_its_position_about_once_a_second),
         TEST(a_stream_from_before_the_oldest_change_begins_with_a_gap),
-        TEST(a_reader_that_falls_behind_is_told_what_it_missed),
+        TEST(a_reader_that_falls_behind_is_told_of_the_gap),
         TEST(one_message_is_bounded),
-        TEST(who_asks_for_what_is_yet_to_come_gets_that_only),
+        TEST(a_watch_from_a_future_position_gets_only_later_changes),
         TEST(too_many_or_bad_watches_are_refused),
         TEST(a_rename_shows_as_much_as_its_reader_may_see),
     };

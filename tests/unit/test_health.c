@@ -59,21 +59,16 @@ static void disk_space(void *context, uint64_t *out_total, uint64_t *out_free)
 
 static enum err report(uint64_t from, Wire__Report *body)
 {
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
-
-    message.body_case = WIRE__PEER_MESSAGE__BODY_REPORT;
-    message.report = body;
-    return replica_peer_message(fixture.replica, from, &message);
+    return replica_peer_message(fixture.replica, from,
+                                WIRE(PeerMessage, peer_message,
+                                     .body_case = WIRE__PEER_MESSAGE__BODY_REPORT, .report = body));
 }
 
 static void report_disk(uint64_t from, uint64_t total_bytes, uint64_t free_bytes)
 {
-    Wire__Report body = WIRE__REPORT__INIT;
-
-    body.version = wire_bytes("1.0", 3);
-    body.disk_bytes = total_bytes;
-    body.disk_free_bytes = free_bytes;
-    assert_int_equal(report(from, &body), ERR_OK);
+    Wire__Report *body = WIRE(Report, report, .version = wire_bytes("1.0", 3),
+                              .disk_bytes = total_bytes, .disk_free_bytes = free_bytes);
+    assert_int_equal(report(from, body), ERR_OK);
 }
 
 /* So many seconds after the start, with a leader that speaks. */
@@ -125,7 +120,6 @@ static int teardown(void **state)
 
 static void a_member_of_an_older_release_has_no_figures_and_may_be_silent(void **state)
 {
-    Wire__Report low = WIRE__REPORT__INIT;
     (void)state;
 
     begin(/* is_formed */ true);
@@ -133,8 +127,7 @@ static void a_member_of_an_older_release_has_no_figures_and_may_be_silent(void *
     assert_string_equal(summary(), "works");
     assert_null(fixture.health.member[2].version);
     assert_false(fixture.health.member[2].has_clock);
-    low.low = true;
-    assert_int_equal(report(3, &low), ERR_OK);
+    assert_int_equal(report(3, WIRE(Report, report, .low = true)), ERR_OK);
     assert_string_equal(summary(), "at risk: the disk of member 3 is nearly full");
 }
 
@@ -170,7 +163,6 @@ static void a_member_that_only_the_leader_misses_is_unreachable(void **state)
 {
     Wire__Progress row = WIRE__PROGRESS__INIT;
     Wire__Progress *rows[MEMBERS_MAX + 1] = {&row};
-    Wire__Report body = WIRE__REPORT__INIT;
     (void)state;
 
     begin(/* is_formed */ true);
@@ -178,17 +170,16 @@ static void a_member_that_only_the_leader_misses_is_unreachable(void **state)
     row.id = 4;
     row.unreachable = true;
     row.silent_ms = 300000;
-    body.progress = rows;
-    body.n_progress = 1;
-    assert_int_equal(report(3, &body), ERR_OK);
+    Wire__Report *body = WIRE(Report, report, .progress = rows, .n_progress = 1);
+    assert_int_equal(report(3, body), ERR_OK);
     assert_string_equal(summary(), "works");
-    assert_int_equal(report(2, &body), ERR_OK);
+    assert_int_equal(report(2, body), ERR_OK);
     assert_non_null(strstr(summary(), "member 4 has been unreachable since 07:51 UTC"));
     row.silent_ms = 3600000; /* longer than this machine has been running */
-    assert_int_equal(report(2, &body), ERR_OK);
+    assert_int_equal(report(2, body), ERR_OK);
     assert_non_null(strstr(summary(), "member 4 has been unreachable since 06:56 UTC"));
-    body.n_progress = MEMBERS_MAX + 1;
-    assert_int_equal(report(2, &body), ERR_MALFORMED);
+    body->n_progress = MEMBERS_MAX + 1;
+    assert_int_equal(report(2, body), ERR_MALFORMED);
 }
 
 static void a_disk_is_a_risk_below_a_tenth_within_bounds(void **state)
@@ -211,14 +202,13 @@ static void a_disk_is_a_risk_below_a_tenth_within_bounds(void **state)
 static void a_version_cannot_break_out_of_a_label(void **state)
 {
     char text[200];
-    Wire__Report body = WIRE__REPORT__INIT;
     (void)state;
 
     begin(/* is_formed */ true);
     memset(text, 'x', sizeof text);
     memcpy(text, "1\"\n\\\xff", sizeof "1\"\n\\\xff");
-    body.version = wire_bytes(text, sizeof text);
-    assert_int_equal(report(3, &body), ERR_OK);
+    Wire__Report *body = WIRE(Report, report, .version = wire_bytes(text, sizeof text));
+    assert_int_equal(report(3, body), ERR_OK);
     (void)summary();
     assert_memory_equal(fixture.health.member[2].version, "1?????x", 7);
     assert_int_equal(strlen(fixture.health.member[2].version), VERSION_BYTES - 1);

@@ -40,7 +40,7 @@ static void a_quantile_is_the_bound_of_the_bucket_where_it_lies(void **state)
     assert_int_equal(histogram_quantile_us(&histogram, 1), 6400);
 }
 
-static void the_difference_of_two_copies_is_what_came_between_them(void **state)
+static void the_difference_of_two_copies_has_the_times_between_them(void **state)
 {
     struct histogram histogram = {.total_us = 0};
     struct histogram before = {.total_us = 0};
@@ -65,7 +65,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_time_counts_in_the_first_bucket_that_holds_it),
         cmocka_unit_test(a_quantile_is_the_bound_of_the_bucket_where_it_lies),
-        cmocka_unit_test(the_difference_of_two_copies_is_what_came_between_them),
+        cmocka_unit_test(the_difference_of_two_copies_has_the_times_between_them),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

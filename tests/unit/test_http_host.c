@@ -25,8 +25,8 @@ static void addresses_and_own_names_are_known(void **state)
     }
 }
 
-/* Else a page of theirs could read ours, by a name that first leads to them and then to us. */
-static void names_of_strangers_are_not(void **state)
+/* Otherwise a stranger's page could read ours by DNS rebinding. */
+static void names_of_strangers_are_refused(void **state)
 {
     static const char *const unknown[] = {"evil.example",
                                           "db1.evil.example",
@@ -47,7 +47,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(addresses_and_own_names_are_known),
-        cmocka_unit_test(names_of_strangers_are_not),
+        cmocka_unit_test(names_of_strangers_are_refused),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

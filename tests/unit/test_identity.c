@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The data folder: its lock, and an identity that is whole, of this replica, or refused.
+ * Tests of the data folder: its lock and its identity, which is refused unless it is whole and belongs to this
+ * replica.
  */
 #include "server/host/identity.h"
 
@@ -246,7 +247,7 @@ static void files_without_an_identity_are_refused(void **state)
     assert_int_equal(open_it(fixture, &identity), ERR_OK); /* empty folders are fine */
 }
 
-static void a_log_that_cannot_be_looked_into_is_not_taken_for_empty(void **state)
+static void an_unreadable_log_is_not_taken_for_empty(void **state)
 {
     struct fixture *fixture = *state;
     struct replica_identity identity;
@@ -406,7 +407,7 @@ int main(void)
         TEST(a_file_in_place_of_the_folder_is_refused),
         TEST(an_empty_folder_gets_an_identity_that_stays),
         TEST(files_without_an_identity_are_refused),
-        TEST(a_log_that_cannot_be_looked_into_is_not_taken_for_empty),
+        TEST(an_unreadable_log_is_not_taken_for_empty),
         TEST(a_formed_identity_comes_back_whole),
         TEST(a_kill_before_the_first_rename_leaves_an_empty_folder),
         TEST(a_kill_before_a_later_rename_leaves_the_old_identity),

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/inval: what the kernel does not know is tried again, and holds answers back only
- * while there may be a program that is about to know it. The test plays the kernel. (Without the
- * fixture of the other tests of the mount, which stands in for inval.c itself.)
+ * Tests of fs/mount/inval. An invalidation of an inode that the kernel does not know is retried. It delays answers
+ * only while a program may be about to look the inode up. The test plays the kernel. It does not use the mount's
+ * fixture, which replaces inval.c.
  */
 #include "fs/mount/kernel/inval.h"
 
@@ -16,8 +16,8 @@
 
 #include "fs/mount/tasks/task.h" /* libfuse */
 
-#define UNKNOWN 4u /* The kernel does not know it. */
-#define SLOW    6u /* The kernel takes its time, and does not know it either. */
+#define UNKNOWN 4u /* The kernel does not know this inode. */
+#define SLOW    6u /* The kernel answers slowly, and does not know this inode either. */
 
 static uv_loop_t loop;
 static struct inval *inval;
@@ -74,7 +74,7 @@ static void let_slow_go(void)
     (void)pthread_mutex_unlock(&mutex);
 }
 
-/* Answers wait for the progress that the loop is told of. */
+/* Answers wait for the progress that is reported to the loop. */
 static void run_until_done(uint64_t number)
 {
     while (inval_inodes_done(inval) < number) {
@@ -110,7 +110,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void what_the_kernel_does_not_know_yet_is_tried_again(void **state)
+static void an_inode_that_the_kernel_does_not_know_yet_is_retried(void **state)
 {
     (void)state;
     assert_int_equal(inval_inode(inval, UNKNOWN, false), ERR_OK);
@@ -121,7 +121,7 @@ static void what_the_kernel_does_not_know_yet_is_tried_again(void **state)
     assert_true(attempts_of(UNKNOWN) > 1);
 }
 
-/* Tried once, and waiting for its next turn behind the slow one. */
+/* It was tried once and waits for its retry after the slow one. */
 static void a_forgotten_node_that_is_to_be_tried_again_holds_nothing_back(void **state)
 {
     (void)state;
@@ -162,8 +162,8 @@ static void a_node_that_is_forgotten_while_it_is_tried_is_not_tried_again(void *
     assert_int_equal(attempts_of(SLOW), 1);
 }
 
-/* Who waits for the slow one is called now and then, to look how long it lasts. */
-static void an_invalidation_that_lasts_is_seen(void **state)
+/* The callback runs now and then while the slow invalidation lasts, so that the caller can measure it. */
+static void a_slow_invalidation_is_noticed(void **state)
 {
     (void)state;
     uint64_t nodeid = 0;
@@ -187,11 +187,11 @@ static void an_invalidation_that_lasts_is_seen(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(what_the_kernel_does_not_know_yet_is_tried_again),
+        TEST(an_inode_that_the_kernel_does_not_know_yet_is_retried),
         TEST(a_forgotten_node_that_is_to_be_tried_again_holds_nothing_back),
         TEST(a_forgotten_node_that_waits_for_its_turn_is_not_tried),
         TEST(a_node_that_is_forgotten_while_it_is_tried_is_not_tried_again),
-        TEST(an_invalidation_that_lasts_is_seen),
+        TEST(a_slow_invalidation_is_noticed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

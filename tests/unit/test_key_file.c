@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Key files: as they are printed, as people save them, and what is refused without showing the secret.
+ * Tests of key files: as printed, as people save them, and damaged ones, whose error must not show the secret.
  */
 #include "common/key_file.h"
 
@@ -82,7 +82,7 @@ static void expect_key(struct fixture *fixture, const void *bytes, size_t len)
     assert_memory_equal(fixture->secret, secret, sizeof secret);
 }
 
-static void what_was_written_is_read(void **state)
+static void a_written_key_is_read_back(void **state)
 {
     uint8_t secret[KEY_SECRET_BYTES];
     struct buffer text = {0};
@@ -95,7 +95,7 @@ static void what_was_written_is_read(void **state)
     buffer_done(&text);
 }
 
-static void as_people_save_it_it_is_the_same_key(void **state)
+static void a_key_is_the_same_however_people_save_its_file(void **state)
 {
     static const char *const texts[] = {
         "\xEF\xBB\xBFname = web1\r\nsecret = " SECRET "\r\n",
@@ -175,7 +175,7 @@ static void a_file_that_others_can_open_is_refused(void **state)
     }
 }
 
-static void a_file_that_cannot_be_read_is_told(void **state)
+static void an_unreadable_file_is_reported(void **state)
 {
     struct fixture *fixture = *state;
     char wanted[256];
@@ -207,15 +207,16 @@ static void names_of_keys_are_one_word(void **state)
     assert_false(parse_is_key_name("\xC3\xA9", 2));
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(what_was_written_is_read, setup, teardown),
-        cmocka_unit_test_setup_teardown(as_people_save_it_it_is_the_same_key, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_damaged_file_is_refused_without_showing_the_secret, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(a_file_that_others_can_open_is_refused, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_file_that_cannot_be_read_is_told, setup, teardown),
+        TEST(a_written_key_is_read_back),
+        TEST(a_key_is_the_same_however_people_save_its_file),
+        TEST(a_damaged_file_is_refused_without_showing_the_secret),
+        TEST(a_file_that_others_can_open_is_refused),
+        TEST(an_unreadable_file_is_reported),
         cmocka_unit_test(names_of_keys_are_one_word),
     };
 

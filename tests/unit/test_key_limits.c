@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whom a host may speak for with its key, and that ZooKeeper clients cannot pass by the limits of one.
+ * Tests of the users that a host may act for with its key. ZooKeeper clients cannot bypass the limits of a key.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,7 +16,7 @@
 #include "server/zk/zk.h"
 #include "tests/lib/bound_client.h"
 
-/* The client that asks from now on has a key for the whole tree that may not speak for root. */
+/* From now on the client has a key for the whole tree that may not act as root. */
 static void become_host_without_root(void)
 {
     const uint8_t secret[KEY_SECRET_BYTES] = {2};
@@ -40,7 +40,7 @@ static enum err ask_as(Wire__Identity *identity, Wire__Request *request)
     return bound_ask(request);
 }
 
-static void root_of_such_a_host_counts_as_nobody(void **state)
+static void root_of_a_host_with_a_limited_key_counts_as_nobody(void **state)
 {
     Wire__Identity *const nobody[] = {WIRE(Identity, identity, .trusted = true), NULL};
     struct node_attr attr;
@@ -60,7 +60,7 @@ static void root_of_such_a_host_counts_as_nobody(void **state)
             ask_as(nobody[i], REQUEST_WRITE(AT("/in/file"), .append = wire_bytes("x", 1))),
             ERR_ACCESS);
     }
-    /* What root makes there is nobody's. */
+    /* The nodes that root creates there belong to `nobody`. */
     assert_int_equal(
         ask_as(nobody[0], REQUEST_CREATE(AT("/in/own"), .kind = WIRE__KIND__KIND_FILE)), ERR_OK);
     assert_int_equal(tree_lookup(bound.fixture->replica->tree, &own, &trusted, &attr, NULL),
@@ -68,7 +68,7 @@ static void root_of_such_a_host_counts_as_nobody(void **state)
     assert_int_equal(attr.uid, UID_NOBODY);
 }
 
-/* What may be read and written as this user. */
+/* Checks which nodes this user may read and write. */
 static void expect_access(Wire__Identity *who, enum err expected)
 {
     assert_int_equal(ask_as(who, REQUEST_DATA(AT("/in/file"), .bytes_max = 9)), expected);
@@ -76,7 +76,7 @@ static void expect_access(Wire__Identity *who, enum err expected)
                      expected);
 }
 
-static void users_of_such_a_host_are_judged_by_the_modes(void **state)
+static void users_of_a_host_with_a_limited_key_are_checked_against_the_modes(void **state)
 {
     uint32_t groups[] = {7, 0};
     Wire__Identity *const owner = WIRE(Identity, identity, .uid = 1000, .gid = 1000);
@@ -93,7 +93,7 @@ static void users_of_such_a_host_are_judged_by_the_modes(void **state)
     expect_access(owner, ERR_OK);
     expect_access(other, ERR_ACCESS);
     expect_access(member, ERR_OK);
-    /* The group of root is nobody's, too. */
+    /* The group of root maps to that of `nobody`, too. */
     assert_int_equal(bound_ask_root(REQUEST_SETATTR(AT("/in/file"), .set_gid = true, .gid = 0)),
                      ERR_OK);
     expect_access(member, ERR_ACCESS);
@@ -129,11 +129,11 @@ static void a_zookeeper_client_needs_a_key_without_limits(void **state)
 
 int main(void)
 {
-#define test(name) cmocka_unit_test_setup_teardown(name, bound_setup, bound_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, bound_setup, bound_teardown)
     const struct CMUnitTest tests[] = {
-        test(root_of_such_a_host_counts_as_nobody),
-        test(users_of_such_a_host_are_judged_by_the_modes),
-        test(a_zookeeper_client_needs_a_key_without_limits),
+        TEST(root_of_a_host_with_a_limited_key_counts_as_nobody),
+        TEST(users_of_a_host_with_a_limited_key_are_checked_against_the_modes),
+        TEST(a_zookeeper_client_needs_a_key_without_limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

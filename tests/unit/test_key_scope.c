@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A client whose key is bound to a directory tries every message of the native protocol with nodes outside, named
- * in every way: all is refused, and nothing that it is sent tells of them.
+ * in every way: all are refused, and no answer reveals those nodes.
  *
  * The tables below have a row for each member of the oneofs of wire.proto; a new one without a row fails the
  * test. Each row is a message that succeeds inside, so that the refusal outside means something.
@@ -46,7 +46,7 @@ static Wire__Address outside(enum way way, bool is_there)
     return at;
 }
 
-/* The n-th address of a message; NULL: it has not so many. */
+/* The n-th address of a message; NULL: it has fewer. */
 static Wire__Address **address_of(ProtobufCMessage *message, size_t n)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
@@ -90,8 +90,8 @@ static size_t try_outside(Wire__Request *request, ProtobufCMessage *message, enu
 
 struct row {
     const char *name;          /* in the oneof */
-    ProtobufCMessage *message; /* one that is fine inside */
-    enum err inside;           /* what comes of it, also with a key that may only read: */
+    ProtobufCMessage *message; /* a message that succeeds inside */
+    enum err inside;           /* its result, and the result with a read-only key: */
     enum err read_only;
     bool has_address;
 };
@@ -143,7 +143,7 @@ static void try_parts(struct row *rows, size_t count)
     }
 }
 
-/* `is_last`: what ends the session. */
+/* `is_last`: the operation ends the session. */
 static void try_operations(struct row *rows, size_t count, bool is_last)
 {
     const ProtobufCMessageDescriptor *ops = &wire__op__descriptor;
@@ -287,13 +287,13 @@ static void no_lock_is_taken_or_seen_outside(void **state)
     }
 }
 
-static void a_lock_is_given_back_wherever_its_node_is_now(void **state)
+static void a_lock_can_be_released_wherever_its_node_is_now(void **state)
 {
     (void)state;
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_READ), ERR_OK);
     assert_int_equal(
         bound_ask_root(REQUEST_RENAME(AT("/in/file"), .to = AT("/" OUT_MARK "/moved"))), ERR_OK);
-    /* It may ask about what it has, and take no more. */
+    /* The client may query its locks, but take no more. */
     assert_int_equal(bound_ask(REQUEST_LOCK_READ(bound.ino[IN_FILE])), ERR_OK);
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_WRITE), ERR_STALE);
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE), ERR_OK);
@@ -326,7 +326,7 @@ static void a_key_cannot_move_its_own_directory(void **state)
         assert_int_equal(bound_ask(REQUEST_QUOTA(names[i], .set_nodes = true)), ERR_ACCESS);
     }
     assert_int_equal(bound_ask(REQUEST_REMOVE(AT_NAME(ROOT_INO, "in", 2))), ERR_STALE);
-    /* A name with a number behind it lies beside the directory. */
+    /* A sequential name with this prefix lies beside the directory, not in it. */
     assert_int_equal(
         bound_ask(REQUEST_CREATE(AT("/in"), .kind = WIRE__KIND__KIND_FILE, .sequential = true)),
         ERR_ACCESS);
@@ -345,13 +345,13 @@ static void without_its_directory_a_key_sees_nothing(void **state)
     assert_int_equal(bound_ask(REQUEST_CREATE(AT("/in"), .kind = WIRE__KIND__KIND_DIR)),
                      ERR_ACCESS);
     assert_int_equal(lock(bound.ino[IN_FILE], WIRE__LOCK_TYPE__LOCK_TYPE_NONE), ERR_OK);
-    /* Another one at its path is its own. */
+    /* A new directory at the same path belongs to the key. */
     bound_make(IN_DIR);
     bound_make(IN_FILE);
     assert_int_equal(bound_ask(REQUEST_LOOKUP(AT_INO(bound.ino[IN_FILE]))), ERR_OK);
 }
 
-static void a_create_is_not_taken_back_outside(void **state)
+static void a_create_is_not_undone_after_its_node_has_moved_outside(void **state)
 {
     (void)state;
     assert_int_equal(bound_ask(REQUEST_CREATE(AT("/in/new"), .kind = WIRE__KIND__KIND_FILE)),
@@ -364,20 +364,20 @@ static void a_create_is_not_taken_back_outside(void **state)
 
 int main(void)
 {
-#define test(name) cmocka_unit_test_setup_teardown(name, bound_setup, bound_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, bound_setup, bound_teardown)
 #define test_read_only(name) \
     cmocka_unit_test_setup_teardown(name, bound_setup_read_only, bound_teardown)
     const struct CMUnitTest tests[] = {
-        test(no_operation_reaches_out_of_the_directory_of_its_key),
+        TEST(no_operation_reaches_out_of_the_directory_of_its_key),
         test_read_only(no_operation_reaches_out_of_the_directory_of_its_key),
-        test(no_read_reaches_out_of_the_directory_of_its_key),
+        TEST(no_read_reaches_out_of_the_directory_of_its_key),
         test_read_only(no_read_reaches_out_of_the_directory_of_its_key),
-        test(no_lock_is_taken_or_seen_outside),
-        test(a_lock_is_given_back_wherever_its_node_is_now),
+        TEST(no_lock_is_taken_or_seen_outside),
+        TEST(a_lock_can_be_released_wherever_its_node_is_now),
         test_read_only(a_key_that_may_only_read_takes_only_read_locks),
-        test(a_key_cannot_move_its_own_directory),
-        test(without_its_directory_a_key_sees_nothing),
-        test(a_create_is_not_taken_back_outside),
+        TEST(a_key_cannot_move_its_own_directory),
+        TEST(without_its_directory_a_key_sees_nothing),
+        TEST(a_create_is_not_undone_after_its_node_has_moved_outside),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -65,7 +65,7 @@ static void reads_never_go_back(void **state)
     GOOD(WRITE(1, 1, 2), WRITE(2, 3, 20), READ(2, 4, 7), READ(1, 5, 6));
 }
 
-static void nothing_is_read_before_it_is_written_or_that_nobody_wrote(void **state)
+static void a_read_of_a_future_or_unwritten_value_is_not_linearizable(void **state)
 {
     (void)state;
     BAD(READ(1, 1, 2), WRITE(1, 3, 4));
@@ -80,7 +80,7 @@ static void a_write_of_unknown_outcome_may_have_taken_place_at_any_time(void **s
     BAD(WRITE(1, 1, LINEAR_NEVER), READ(1, 5, 6), READ(0, 7, 8));
 }
 
-/* Whether some order of the operations that keeps real time explains all reads: tries them all. */
+/* True if some order of the operations that respects real time explains all reads. Tries all orders. */
 static bool explain(const struct linear_op *ops, size_t count, unsigned done, uint64_t current)
 {
     bool all_certain = true;
@@ -103,10 +103,10 @@ static bool explain(const struct linear_op *ops, size_t count, unsigned done, ui
             return true;
         }
     }
-    return all_certain; /* what is left need not have taken place */
+    return all_certain; /* the remaining operations need not have taken place */
 }
 
-static void it_agrees_with_trying_all_orders_on_random_histories(void **state)
+static void the_checker_agrees_with_trying_all_orders_on_random_histories(void **state)
 {
     unsigned seed = (unsigned)time(NULL);
     size_t good = 0;
@@ -120,7 +120,7 @@ static void it_agrees_with_trying_all_orders_on_random_histories(void **state)
         size_t count = 2 + (size_t)random() % (OPS_MAX - 1);
         uint64_t writes = 0;
         for (size_t i = 0; i < count; i++) {
-            /* No two times are equal: what happens then is nobody's business. */
+            /* No two times are equal, because the result for equal times is unspecified. */
             uint64_t begin = (uint64_t)(1 + random() % 20) * 2 * OPS_MAX + 2 * i;
             uint64_t end = begin + (uint64_t)(random() % 12) * 2 * OPS_MAX + 1;
             ops[i] = (struct linear_op){.begin = begin, .end = end};
@@ -148,9 +148,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_read_returns_the_last_write_or_one_that_overlaps),
         cmocka_unit_test(reads_never_go_back),
-        cmocka_unit_test(nothing_is_read_before_it_is_written_or_that_nobody_wrote),
+        cmocka_unit_test(a_read_of_a_future_or_unwritten_value_is_not_linearizable),
         cmocka_unit_test(a_write_of_unknown_outcome_may_have_taken_place_at_any_time),
-        cmocka_unit_test(it_agrees_with_trying_all_orders_on_random_histories),
+        cmocka_unit_test(the_checker_agrees_with_trying_all_orders_on_random_histories),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -215,7 +215,7 @@ static void truncated_entries_are_gone_and_can_be_rewritten(void **state)
     log_fixture_check(&fixture, 8, 2, 70);
 }
 
-static void truncation_behind_the_end_does_nothing(void **state)
+static void truncation_after_the_end_does_nothing(void **state)
 {
     uint64_t syncs = 0;
 
@@ -248,7 +248,7 @@ static void truncation_removes_whole_segments(void **state)
         log_fixture_append(&fixture, i, 1, 1, 1000);
     }
     assert_true(segment_count_of_disk() >= 4);
-    /* A reader that stands in a segment which is about to go. */
+    /* The reader is in a segment that is about to be removed. */
     log_fixture_check(&fixture, 300, 1, 1000);
     assert_int_equal(log_truncate(fixture.log, 20), ERR_OK);
     assert_int_equal(segment_count_of_disk(), 1);
@@ -317,7 +317,7 @@ static void failed_log_writes_nothing_more(void **state)
     assert_true(fixture.state.last_index == 1 || fixture.state.last_index == 2);
 }
 
-static void full_disk_is_told_as_such(void **state)
+static void a_full_disk_is_reported_as_full(void **state)
 {
     uint64_t index = 1;
     enum err err = ERR_OK;
@@ -399,13 +399,13 @@ int main(void)
         TEST(read_stops_at_each_of_its_limits),
         TEST(entries_lie_in_many_segments_and_are_found),
         TEST(truncated_entries_are_gone_and_can_be_rewritten),
-        TEST(truncation_behind_the_end_does_nothing),
+        TEST(truncation_after_the_end_does_nothing),
         TEST(truncation_of_everything_leaves_an_empty_log),
         TEST(truncation_removes_whole_segments),
         TEST(truncations_on_top_of_each_other_show_the_newest_entries),
         TEST(term_and_vote_survive_power_loss),
         TEST(failed_log_writes_nothing_more),
-        TEST(full_disk_is_told_as_such),
+        TEST(a_full_disk_is_reported_as_full),
         cmocka_unit_test(system_calls_of_linux_serve_the_log),
         cmocka_unit_test(missing_folder_is_an_error_with_its_name),
     };

@@ -56,8 +56,8 @@ static bool has_segment(struct log_fixture *at, uint64_t first_index)
     return sim_disk_bytes(at->disk, path, &len) != NULL;
 }
 
-/* The log must hold exactly the entries [first, LAST] of setup, as its reader and its next start
- * say, and go on behind them. */
+/* The log must hold exactly the entries [first, LAST] of setup, for its reader and after a restart, and accept
+ * appends. */
 static void check_entries(struct log_fixture *at, uint64_t first)
 {
     uint64_t term = 0;
@@ -112,7 +112,7 @@ static void compaction_removes_whole_segments_of_older_entries(void **state)
     log_fixture_check(&fixture, LAST + 1, 99, LEN);
 }
 
-static void compaction_of_everything_leaves_an_empty_log_that_goes_on(void **state)
+static void compaction_of_everything_leaves_an_empty_log_that_takes_appends(void **state)
 {
     uint64_t term = 0;
 
@@ -130,7 +130,7 @@ static void compaction_of_everything_leaves_an_empty_log_that_goes_on(void **sta
     log_fixture_check(&fixture, LAST + 1, 50, LEN);
 }
 
-static void entries_behind_a_compaction_can_be_truncated(void **state)
+static void entries_after_a_compaction_can_be_truncated(void **state)
 {
     uint64_t first = first_of_segment(2);
 
@@ -144,7 +144,7 @@ static void entries_behind_a_compaction_can_be_truncated(void **state)
     check_state(&fixture.state, first, first + 2, term_of(first - 1), 60);
 }
 
-static void bytes_tell_how_much_to_keep(void **state)
+static void a_limit_in_bytes_decides_how_much_to_keep(void **state)
 {
     uint64_t full = LOG_FIXTURE_FIRST_OFFSET + PER_SEGMENT * GROUP_BYTES;
     uint64_t tail = LOG_FIXTURE_FIRST_OFFSET + 4 * GROUP_BYTES;
@@ -176,8 +176,8 @@ static void crash(struct log_fixture *at, unsigned way)
 
 #define CRASH_WAYS 5u
 
-/* A copy of the closed fixture whose nth file call fails after the opening. The copy of a disk draws
- * what the disk would; crashes while all is synced change but that. */
+/* Returns a copy of the closed fixture whose nth file call after opening fails. A copy of a disk draws the same
+ * random numbers as the disk; a crash while everything is synced changes only those numbers. */
 static void open_copy(struct log_fixture *copy, uint64_t nth, unsigned draws)
 {
     log_fixture_copy(copy, &fixture);
@@ -246,12 +246,12 @@ static void check_reset(struct log_fixture *at, uint64_t index)
     log_fixture_check(at, index + 2 * PER_SEGMENT, 56, LEN);
 }
 
-/* Behind the log, at its end, in it, where a segment begins, and before all of it. */
+/* After the log, at its end, inside it, at the start of a segment, and before the log. */
 static const uint64_t reset_indexes[] = {10000,       LAST, LAST - 1,       3 * PER_SEGMENT,
                                          PER_SEGMENT, 1,    PER_SEGMENT + 3};
 #define RESET_COUNT (sizeof(reset_indexes) / sizeof(reset_indexes[0]))
 
-static void reset_log_begins_behind_any_index(void **state)
+static void a_reset_log_begins_after_any_index(void **state)
 {
     (void)state;
     log_fixture_close(&fixture);
@@ -259,7 +259,7 @@ static void reset_log_begins_behind_any_index(void **state)
         struct log_fixture copy;
         log_fixture_copy(&copy, &fixture);
         log_fixture_open(&copy);
-        log_fixture_check(&copy, LAST, term_of(LAST), LEN); /* a reader stands there */
+        log_fixture_check(&copy, LAST, term_of(LAST), LEN); /* a reader is there */
         assert_int_equal(log_reset(copy.log, reset_indexes[i], RESET_TERM), ERR_OK);
         assert_int_equal(log_last_index(copy.log), reset_indexes[i]);
         log_fixture_reopen(&copy);
@@ -286,7 +286,7 @@ static void reset_log_can_be_used_at_once_and_reset_again(void **state)
     check_state(&fixture.state, 1, 0, 0, 0);
 }
 
-/* Whether the log is the old one; else it must be the new one. */
+/* True if the log is the old one; otherwise it must be the new one. */
 static bool is_old(struct log_fixture *at, uint64_t index)
 {
     if (at->state.before_term == RESET_TERM) {
@@ -388,11 +388,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(compaction_removes_whole_segments_of_older_entries),
-        TEST(compaction_of_everything_leaves_an_empty_log_that_goes_on),
-        TEST(entries_behind_a_compaction_can_be_truncated),
-        TEST(bytes_tell_how_much_to_keep),
+        TEST(compaction_of_everything_leaves_an_empty_log_that_takes_appends),
+        TEST(entries_after_a_compaction_can_be_truncated),
+        TEST(a_limit_in_bytes_decides_how_much_to_keep),
         TEST(crash_at_every_file_call_of_a_compaction_loses_no_later_entry),
-        TEST(reset_log_begins_behind_any_index),
+        TEST(a_reset_log_begins_after_any_index),
         TEST(reset_log_can_be_used_at_once_and_reset_again),
         TEST(crash_at_every_file_call_of_a_reset_leaves_the_old_log_or_the_new),
         TEST(crash_at_every_file_call_of_the_start_after_a_cut_off_reset_changes_nothing),

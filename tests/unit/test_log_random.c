@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/log by chance and by every fault: random work against a model with crashes in
+ * Tests of server/log with random work and every fault: random work against a model with crashes in
  * the middle of any file call, and each file call and each allocation failing in its turn.
  *
  * The malloc family is wrapped, so that the N-th allocation can fail.
@@ -83,9 +83,9 @@ struct model {
     uint64_t vote;
 };
 
-/* What a crash may leave: the entries of `now` up to an index in [least, most], or those of `next`
- * up to an index in [now.last + 1, next.last]; the record of either. Old entries may be gone up to
- * next.before. Of a reset it leaves all of `now` or all of `next`. */
+/* The states that a crash may leave: the entries of `now` up to an index in [least, most], or those of `next` up to
+ * an index in [now.last + 1, next.last], with the record of either. Old entries may be gone up to next.before. A
+ * reset leaves all of `now` or all of `next`. */
 struct world {
     struct log_fixture fixture;
     uint64_t random;
@@ -128,7 +128,7 @@ static void check_entries(struct world *world, const struct model *model, uint64
     assert_int_equal(index, last + 1);
 }
 
-/* Takes over the entries that are there: it must be one of the allowed states. */
+/* Adopts the entries of the log, which must be in one of the allowed states. */
 static void take_over(struct world *world, const struct log_state *found)
 {
     struct model *now = &world->now;
@@ -230,7 +230,7 @@ static enum err work_compact(struct world *world)
     uint64_t last = index > world->now.last ? world->now.last : index - (index > 0);
     enum err err = ERR_OK;
 
-    /* Which segments there are is not the model's business, but what they hold is. */
+    /* The model checks the contents of segments, not which segments exist. */
     world->next.before = last > world->now.before ? last : world->now.before;
     err = log_compact(world->fixture.log, index);
     sim_disk_fail_at(world->fixture.disk, 0, 0);
@@ -301,7 +301,7 @@ static void step(struct world *world)
     if (err != ERR_OK || below(world, 10) == 0) {
         log_fixture_close(&world->fixture);
         recover(world);
-        /* What a start has shown is durable. */
+        /* Entries that a start has shown are durable. */
         world->next = world->now;
         world->least = world->now.last;
         if (below(world, 2) == 0) {

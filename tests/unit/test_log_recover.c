@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of what a start makes of damaged files: what may be torn is dropped, what was durable once
- * is never dropped in silence (docs/consensus.md, "The log on disk").
+ * Tests of starting a log with damaged files. A torn write is dropped; an entry that was durable is never dropped
+ * silently (docs/consensus.md, "The log on disk").
  */
 #include <inttypes.h>
 #include <setjmp.h>
@@ -51,7 +51,7 @@ static void check_refused(struct log_fixture *at)
     assert_non_null(strstr((const char *)at->error.data, LOG_FIXTURE_FOLDER "/"));
 }
 
-/* The log must hold the entries 1..last, and go on behind them. */
+/* The log must hold the entries 1..last and accept appends. */
 static void check_recovered(struct log_fixture *at, uint64_t last)
 {
     log_fixture_open(at);
@@ -87,7 +87,7 @@ static void zeros_from_every_byte_of_the_last_group_leave_the_groups_before(void
     (void)state;
     append_groups(4);
     log_fixture_close(&fixture);
-    /* The last byte of the data; behind it is padding. */
+    /* The last byte of the data; padding follows. */
     for (uint64_t from = offset_of(4); from < offset_of(4) + 48 + 32 + LEN; from++) {
         struct log_fixture copy;
         log_fixture_copy(&copy, &fixture);
@@ -97,8 +97,7 @@ static void zeros_from_every_byte_of_the_last_group_leave_the_groups_before(void
     }
 }
 
-/* The last group gets sectors of zeros of its own: which of them are missing is not to be seen at once.
- * Returns where it ends. */
+/* Gives the last group its own sectors of zeros, which look like missing sectors. Returns the end of the group. */
 static uint64_t append_sparse_group(uint64_t index)
 {
     uint8_t data[6 * LOG_FIXTURE_SECTOR] = {0};
@@ -155,7 +154,7 @@ static void changed_bit_in_a_last_truncation_is_refused(void **state)
     check_changed_bits_are_refused(offset_of(5), offset_of(5) + LOG_FIXTURE_SECTOR);
 }
 
-static void changed_bit_behind_the_last_group_loses_nothing(void **state)
+static void a_changed_bit_after_the_last_group_loses_nothing(void **state)
 {
     (void)state;
     append_groups(4);
@@ -169,12 +168,12 @@ static void changed_bit_behind_the_last_group_loses_nothing(void **state)
     }
 }
 
-/* Any of its sectors that were not zeros, in any number. */
+/* Any subset of its sectors that were not zeros. */
 static void last_group_without_some_of_its_sectors_is_dropped(void **state)
 {
     const unsigned sectors = 7;
     const unsigned zeros =
-        1u << 1 | 1u << 2 | 1u << 4 | 1u << 5; /* these were from the beginning */
+        1u << 1 | 1u << 2 | 1u << 4 | 1u << 5; /* these were zeros from the start */
 
     (void)state;
     append_groups(1);
@@ -245,7 +244,7 @@ static void three_segments(uint64_t *second, uint64_t *third)
     *third = 2 * per_segment + 1;
 }
 
-/* Makes of the last group, which has one entry, what programs wrote that knew no trailers. */
+/* Rewrites the last group, which has one entry, in the format of older programs, without a trailer. */
 static void make_old(uint64_t index)
 {
     const struct log_io *io = sim_disk_io(fixture.disk);
@@ -269,7 +268,7 @@ static void make_old(uint64_t index)
     assert_int_equal(io->close(io->context, fd), 0);
 }
 
-static void group_without_trailer_is_read_and_judged(void **state)
+static void a_group_without_a_trailer_is_read_and_checked(void **state)
 {
     (void)state;
     append_groups(4);
@@ -289,7 +288,7 @@ static void group_without_trailer_is_read_and_judged(void **state)
     check_recovered(&fixture, 4);
 }
 
-static void damaged_entries_are_given_up_with_all_behind_them_if_asked_for(void **state)
+static void damaged_entries_and_all_later_ones_are_dropped_on_request(void **state)
 {
     uint64_t second = 0;
     uint64_t third = 0;
@@ -344,7 +343,7 @@ static void copy_of_a_group_within_a_torn_group_is_no_group(void **state)
 
     (void)state;
     append_groups(2);
-    /* So that the copy begins on a sector: behind the heads of group and entry. */
+    /* This puts the copy at the start of a sector, after the headers of group and entry. */
     memset(data, 1, sizeof(data));
     bytes = sim_disk_bytes(fixture.disk, LOG_FIXTURE_SEGMENT, &len);
     memcpy(data + LOG_FIXTURE_SECTOR - 48 - 32, bytes + offset_of(2), GROUP_BYTES);
@@ -369,7 +368,7 @@ static void torn_truncation_leaves_the_entries(void **state)
     check_recovered(&fixture, 4);
 }
 
-static void changed_truncation_with_a_group_behind_it_is_refused(void **state)
+static void a_changed_truncation_with_a_group_after_it_is_refused(void **state)
 {
     (void)state;
     append_groups(4);
@@ -380,7 +379,7 @@ static void changed_truncation_with_a_group_behind_it_is_refused(void **state)
     check_refused(&fixture);
 }
 
-/* What a failed sync loses is drawn at random: by the seed of the disk. */
+/* The seed of the disk decides which sectors a failed sync loses. */
 #define SEEDS 32u
 
 static void entries_shown_after_a_failed_sync_survive_power_loss(void **state)
@@ -396,7 +395,7 @@ static void entries_shown_after_a_failed_sync_survive_power_loss(void **state)
         assert_int_equal(log_fixture_try_append(fixture.log, 3, 1, 1, LEN), ERR_IO);
         log_fixture_close(&fixture);
         log_fixture_open(&fixture);
-        /* The restarted process sees it, and may vote and acknowledge by it. */
+        /* The restarted process sees the group, and may vote and acknowledge because of it. */
         assert_int_equal(fixture.state.last_index, 3);
         log_fixture_close(&fixture);
         sim_disk_lose_unsynced(fixture.disk);
@@ -458,9 +457,9 @@ static void vote_record_torn_at_any_byte_is_the_old_or_the_new_one(void **state)
     }
 }
 
-/* ---- disks that lose what was durable ---- */
+/* ---- disks that lose durable data ---- */
 
-static void one_bad_sector_takes_no_vote(void **state)
+static void one_bad_sector_loses_no_vote(void **state)
 {
     (void)state;
     for (uint64_t term = 7; term < 10; term++) {
@@ -526,7 +525,7 @@ static void a_lost_vote_stays_lost_until_there_is_a_new_one(void **state)
     assert_int_equal(fixture.state.vote, 2);
 }
 
-/* The log must end behind `last`, and know what it had until it is there again. */
+/* The log must end after `last`, and remember its former end until it has reached it again. */
 static void check_lost(struct log_fixture *at, uint64_t last, uint64_t had)
 {
     for (uint64_t i = last; i < had; i++) {
@@ -541,7 +540,7 @@ static void check_lost(struct log_fixture *at, uint64_t last, uint64_t had)
     assert_int_equal(at->state.lost_index, 0);
 }
 
-static void a_log_without_its_last_groups_knows_what_it_had(void **state)
+static void a_log_without_its_last_groups_remembers_its_former_end(void **state)
 {
     (void)state;
     append_groups(5);
@@ -560,7 +559,7 @@ static void a_log_without_its_last_groups_knows_what_it_had(void **state)
     }
 }
 
-/* Whether a copy of the closed log, with zeros behind entry `last`, reports lost members. */
+/* True if a copy of the closed log, with zeros after entry `last`, reports lost members. */
 static bool loses_members(uint64_t last, uint64_t had)
 {
     struct log_fixture copy;
@@ -596,7 +595,7 @@ static void a_log_knows_whether_its_lost_entries_changed_the_members(void **stat
     }
 }
 
-static void a_damaged_second_place_of_the_end_keeps_no_log_from_opening(void **state)
+static void a_log_opens_although_the_second_copy_of_its_end_is_damaged(void **state)
 {
     (void)state;
     append_groups(3);
@@ -610,7 +609,7 @@ static void a_damaged_second_place_of_the_end_keeps_no_log_from_opening(void **s
     }
 }
 
-static void what_the_leader_knows_of_lost_entries_is_durable(void **state)
+static void the_end_of_lost_entries_that_the_leader_reports_is_durable(void **state)
 {
     (void)state;
     append_groups(3);
@@ -621,7 +620,8 @@ static void what_the_leader_knows_of_lost_entries_is_durable(void **state)
     assert_int_equal(fixture.state.lost_index, 7);
     assert_int_equal(fixture.state.lost_term, 2);
     assert_true(fixture.state.members_are_lost);
-    /* A truncation brings nothing back; an entry of a later leader, who has all that counts, does. */
+    /* A truncation does not end the loss. An entry of a later leader does, because that leader has all committed
+     * entries. */
     assert_int_equal(log_truncate(fixture.log, 2), ERR_OK);
     log_fixture_reopen(&fixture);
     assert_int_equal(fixture.state.lost_index, 7);
@@ -631,7 +631,7 @@ static void what_the_leader_knows_of_lost_entries_is_durable(void **state)
     assert_int_equal(fixture.state.lost_index, 0);
 }
 
-static void damage_that_appears_while_running_is_told_by_the_reader(void **state)
+static void the_reader_reports_damage_that_appears_while_running(void **state)
 {
     struct raft_entry *entry = NULL;
     size_t count = 0;
@@ -653,28 +653,28 @@ int main(void)
         TEST(changed_bit_in_the_last_group_is_refused),
         TEST(changed_bit_in_a_last_group_with_zeros_is_refused),
         TEST(changed_bit_in_a_last_truncation_is_refused),
-        TEST(changed_bit_behind_the_last_group_loses_nothing),
+        TEST(a_changed_bit_after_the_last_group_loses_nothing),
         TEST(last_group_without_some_of_its_sectors_is_dropped),
         TEST(changed_bit_at_any_byte_before_the_last_group_is_refused),
         TEST(changed_bit_in_the_last_group_of_an_older_segment_is_refused),
-        TEST(group_without_trailer_is_read_and_judged),
-        TEST(damaged_entries_are_given_up_with_all_behind_them_if_asked_for),
+        TEST(a_group_without_a_trailer_is_read_and_checked),
+        TEST(damaged_entries_and_all_later_ones_are_dropped_on_request),
         TEST(missing_segment_between_others_is_refused),
         TEST(segment_under_the_name_of_another_is_refused),
         TEST(copy_of_a_group_within_a_torn_group_is_no_group),
         TEST(torn_truncation_leaves_the_entries),
-        TEST(changed_truncation_with_a_group_behind_it_is_refused),
+        TEST(a_changed_truncation_with_a_group_after_it_is_refused),
         TEST(entries_shown_after_a_failed_sync_survive_power_loss),
         TEST(vote_shown_after_a_failed_sync_survives_power_loss),
         TEST(vote_record_torn_at_any_byte_is_the_old_or_the_new_one),
-        TEST(one_bad_sector_takes_no_vote),
+        TEST(one_bad_sector_loses_no_vote),
         TEST(a_vote_file_of_one_slot_has_the_vote),
         TEST(a_lost_vote_stays_lost_until_there_is_a_new_one),
-        TEST(a_log_without_its_last_groups_knows_what_it_had),
-        TEST(a_damaged_second_place_of_the_end_keeps_no_log_from_opening),
+        TEST(a_log_without_its_last_groups_remembers_its_former_end),
+        TEST(a_log_opens_although_the_second_copy_of_its_end_is_damaged),
         TEST(a_log_knows_whether_its_lost_entries_changed_the_members),
-        TEST(what_the_leader_knows_of_lost_entries_is_durable),
-        TEST(damage_that_appears_while_running_is_told_by_the_reader),
+        TEST(the_end_of_lost_entries_that_the_leader_reports_is_durable),
+        TEST(the_reader_reports_damage_that_appears_while_running),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of server/log on a disk that is full or nearly so: the reserve, work that is done again,
- * the start, and what is told to the replica (docs/consensus.md, "Disk space").
+ * the start, and the reports to the replica (docs/consensus.md, "Disk space").
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -213,7 +213,7 @@ static enum err some_work(struct log_fixture *at)
     return err == ERR_OK ? append_again(at, 91, 92, 4) : err;
 }
 
-/* Has the nth call of some work find no space. Says whether there was one, and how the work ended. */
+/* Makes the nth call of some work fail with ENOSPC. Returns whether there was such a call, and how the work ended. */
 static bool find_no_space_at(uint64_t nth, bool has_reserve, enum err *out_err)
 {
     struct log_fixture at;
@@ -255,7 +255,7 @@ static void each_call_that_finds_no_space_is_survived_or_ends_the_log(void **sta
         unsigned ended = 0;
         enum err err = ERR_OK;
         for (uint64_t nth = 1; find_no_space_at(nth, has_reserve != 0, &err); nth++) {
-            /* A sync that fails loses what it had, whatever its reason. */
+            /* A failed sync loses its data, whatever the reason. */
             assert_true(err == ERR_OK || err == ERR_IO);
             survived += err == ERR_OK;
             ended += err != ERR_OK;
@@ -300,12 +300,12 @@ static void start_on_a_full_disk_uses_the_reserve(void **state)
     sim_disk_set_space(fixture.disk, used);
     log_fixture_reopen(&fixture);
     check_entries(&fixture, 3);
-    /* It was released, and made again of what was left. */
+    /* The reserve was released, and made again from the remaining space. */
     assert_in_range(reserve_bytes(&fixture), 1, RESERVE_BYTES - 1);
 }
 
-/* The last sync failed, so the group is only seen; then the start has no space for a new tail. */
-static void start_in_place_makes_durable_what_it_shows(void **state)
+/* The last sync failed, so the group is visible but not durable. The start then has no space for a new tail. */
+static void a_start_in_place_makes_the_visible_entries_durable(void **state)
 {
     unsigned failures = 0;
 
@@ -323,7 +323,7 @@ static void start_in_place_makes_durable_what_it_shows(void **state)
             log_fixture_close(&at);
             sim_disk_set_space(at.disk, 1);
             log_fixture_close(&at);
-            /* No space but for the vote. */
+            /* There is space only for the vote. */
             sim_disk_set_space(at.disk, SEGMENT_BYTES + 2 * VOTE_BYTES);
             sim_disk_fail_at(at.disk, nth, EIO);
             enum err err = log_fixture_try_open(&at);
@@ -408,7 +408,7 @@ static void space_is_low_below_its_bound_and_enough_a_quarter_above(void **state
     assert_false(is_low(&fixture));
     told_free = LOG_LOW_SPACE_BYTES - 1;
     assert_true(is_low(&fixture));
-    assert_int_equal(reserve_bytes(&fixture), RESERVE_BYTES); /* for those who find none */
+    assert_int_equal(reserve_bytes(&fixture), RESERVE_BYTES); /* for callers that find no space */
     told_free = LOG_LOW_SPACE_BYTES;
     assert_true(is_low(&fixture));
     told_free = LOG_LOW_SPACE_BYTES / 4 * 5;
@@ -427,7 +427,7 @@ static void space_is_low_below_its_bound_and_enough_a_quarter_above(void **state
     told_result = 0;
 }
 
-static void file_system_that_cannot_reserve_is_not_low_for_that(void **state)
+static void space_is_not_low_just_because_the_file_system_cannot_reserve(void **state)
 {
     static struct log_io io;
 
@@ -460,10 +460,10 @@ int main(void)
         TEST(each_call_that_finds_no_space_is_survived_or_ends_the_log),
         TEST(full_disk_does_not_keep_the_log_from_opening),
         TEST(start_on_a_full_disk_uses_the_reserve),
-        TEST(start_in_place_makes_durable_what_it_shows),
+        TEST(a_start_in_place_makes_the_visible_entries_durable),
         TEST(torn_group_is_dropped_in_place_too),
         TEST(space_is_low_below_its_bound_and_enough_a_quarter_above),
-        TEST(file_system_that_cannot_reserve_is_not_low_for_that),
+        TEST(space_is_not_low_just_because_the_file_system_cannot_reserve),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

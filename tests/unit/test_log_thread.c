@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the log on a thread of its own: what it reports, and what a full, slow or broken disk
- * does to it. On real files; single file calls are replaced.
+ * Tests of the log's thread: its reports, and its behaviour on a full, slow or broken disk. The tests use real files
+ * and replace single file calls.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -92,7 +92,7 @@ static int try_fdatasync(void *context, int fd)
     return log_io_system.fdatasync(context, fd);
 }
 
-/* A machine with space, whatever the true one has. */
+/* Reports enough space, whatever the real machine has. */
 static int tell_space(void *context, const char *folder, uint64_t *out_total, uint64_t *out_free)
 {
     (void)context;
@@ -175,7 +175,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* The next news. */
+/* Waits for the next report. */
 static void wait_for_news(struct fixture *fixture, struct log_saved *out)
 {
     while (!log_thread_poll(fixture->thread, out)) {
@@ -188,7 +188,7 @@ static void wait_for_news(struct fixture *fixture, struct log_saved *out)
     }
 }
 
-/* Waits until all up to the index is durable; what else comes is gathered. */
+/* Waits until all entries up to the index are durable, and collects the other reports. */
 static void wait_for_index(struct fixture *fixture, uint64_t index, struct log_saved *out)
 {
     struct log_saved all = {.index = 0};
@@ -282,7 +282,7 @@ static void compaction_is_reported_with_the_new_beginning(void **state)
     assert_false(saved.compacted);
 }
 
-/* Works until the disk is full and this was told; nothing may be durable of what comes then. */
+/* Appends until the thread reports a full disk. No later entry may be durable. */
 static void fill(struct fixture *fixture)
 {
     struct log_saved saved;
@@ -359,7 +359,7 @@ static void stopping_does_not_wait_for_space(void **state)
     assert_int_equal(fixture->state.last_index, 10);
 }
 
-static void slow_sync_shows_while_it_is_under_way_and_after(void **state)
+static void a_slow_sync_shows_during_the_sync_and_after_it(void **state)
 {
     struct fixture *fixture = *state;
     struct log_saved saved;
@@ -409,7 +409,7 @@ static void failed_sync_ends_the_process(void **state)
         atomic_store(&sync_fails, true);
         submit(fixture, 1, 1, 1);
         wait_for_news(fixture, &saved);
-        _exit(7); /* it must not come to this */
+        _exit(7); /* must not be reached */
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(WIFEXITED(status));
@@ -427,7 +427,7 @@ int main(void)
         TEST(full_disk_holds_work_up_until_there_is_space),
         TEST(compaction_goes_on_while_the_disk_is_full),
         TEST(stopping_does_not_wait_for_space),
-        TEST(slow_sync_shows_while_it_is_under_way_and_after),
+        TEST(a_slow_sync_shows_during_the_sync_and_after_it),
         TEST(failed_sync_ends_the_process),
     };
 

@@ -71,7 +71,7 @@ static void without_limits_all_memory_counts(void **state)
     assert_true(memory_limit(root) == all);
 }
 
-static void the_least_limit_on_the_way_up_counts(void **state)
+static void the_smallest_limit_of_all_parent_groups_counts(void **state)
 {
     (void)state;
     put("/proc/self/cgroup", "0::/machine/one\n");
@@ -83,7 +83,7 @@ static void the_least_limit_on_the_way_up_counts(void **state)
     assert_int_equal(memory_limit(root), 20000000);
 }
 
-/* Which sees its own group as the uppermost, but may be told the path that the host knows. */
+/* A container sees its own group as the root, but may be given the path that the host uses. */
 static void a_container_has_a_limit(void **state)
 {
     (void)state;
@@ -105,13 +105,15 @@ static void a_hierarchy_of_several_controllers_has_a_limit(void **state)
     assert_int_equal(memory_limit(root), 50000000);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, make, drop)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(without_limits_all_memory_counts, make, drop),
-        cmocka_unit_test_setup_teardown(the_least_limit_on_the_way_up_counts, make, drop),
-        cmocka_unit_test_setup_teardown(a_container_has_a_limit, make, drop),
-        cmocka_unit_test_setup_teardown(a_hierarchy_of_several_controllers_has_a_limit, make, drop),
+        TEST(without_limits_all_memory_counts),
+        TEST(the_smallest_limit_of_all_parent_groups_counts),
+        TEST(a_container_has_a_limit),
+        TEST(a_hierarchy_of_several_controllers_has_a_limit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

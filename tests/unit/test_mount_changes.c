@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/changes and inode: what each event makes the kernel forget, and what a
- * reconnect asks for.
+ * Tests of fs/mount/changes and inode: the invalidations that each event causes, and the requests after a reconnect.
  */
 #include "fs/mount/changes.h"
 
@@ -60,9 +59,8 @@ static Wire__Event event_of(Wire__EventKind kind, uint64_t ino, const char *name
 /* An empty page, only to see whether it is dropped. */
 static void keep_listing(struct inode *inode)
 {
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    answer.end = true;
-    assert_int_equal(listing_keep(&fixture.mount, inode, 0, &answer), ERR_OK);
+    Wire__Answer *answer = WIRE(Answer, answer, .end = true);
+    assert_int_equal(listing_keep(&fixture.mount, inode, 0, answer), ERR_OK);
 }
 
 static void give_content(struct inode *inode, const char *text)
@@ -72,7 +70,7 @@ static void give_content(struct inode *inode, const char *text)
     content_set(&fixture.mount, inode, content);
 }
 
-static void a_new_name_makes_the_kernel_forget_it_and_the_listing(void **state)
+static void a_new_name_invalidates_the_name_and_the_listing(void **state)
 {
     (void)state;
     Wire__Event event = event_of(WIRE__EVENT_KIND__EVENT_CREATED, 50, "new", 10);
@@ -88,7 +86,7 @@ static void a_new_name_makes_the_kernel_forget_it_and_the_listing(void **state)
     assert_int_equal(root->names_mark, fixture.mount.change_count);
 }
 
-static void a_listing_that_began_before_a_change_makes_the_kernel_forget_at_its_end(void **state)
+static void a_listing_that_began_before_a_change_is_invalidated_at_its_end(void **state)
 {
     (void)state;
     Wire__Event event = event_of(WIRE__EVENT_KIND__EVENT_CREATED, 50, "new", 10);
@@ -97,7 +95,7 @@ static void a_listing_that_began_before_a_change_makes_the_kernel_forget_at_its_
     changes_event(&fixture.mount, &event);
     listing_begun(root);
     assert_false(listing_ended(root));
-    assert_false(listing_is_changing(root)); /* None was under way at the change. */
+    assert_false(listing_is_changing(root)); /* No listing was in progress at the change. */
     listing_begun(root);
     changes_event(&fixture.mount, &event);
     listing_begun(root);
@@ -106,7 +104,7 @@ static void a_listing_that_began_before_a_change_makes_the_kernel_forget_at_its_
     assert_true(listing_ended(root));
 }
 
-static void a_change_in_a_directory_that_nobody_knows_is_nothing(void **state)
+static void a_change_in_an_uncached_directory_does_nothing(void **state)
 {
     (void)state;
     Wire__Event event = event_of(WIRE__EVENT_KIND__EVENT_CREATED, 50, "new", 10);
@@ -214,7 +212,7 @@ static void an_exchange_keeps_both_nodes(void **state)
     assert_string_equal(dir->name, "f");
 }
 
-static void after_a_resync_nothing_that_the_kernel_knows_of_it_is_believed(void **state)
+static void a_resync_invalidates_all_that_the_kernel_has_cached_of_the_node(void **state)
 {
     (void)state;
     Wire__Event event = event_of(WIRE__EVENT_KIND__EVENT_RESYNC, DIR_INO, "", 10);
@@ -223,13 +221,13 @@ static void after_a_resync_nothing_that_the_kernel_knows_of_it_is_believed(void 
     keep_listing(dir);
     changes_event(&fixture.mount, &event);
     assert_int_equal(fixture_count(&fixture, DIR_NODEID, NULL), 1);
-    assert_int_equal(fixture.epochs, 1); /* which names have changed is not known */
+    assert_int_equal(fixture.epochs, 1); /* the changed names are unknown */
     assert_null(dir->listing);
     assert_int_equal(dir->names_mark, fixture.mount.change_count);
 }
 
 /* The restored ensemble gives the same numbers to other changes. */
-static void after_a_restore_nothing_is_known_by_its_number(void **state)
+static void a_restore_makes_all_cached_numbers_invalid(void **state)
 {
     (void)state;
     give_content(file, "old");
@@ -239,7 +237,7 @@ static void after_a_restore_nothing_is_known_by_its_number(void **state)
     assert_int_equal(file->xattrs_azxid, 0);
 }
 
-static void a_resync_without_attributes_means_that_it_is_gone(void **state)
+static void a_resync_without_attributes_means_that_the_node_is_gone(void **state)
 {
     (void)state;
     const Wire__Event event = event_of(WIRE__EVENT_KIND__EVENT_RESYNC, FILE_INO, "", 10);
@@ -259,7 +257,7 @@ static void a_revoked_promise_is_no_promise(void **state)
     assert_true(inode_attr_timeout(&fixture.mount, file) <= 0.0);
 }
 
-static void an_attach_reclaims_every_promise_with_what_is_known(void **state)
+static void an_attach_reclaims_every_promise_with_its_cached_state(void **state)
 {
     (void)state;
     changes_detached(&fixture.mount);
@@ -267,7 +265,7 @@ static void an_attach_reclaims_every_promise_with_what_is_known(void **state)
     fixture.mount.grant_seen = 99;
     changes_attached(&fixture.mount);
     assert_int_equal(fixture.reclaims, 1);
-    assert_int_equal(fixture.reclaimed_count, 2); /* not what is gone */
+    assert_int_equal(fixture.reclaimed_count, 2); /* except for removed nodes */
     for (size_t i = 0; i < 2; i++) {
         const struct client_promise *promise = &fixture.reclaimed[i];
         assert_true(promise->ino == 1 || promise->ino == DIR_INO);
@@ -281,7 +279,7 @@ static void an_attach_reclaims_every_promise_with_what_is_known(void **state)
     assert_false(fixture.mount.events_missing);
 }
 
-static void a_reclaim_that_breaks_off_lets_answers_go_but_events_stay_missing(void **state)
+static void an_interrupted_reclaim_releases_answers_but_events_stay_missing(void **state)
 {
     (void)state;
     changes_attached(&fixture.mount);
@@ -299,7 +297,7 @@ static void without_a_leader_nothing_is_reclaimed_and_nothing_held_back(void **s
     assert_true(fixture.mount.events_missing);
 }
 
-static void an_answer_that_shows_a_missed_change_makes_the_kernel_forget(void **state)
+static void an_answer_that_shows_a_missed_change_invalidates_the_node(void **state)
 {
     (void)state;
     changes_detached(&fixture.mount);
@@ -309,7 +307,7 @@ static void an_answer_that_shows_a_missed_change_makes_the_kernel_forget(void **
     assert_int_equal(fixture.epochs, 1);
 }
 
-static void what_the_kernel_forgets_gives_its_promise_back(void **state)
+static void the_promise_of_a_node_that_the_kernel_forgets_is_returned(void **state)
 {
     (void)state;
     fixture.mount.grant_seen = 5;
@@ -323,7 +321,7 @@ static void what_the_kernel_forgets_gives_its_promise_back(void **state)
     assert_null(inode_find(&fixture.mount, FILE_INO));
 }
 
-static void a_promise_for_a_node_that_is_not_kept_is_given_back(void **state)
+static void the_promise_for_a_node_that_is_not_cached_is_returned(void **state)
 {
     (void)state;
     const Wire__Attr attr = fixture_attr(60, WIRE__KIND__KIND_FILE, 4);
@@ -362,25 +360,25 @@ static void a_plain_node_is_a_directory_with_children_or_without_data(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_new_name_makes_the_kernel_forget_it_and_the_listing),
-        TEST(a_listing_that_began_before_a_change_makes_the_kernel_forget_at_its_end),
-        TEST(a_change_in_a_directory_that_nobody_knows_is_nothing),
+        TEST(a_new_name_invalidates_the_name_and_the_listing),
+        TEST(a_listing_that_began_before_a_change_is_invalidated_at_its_end),
+        TEST(a_change_in_an_uncached_directory_does_nothing),
         TEST(changed_data_is_dropped_here_and_in_the_kernel),
         TEST(changed_attributes_leave_the_data_alone),
         TEST(attributes_never_go_back),
         TEST(a_removed_node_is_gone_and_has_no_links),
         TEST(a_rename_changes_both_names_and_removes_what_it_replaced),
         TEST(an_exchange_keeps_both_nodes),
-        TEST(after_a_resync_nothing_that_the_kernel_knows_of_it_is_believed),
-        TEST(after_a_restore_nothing_is_known_by_its_number),
-        TEST(a_resync_without_attributes_means_that_it_is_gone),
+        TEST(a_resync_invalidates_all_that_the_kernel_has_cached_of_the_node),
+        TEST(a_restore_makes_all_cached_numbers_invalid),
+        TEST(a_resync_without_attributes_means_that_the_node_is_gone),
         TEST(a_revoked_promise_is_no_promise),
-        TEST(an_attach_reclaims_every_promise_with_what_is_known),
-        TEST(a_reclaim_that_breaks_off_lets_answers_go_but_events_stay_missing),
+        TEST(an_attach_reclaims_every_promise_with_its_cached_state),
+        TEST(an_interrupted_reclaim_releases_answers_but_events_stay_missing),
         TEST(without_a_leader_nothing_is_reclaimed_and_nothing_held_back),
-        TEST(an_answer_that_shows_a_missed_change_makes_the_kernel_forget),
-        TEST(what_the_kernel_forgets_gives_its_promise_back),
-        TEST(a_promise_for_a_node_that_is_not_kept_is_given_back),
+        TEST(an_answer_that_shows_a_missed_change_invalidates_the_node),
+        TEST(the_promise_of_a_node_that_the_kernel_forgets_is_returned),
+        TEST(the_promise_for_a_node_that_is_not_cached_is_returned),
         TEST(the_root_of_the_mount_is_nodeid_1_whatever_its_ino),
         TEST(a_plain_node_is_a_directory_with_children_or_without_data),
     };

@@ -19,7 +19,7 @@
 static struct mount_fixture fixture;
 static struct inode *file;
 
-/* A waiter that writes down how it ended. */
+/* A waiter that records its result. */
 struct waiting {
     struct fetch_waiter waiter;
     size_t count;
@@ -41,13 +41,11 @@ static enum err fetch(struct waiting *waiting)
 
 static void answer(size_t index, const char *text, uint64_t zxid)
 {
-    Wire__Answer message = WIRE__ANSWER__INIT;
     Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, zxid);
     attr.data_bytes = strlen(text);
-    message.attr = &attr;
-    message.data = wire_bytes(text, strlen(text));
-    message.grant = 2;
-    fixture_answer(&fixture, index, ERR_OK, &message);
+    fixture_answer(
+        &fixture, index, ERR_OK,
+        WIRE(Answer, answer, .attr = &attr, .data = wire_bytes(text, strlen(text)), .grant = 2));
 }
 
 static int setup(void **state)
@@ -83,7 +81,7 @@ static void a_fetch_brings_the_whole_file_and_its_attributes(void **state)
     assert_int_equal(file->attr.mzxid, 5);
 }
 
-static void all_that_wait_for_one_file_share_one_read(void **state)
+static void all_waiters_for_one_file_share_one_read(void **state)
 {
     (void)state;
     struct waiting first;
@@ -104,7 +102,7 @@ static void all_that_wait_for_one_file_share_one_read(void **state)
     answer(1, "text", 5);
 }
 
-static void a_refused_call_is_told_at_once(void **state)
+static void a_refused_call_is_reported_at_once(void **state)
 {
     (void)state;
     struct waiting waiting;
@@ -128,18 +126,16 @@ static void an_answer_that_does_not_fit_the_file_is_refused(void **state)
 {
     (void)state;
     struct waiting waiting;
-    Wire__Answer message = WIRE__ANSWER__INIT;
     Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, 5);
     attr.data_bytes = 3;
-    message.attr = &attr;
-    message.data = wire_bytes("text", 4);
+    Wire__Answer *message = WIRE(Answer, answer, .attr = &attr, .data = wire_bytes("text", 4));
     assert_int_equal(fetch(&waiting), ERR_OK);
-    fixture_answer(&fixture, 0, ERR_OK, &message);
+    fixture_answer(&fixture, 0, ERR_OK, message);
     assert_int_equal(waiting.err, ERR_MALFORMED);
     attr = fixture_attr(FILE_INO + 1, WIRE__KIND__KIND_FILE, 5);
     attr.data_bytes = 4;
     assert_int_equal(fetch(&waiting), ERR_OK);
-    fixture_answer(&fixture, 1, ERR_OK, &message);
+    fixture_answer(&fixture, 1, ERR_OK, message);
     assert_int_equal(waiting.err, ERR_MALFORMED);
     assert_int_equal(fetch(&waiting), ERR_OK);
     fixture_answer(&fixture, 2, ERR_OK, NULL);
@@ -147,14 +143,14 @@ static void an_answer_that_does_not_fit_the_file_is_refused(void **state)
     assert_null(file->content);
 }
 
-static void a_read_that_waited_in_vain_is_an_outage(void **state)
+static void a_read_that_timed_out_is_an_outage(void **state)
 {
     (void)state;
     struct waiting waiting;
     assert_int_equal(fetch(&waiting), ERR_OK);
     fixture_answer(&fixture, 0, ERR_TIMEOUT, NULL);
     assert_int_equal(waiting.err, ERR_TIMEOUT);
-    /* A replica is there: only slow. */
+    /* A replica is up, but slow. */
     assert_false(mount_is_without_replica(&fixture.mount));
     assert_int_equal(fetch(&waiting), ERR_OK);
     fixture.status = (struct client_status){.replica = 0};
@@ -180,11 +176,11 @@ static void content_is_current_only_while_changes_of_it_are_promised(void **stat
     const Wire__Attr newer = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, 7);
     (void)inode_take(&fixture.mount, &newer, 0, false);
     assert_null(content_current(file));
-    file->gone = true; /* Nothing newer will ever be. */
+    file->gone = true; /* No newer content will ever come. */
     assert_non_null(content_current(file));
 }
 
-static void the_cache_is_bounded_and_keeps_what_is_open(void **state)
+static void the_cache_is_bounded_and_keeps_open_files(void **state)
 {
     (void)state;
     const size_t bytes = CONTENT_CACHE_BYTES_MAX / 2;
@@ -212,7 +208,7 @@ static void on_done_with_content(struct fetch_waiter *waiter, enum err err)
     on_done(waiter, err);
 }
 
-static void a_full_cache_keeps_what_was_fetched_until_all_waiters_have_seen_it(void **state)
+static void a_full_cache_keeps_fetched_content_until_all_waiters_have_seen_it(void **state)
 {
     (void)state;
     struct waiting first = {.waiter.done = on_done_with_content};
@@ -226,7 +222,7 @@ static void a_full_cache_keeps_what_was_fetched_until_all_waiters_have_seen_it(v
     assert_null(file->content);
 }
 
-static void who_may_not_read_does_not_keep_others_from_it(void **state)
+static void a_waiter_without_read_permission_does_not_fail_the_others(void **state)
 {
     (void)state;
     struct caller *callers[] = {caller_new(1001, 1001), caller_new(1000, 1000)};
@@ -244,7 +240,7 @@ static void who_may_not_read_does_not_keep_others_from_it(void **state)
     answer(1, "text", 5);
     assert_int_equal(other.count, 1);
     assert_int_equal(other.err, ERR_OK);
-    /* With nobody left it ends. */
+    /* The fetch ends when no waiter is left. */
     content_drop(&fixture.mount, file);
     assert_int_equal(content_fetch(&fixture.mount, file, &refused.waiter), ERR_OK);
     fixture_answer(&fixture, 2, ERR_ACCESS, NULL);
@@ -257,13 +253,11 @@ static void who_may_not_read_does_not_keep_others_from_it(void **state)
 /* Some bytes at the cursor of the file as of `zxid`, which is "abcdef" then. */
 static void answer_part(size_t index, const char *text, uint64_t zxid)
 {
-    Wire__Answer message = WIRE__ANSWER__INIT;
     Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, zxid);
     attr.data_bytes = 6;
-    message.attr = &attr;
-    message.data = wire_bytes(text, strlen(text));
-    message.grant = 2;
-    fixture_answer(&fixture, index, ERR_OK, &message);
+    fixture_answer(
+        &fixture, index, ERR_OK,
+        WIRE(Answer, answer, .attr = &attr, .data = wire_bytes(text, strlen(text)), .grant = 2));
 }
 
 static void a_large_file_comes_in_parts(void **state)
@@ -309,15 +303,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_fetch_brings_the_whole_file_and_its_attributes),
-        TEST(all_that_wait_for_one_file_share_one_read),
-        TEST(a_refused_call_is_told_at_once),
+        TEST(all_waiters_for_one_file_share_one_read),
+        TEST(a_refused_call_is_reported_at_once),
         TEST(a_node_that_is_gone_is_stale),
         TEST(an_answer_that_does_not_fit_the_file_is_refused),
-        TEST(a_read_that_waited_in_vain_is_an_outage),
+        TEST(a_read_that_timed_out_is_an_outage),
         TEST(content_is_current_only_while_changes_of_it_are_promised),
-        TEST(the_cache_is_bounded_and_keeps_what_is_open),
-        TEST(a_full_cache_keeps_what_was_fetched_until_all_waiters_have_seen_it),
-        TEST(who_may_not_read_does_not_keep_others_from_it),
+        TEST(the_cache_is_bounded_and_keeps_open_files),
+        TEST(a_full_cache_keeps_fetched_content_until_all_waiters_have_seen_it),
+        TEST(a_waiter_without_read_permission_does_not_fail_the_others),
         TEST(a_large_file_comes_in_parts),
         TEST(a_file_that_changes_between_two_parts_is_read_anew),
         TEST(a_part_without_bytes_is_refused),

@@ -169,7 +169,7 @@ static void the_root_of_the_mount_neither_comes_nor_goes(void **state)
     }
 }
 
-static void messages_say_what_the_lines_say(void **state)
+static void messages_carry_the_operations_of_the_lines(void **state)
 {
     (void)state;
     struct ctl_maker maker = {.uid = 1, .gid = 2};
@@ -212,7 +212,7 @@ int main(void)
         cmocka_unit_test(bad_lines_are_refused_with_a_reason),
         cmocka_unit_test(a_line_cut_anywhere_is_read_or_refused),
         cmocka_unit_test(the_root_of_the_mount_neither_comes_nor_goes),
-        cmocka_unit_test(messages_say_what_the_lines_say),
+        cmocka_unit_test(messages_carry_the_operations_of_the_lines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/lease, and of fs/mount/lock as far as the lease goes: who may lose a lock is told at
- * once, who only waits for one waits on, and no lock is nobody's afterwards.
+ * Tests of fs/mount/lease and of its effect on locks. A program that may lose a lock is told at once, a program that
+ * only waits keeps waiting, and no lock is left without an owner.
  */
 #include "fs/mount/locks/lease.h"
 
@@ -24,7 +24,7 @@ static struct mount *const mount = &locks.fixture.mount;
 
 /* ---- the end of the lease ---- */
 
-static void who_waits_through_a_file_with_a_lock_is_told_at_the_end_of_the_lease(void **state)
+static void a_waiter_whose_file_has_a_lock_is_told_at_the_end_of_the_lease(void **state)
 {
     (void)state;
     locks_begin_lease();
@@ -35,7 +35,7 @@ static void who_waits_through_a_file_with_a_lock_is_told_at_the_end_of_the_lease
     assert_int_equal(locks.replies[1], EIO);
     assert_true(clock_boottime_ms() >= locks.fixture.status.lease_until_ms);
     assert_true(locks.handle->dead);
-    /* The session may live on: the ticket is cancelled, and what came first is given back. */
+    /* The session may live on: the ticket is cancelled, and a grant that came first is released. */
     assert_int_equal(locks.fixture.call_count, 5);
     locks_expect_give_back(2);
     locks_expect_give_back(3);
@@ -77,7 +77,7 @@ static void a_request_that_is_answered_later_leaves_no_lock(void **state)
     assert_int_equal(locks.fixture.call_count, 5);
 }
 
-static void an_owner_asks_anew_only_behind_what_it_had(void **state)
+static void an_owner_requests_a_lock_again_only_after_releasing_its_old_one(void **state)
 {
     (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
@@ -97,8 +97,8 @@ static void an_owner_asks_anew_only_behind_what_it_had(void **state)
     assert_int_equal(locks.fixture.call_count, 6);
     locks_expect_lock_op(5, WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, 0);
     locks_answer(5, ERR_OK, false);
-    assert_int_equal(locks.replies[2],
-                     LOCKS_UNANSWERED); /* What the dead file has read is in the page cache. */
+    /* The page cache has the data that the dead file has read. */
+    assert_int_equal(locks.replies[2], LOCKS_UNANSWERED);
     locks_invalidate();
     assert_int_equal(locks.replies[2], 0);
     owner_release_handle(other);
@@ -110,7 +110,7 @@ static void wait_ended(struct task *task, enum err err)
     task_fail(task, err);
 }
 
-static void a_publish_is_not_waited_for_behind_the_end_of_the_lease(void **state)
+static void a_publish_is_not_waited_for_after_the_end_of_the_lease(void **state)
 {
     (void)state;
     locks_begin_lease();
@@ -123,7 +123,7 @@ static void a_publish_is_not_waited_for_behind_the_end_of_the_lease(void **state
     task_publish(task, wait_ended);
     locks_end_lease(1);
     assert_int_equal(locks.replies[1], EIO);
-    /* What is on its way may arrive: the lock goes behind it. */
+    /* The publish in flight may still arrive, so the unlock follows it. */
     assert_int_equal(locks.fixture.call_count, 2);
     locks_commit(1);
     assert_int_equal(locks.fixture.call_count, 3);
@@ -138,7 +138,7 @@ static void a_dead_file_is_not_read_from_the_page_cache(void **state)
     locks.fixture.status.lease_valid = false;
     assert_true(lease_is_dead(mount, locks.handle));
     assert_int_equal(fixture_count(&locks.fixture, LOCKS_INO << 1, NULL), 1);
-    /* Nor does anybody who opens the file now fill it again. */
+    /* A program that opens the file now does not fill the cache again either. */
     assert_true(lease_forbids_page_cache(locks.file));
 }
 
@@ -153,10 +153,10 @@ static void a_file_that_was_refused_a_lock_lives_on(void **state)
     assert_false(lease_is_dead(mount, locks.handle));
     assert_true(publish_is_pending(locks.file));
     owner_release_handle(locks.handle);
-    assert_null(mount->locks->releases); /* There is nothing to give back. */
+    assert_null(mount->locks->releases); /* There is nothing to release. */
 }
 
-static void a_file_whose_lock_nobody_was_told_of_lives_on(void **state)
+static void a_file_lives_on_if_no_program_was_told_of_its_lock(void **state)
 {
     (void)state;
     locks_ask();
@@ -171,7 +171,7 @@ static void a_file_whose_lock_nobody_was_told_of_lives_on(void **state)
     locks_expect_give_back(2);
 }
 
-static void a_session_that_is_lost_takes_nothing_of_those_without_locks(void **state)
+static void a_lost_session_does_not_affect_files_without_locks(void **state)
 {
     (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
@@ -193,7 +193,7 @@ static void a_session_that_is_lost_takes_nothing_of_those_without_locks(void **s
 
 /* ---- grants ---- */
 
-/* Looks whether the ticket waits still, and is told that it does not. */
+/* The mount asks whether the ticket still waits, and learns that it does not. */
 static void look(uint64_t session, bool lease_valid)
 {
     locks_ask();
@@ -205,14 +205,14 @@ static void look(uint64_t session, bool lease_valid)
     locks_answer(1, ERR_OK, false);
 }
 
-static void what_waits_no_more_is_granted(void **state)
+static void a_ticket_that_no_longer_waits_is_granted(void **state)
 {
     (void)state;
     look(LOCKS_SESSION, true);
     assert_int_equal(locks.replies[0], 0);
 }
 
-static void who_only_waits_does_so_without_a_lease(void **state)
+static void a_waiter_needs_no_lease(void **state)
 {
     (void)state;
     look(LOCKS_SESSION, false);
@@ -230,7 +230,7 @@ static void who_only_waits_does_so_without_a_lease(void **state)
     assert_true(lease_is_dead(mount, locks.handle));
 }
 
-static void a_lock_that_is_got_at_once_waits_for_the_lease_too(void **state)
+static void a_lock_that_is_granted_at_once_waits_for_the_lease_too(void **state)
 {
     (void)state;
     locks_ask();
@@ -258,7 +258,7 @@ static void without_a_lease_nothing_is_granted(void **state)
     assert_false(lease_is_dead(mount, locks.handle)); /* It has never had one. */
 }
 
-static void another_session_has_not_got_the_lock(void **state)
+static void a_new_session_does_not_have_the_lock(void **state)
 {
     (void)state;
     look(LOCKS_SESSION + 1, true);
@@ -269,7 +269,7 @@ static void another_session_has_not_got_the_lock(void **state)
 
 /* ---- writes that name their lock ---- */
 
-/* Publishes what is pending of the file; returns the lock that it names. */
+/* Publishes the file's pending changes. Returns the lock that the write names. */
 static uint64_t publish_fence(void)
 {
     size_t index = locks.fixture.call_count;
@@ -348,7 +348,7 @@ static void a_change_by_path_names_the_lock_of_its_process(void **state)
     locks_commit(3);
 }
 
-static void who_has_lost_a_lock_changes_nothing_by_path_until_he_has_another(void **state)
+static void a_process_that_lost_a_lock_changes_nothing_by_path_until_it_has_another(void **state)
 {
     (void)state;
     locks_take_lock();
@@ -369,7 +369,7 @@ static void who_has_lost_a_lock_changes_nothing_by_path_until_he_has_another(voi
     handle_close(mount, anew);
 }
 
-static void what_is_sent_with_the_next_session_names_the_lock_of_the_last_one(void **state)
+static void a_write_in_the_next_session_names_the_lock_of_the_last_one(void **state)
 {
     (void)state;
     struct handle *closed = handle_open(mount, locks.file, O_RDWR, getpid());
@@ -390,12 +390,12 @@ static void what_is_sent_with_the_next_session_names_the_lock_of_the_last_one(vo
     assert_int_equal(locks.fixture.call_count, 3); /* The lock has gone with its session. */
 }
 
-static void what_follows_an_unlock_names_no_lock(void **state)
+static void a_write_after_an_unlock_names_no_lock(void **state)
 {
     (void)state;
     locks_take_lock();
     publish_require_version(mount, locks.file, locks.handle, 0);
-    locks_write_x(); /* On condition of a version it waits for its writer. */
+    locks_write_x(); /* A change on condition of a version waits for its writer. */
     locks_ask_for(locks.handle, (struct lock_wanted){.space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE,
                                                      .start = 1 /* some of it */});
     locks_expect_give_back(1);
@@ -406,7 +406,7 @@ static void what_follows_an_unlock_names_no_lock(void **state)
     locks_commit(2);
 }
 
-static void a_flock_that_is_changed_is_not_named_until_it_is_there(void **state)
+static void a_changed_flock_is_not_named_until_it_is_granted(void **state)
 {
     (void)state;
     struct lock_wanted wanted = {.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
@@ -456,27 +456,27 @@ static void a_refused_lock_is_lost(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(who_waits_through_a_file_with_a_lock_is_told_at_the_end_of_the_lease),
+        TEST(a_waiter_whose_file_has_a_lock_is_told_at_the_end_of_the_lease),
         TEST(a_lease_that_is_renewed_ends_later),
         TEST(a_request_that_is_answered_later_leaves_no_lock),
-        TEST(an_owner_asks_anew_only_behind_what_it_had),
-        TEST(a_publish_is_not_waited_for_behind_the_end_of_the_lease),
+        TEST(an_owner_requests_a_lock_again_only_after_releasing_its_old_one),
+        TEST(a_publish_is_not_waited_for_after_the_end_of_the_lease),
         TEST(a_dead_file_is_not_read_from_the_page_cache),
         TEST(a_file_that_was_refused_a_lock_lives_on),
-        TEST(a_file_whose_lock_nobody_was_told_of_lives_on),
-        TEST(a_session_that_is_lost_takes_nothing_of_those_without_locks),
-        TEST(what_waits_no_more_is_granted),
-        TEST(who_only_waits_does_so_without_a_lease),
-        TEST(a_lock_that_is_got_at_once_waits_for_the_lease_too),
+        TEST(a_file_lives_on_if_no_program_was_told_of_its_lock),
+        TEST(a_lost_session_does_not_affect_files_without_locks),
+        TEST(a_ticket_that_no_longer_waits_is_granted),
+        TEST(a_waiter_needs_no_lease),
+        TEST(a_lock_that_is_granted_at_once_waits_for_the_lease_too),
         TEST(without_a_lease_nothing_is_granted),
-        TEST(another_session_has_not_got_the_lock),
+        TEST(a_new_session_does_not_have_the_lock),
         TEST(a_write_names_the_lock_of_its_descriptor),
         TEST(a_lock_on_bytes_covers_all_descriptors_of_its_process),
         TEST(a_change_by_path_names_the_lock_of_its_process),
-        TEST(who_has_lost_a_lock_changes_nothing_by_path_until_he_has_another),
-        TEST(what_is_sent_with_the_next_session_names_the_lock_of_the_last_one),
-        TEST(what_follows_an_unlock_names_no_lock),
-        TEST(a_flock_that_is_changed_is_not_named_until_it_is_there),
+        TEST(a_process_that_lost_a_lock_changes_nothing_by_path_until_it_has_another),
+        TEST(a_write_in_the_next_session_names_the_lock_of_the_last_one),
+        TEST(a_write_after_an_unlock_names_no_lock),
+        TEST(a_changed_flock_is_not_named_until_it_is_granted),
         TEST(a_refused_lock_is_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/lifetime and lease: when a node is removed because of whom it goes with, and that
- * nothing of it is left behind. With real processes and a replica that the test plays.
+ * Tests of fs/mount/lifetime and lease: a node is removed when its owner ends, and leaves nothing behind. The
+ * processes are real; the test plays the replica.
  */
 #include "fs/mount/locks/lifetime.h"
 
@@ -68,7 +68,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* What waits in the loop happens, until there are so many calls. */
+/* Runs the loop until there are so many calls. */
 static void run_until_calls(size_t count)
 {
     while (fixture.call_count < count) {
@@ -125,7 +125,7 @@ static void assert_nothing_left(void)
 
 /* ---- with processes ---- */
 
-static void a_node_goes_when_its_process_ends(void **state)
+static void a_node_is_removed_when_its_process_ends(void **state)
 {
     (void)state;
     const struct lifetime_choice choice = choose(false);
@@ -144,7 +144,7 @@ static void a_node_goes_when_its_process_ends(void **state)
     assert_int_equal(mount->lifetimes->removals, 0);
 }
 
-static void a_process_that_ended_before_the_answer_takes_the_node_at_once(void **state)
+static void a_node_is_removed_at_once_if_its_process_ended_before_the_answer(void **state)
 {
     (void)state;
     const struct lifetime_choice choice = choose(false);
@@ -170,7 +170,7 @@ static void a_process_is_watched_once_for_all_its_nodes(void **state)
     assert_nothing_left();
 }
 
-static void removals_go_a_few_at_a_time_and_all_of_them(void **state)
+static void all_removals_are_sent_a_few_at_a_time(void **state)
 {
     (void)state;
     for (uint64_t ino = 10; ino < 110; ino++) {
@@ -187,7 +187,7 @@ static void removals_go_a_few_at_a_time_and_all_of_them(void **state)
     assert_nothing_left();
 }
 
-static void a_removal_that_finds_no_place_is_sent_later(void **state)
+static void a_removal_that_finds_the_client_full_is_sent_later(void **state)
 {
     (void)state;
     (void)make(10);
@@ -201,24 +201,20 @@ static void a_removal_that_finds_no_place_is_sent_later(void **state)
     assert_nothing_left();
 }
 
-static void who_has_made_what_others_removed_is_not_watched(void **state)
+static void a_process_is_not_watched_after_others_have_removed_its_node(void **state)
 {
     (void)state;
     struct inode *inode = make(10);
-    Wire__Event event = WIRE__EVENT__INIT;
-    event.kind = WIRE__EVENT_KIND__EVENT_REMOVED;
-    event.zxid = 50;
-    event.parent = dir->ino;
-    event.ino = inode->ino;
-    event.name = wire_bytes("n", 1);
-    changes_event(mount, &event);
+    Wire__Event *event = WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REMOVED, .zxid = 50,
+                              .parent = dir->ino, .ino = inode->ino, .name = wire_bytes("n", 1));
+    changes_event(mount, event);
     assert_nothing_left();
     child_end();
     (void)uv_run(&fixture.loop, UV_RUN_NOWAIT);
     assert_int_equal(fixture.call_count, 0);
 }
 
-static void what_waits_to_be_removed_and_is_gone_is_not_removed(void **state)
+static void a_pending_removal_is_dropped_if_the_node_is_gone(void **state)
 {
     (void)state;
     struct inode *inode = make(10);
@@ -244,7 +240,7 @@ static void the_node_that_a_rename_replaces_is_forgotten(void **state)
     assert_non_null(other->owned);
 }
 
-static void what_has_no_owner_goes_with_nobody(void **state)
+static void a_node_without_an_owner_is_not_tied_to_a_process(void **state)
 {
     (void)state;
     const struct lifetime_choice choice = choose(false);
@@ -252,7 +248,7 @@ static void what_has_no_owner_goes_with_nobody(void **state)
     assert_nothing_left();
 }
 
-static void what_could_not_be_made_leaves_nothing(void **state)
+static void a_failed_create_leaves_nothing(void **state)
 {
     (void)state;
     const struct lifetime_choice choice = choose(false);
@@ -260,9 +256,9 @@ static void what_could_not_be_made_leaves_nothing(void **state)
     assert_nothing_left();
 }
 
-/* ---- with nobody ---- */
+/* ---- without a process ---- */
 
-static void a_caller_that_cannot_be_seen_leaves_it_to_the_session(void **state)
+static void the_node_of_an_invisible_caller_ends_with_the_session(void **state)
 {
     (void)state;
     struct lifetime_choice choice = {0};
@@ -273,7 +269,7 @@ static void a_caller_that_cannot_be_seen_leaves_it_to_the_session(void **state)
     assert_true(mount->lifetimes->foreign_logged);
 }
 
-static void persistent_and_session_watch_nobody(void **state)
+static void the_lifetimes_persistent_and_session_watch_no_process(void **state)
 {
     (void)state;
     dir->attr.lifetime = WIRE__LIFETIME__LIFETIME_PERSISTENT;
@@ -299,7 +295,7 @@ static struct handle *make_open(uint64_t ino)
     return handle;
 }
 
-static void an_fd_node_goes_with_the_open_file_that_made_it(void **state)
+static void an_fd_node_ends_with_the_open_file_that_made_it(void **state)
 {
     (void)state;
     struct handle *maker = make_open(10);
@@ -317,7 +313,7 @@ static void an_fd_node_goes_with_the_open_file_that_made_it(void **state)
     assert_nothing_left();
 }
 
-static void only_files_go_with_an_open_file(void **state)
+static void only_files_end_with_an_open_file(void **state)
 {
     (void)state;
     dir->attr.lifetime = WIRE__LIFETIME__LIFETIME_FD;
@@ -326,7 +322,7 @@ static void only_files_go_with_an_open_file(void **state)
     assert_null(choice.owned);
 }
 
-static void an_fd_node_that_could_not_be_opened_goes_at_once(void **state)
+static void an_fd_node_that_could_not_be_opened_is_removed_at_once(void **state)
 {
     (void)state;
     dir->attr.lifetime = WIRE__LIFETIME__LIFETIME_FD;
@@ -338,7 +334,7 @@ static void an_fd_node_that_could_not_be_opened_goes_at_once(void **state)
 
 /* ---- the session ---- */
 
-static void a_lost_session_takes_all_and_kills_the_open_files(void **state)
+static void a_lost_session_removes_all_nodes_and_kills_the_open_files(void **state)
 {
     (void)state;
     (void)make(10);
@@ -380,22 +376,22 @@ static void without_a_lease_an_fd_node_counts_for_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_node_goes_when_its_process_ends),
-        TEST(a_process_that_ended_before_the_answer_takes_the_node_at_once),
+        TEST(a_node_is_removed_when_its_process_ends),
+        TEST(a_node_is_removed_at_once_if_its_process_ended_before_the_answer),
         TEST(a_process_is_watched_once_for_all_its_nodes),
-        TEST(removals_go_a_few_at_a_time_and_all_of_them),
-        TEST(a_removal_that_finds_no_place_is_sent_later),
-        TEST(who_has_made_what_others_removed_is_not_watched),
-        TEST(what_waits_to_be_removed_and_is_gone_is_not_removed),
+        TEST(all_removals_are_sent_a_few_at_a_time),
+        TEST(a_removal_that_finds_the_client_full_is_sent_later),
+        TEST(a_process_is_not_watched_after_others_have_removed_its_node),
+        TEST(a_pending_removal_is_dropped_if_the_node_is_gone),
         TEST(the_node_that_a_rename_replaces_is_forgotten),
-        TEST(what_has_no_owner_goes_with_nobody),
-        TEST(what_could_not_be_made_leaves_nothing),
-        TEST(a_caller_that_cannot_be_seen_leaves_it_to_the_session),
-        TEST(persistent_and_session_watch_nobody),
-        TEST(an_fd_node_goes_with_the_open_file_that_made_it),
-        TEST(only_files_go_with_an_open_file),
-        TEST(an_fd_node_that_could_not_be_opened_goes_at_once),
-        TEST(a_lost_session_takes_all_and_kills_the_open_files),
+        TEST(a_node_without_an_owner_is_not_tied_to_a_process),
+        TEST(a_failed_create_leaves_nothing),
+        TEST(the_node_of_an_invisible_caller_ends_with_the_session),
+        TEST(the_lifetimes_persistent_and_session_watch_no_process),
+        TEST(an_fd_node_ends_with_the_open_file_that_made_it),
+        TEST(only_files_end_with_an_open_file),
+        TEST(an_fd_node_that_could_not_be_opened_is_removed_at_once),
+        TEST(a_lost_session_removes_all_nodes_and_kills_the_open_files),
         TEST(without_a_lease_an_fd_node_counts_for_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -19,7 +19,7 @@
 static struct mount_fixture fixture;
 static struct inode *root;
 
-/* An answer with children 10, 11, 12 behind the cookies 16, 17, 18. */
+/* An answer with children 10, 11, 12 at the cookies 16, 17, 18. */
 struct page {
     Wire__Answer answer;
     Wire__Entry entries[ENTRIES];
@@ -79,7 +79,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void a_page_is_found_at_its_beginning_and_behind_each_entry(void **state)
+static void a_page_is_found_at_its_beginning_and_after_each_entry(void **state)
 {
     (void)state;
     size_t index = 99;
@@ -94,7 +94,7 @@ static void a_page_is_found_at_its_beginning_and_behind_each_entry(void **state)
     assert_false(listing_find(root->listing, 99, &index));
 }
 
-static void behind_the_last_entry_there_is_more_to_ask_for_unless_it_was_the_end(void **state)
+static void the_listing_continues_after_the_last_entry_unless_it_was_the_end(void **state)
 {
     (void)state;
     size_t index = 99;
@@ -105,7 +105,7 @@ static void behind_the_last_entry_there_is_more_to_ask_for_unless_it_was_the_end
     assert_int_equal(index, ENTRIES);
 }
 
-static void the_end_is_another_place_for_each_reader(void **state)
+static void each_reader_has_its_own_end_position(void **state)
 {
     (void)state;
     size_t index = 99;
@@ -124,9 +124,8 @@ static void an_empty_directory_is_a_page_too(void **state)
 {
     (void)state;
     size_t index = 99;
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    answer.end = true;
-    assert_int_equal(listing_keep(&fixture.mount, root, 0, &answer), ERR_OK);
+    Wire__Answer *answer = WIRE(Answer, answer, .end = true);
+    assert_int_equal(listing_keep(&fixture.mount, root, 0, answer), ERR_OK);
     assert_true(listing_find(root->listing, 0, &index));
     assert_int_equal(index, 0);
 }
@@ -164,13 +163,14 @@ static void the_next_page_takes_the_place_of_the_one_before(void **state)
     assert_false(listing_find(root->listing, 0, &index));
 }
 
-static void a_child_that_gives_its_promise_back_takes_the_page_along(void **state)
+static void a_child_that_returns_its_promise_drops_the_page(void **state)
 {
     (void)state;
     const struct inode *child = fixture_held(&fixture, 11, WIRE__KIND__KIND_FILE, 5);
     keep(0, 7, true);
     inode_forget(&fixture.mount, inode_nodeid(&fixture.mount, child->ino, FACE_FILE), 1);
-    assert_null(root->listing); /* It would be shown again, and no change of it be pushed. */
+    /* Otherwise the child would be shown again, and its changes would not be reported. */
+    assert_null(root->listing);
     assert_true(was_forgotten(11, 7));
 }
 
@@ -211,14 +211,14 @@ static void an_entry_without_attributes_or_name_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_page_is_found_at_its_beginning_and_behind_each_entry),
-        TEST(behind_the_last_entry_there_is_more_to_ask_for_unless_it_was_the_end),
-        TEST(the_end_is_another_place_for_each_reader),
+        TEST(a_page_is_found_at_its_beginning_and_after_each_entry),
+        TEST(the_listing_continues_after_the_last_entry_unless_it_was_the_end),
+        TEST(each_reader_has_its_own_end_position),
         TEST(an_empty_directory_is_a_page_too),
         TEST(a_dropped_page_gives_back_promises_that_nobody_else_needs),
         TEST(a_page_without_a_promise_gives_none_back),
         TEST(the_next_page_takes_the_place_of_the_one_before),
-        TEST(a_child_that_gives_its_promise_back_takes_the_page_along),
+        TEST(a_child_that_returns_its_promise_drops_the_page),
         TEST(another_node_of_the_directory_leaves_the_page_alone),
         TEST(an_entry_brings_a_known_node_up_to_date),
         TEST(an_entry_without_attributes_or_name_is_refused),

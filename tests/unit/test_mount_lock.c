@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/lock: whatever becomes of a request, no lock is nobody's afterwards, and a lock goes
- * behind what was written under it. What the end of the lease does: test_mount_lease.c.
+ * Tests of fs/mount/lock. However a request ends, no lock is left without an owner, and an unlock follows the writes
+ * made under the lock. test_mount_lease.c tests the end of the lease.
  */
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/locks/owner.h"
@@ -33,16 +33,16 @@ static void time_out(void)
     task_fail(mount->tasks->first, ERR_TIMEOUT);
 }
 
-/* ---- giving back ---- */
+/* ---- unlocking ---- */
 
-static void an_unlock_goes_on_without_who_asked(void **state)
+static void an_unlock_continues_after_its_caller_is_gone(void **state)
 {
     (void)state;
     locks_begin_lease();
     locks_take_lock();
     locks_ask_through(locks.handle, WIRE__LOCK_TYPE__LOCK_TYPE_NONE);
     locks_expect_give_back(1);
-    /* As long as the session lives. */
+    /* It is retried as long as the session lives. */
     assert_int_equal(locks.fixture.call[1].options.timeout_ms, 0);
     locks_end_lease(1);
     assert_int_equal(locks.replies[1], EIO);
@@ -76,7 +76,7 @@ static void an_owner_that_waits_for_a_lock_is_not_forgotten(void **state)
     locks_expect_give_back(2);
 }
 
-static void what_finds_no_place_is_given_back_later(void **state)
+static void an_unlock_that_finds_the_client_full_is_sent_later(void **state)
 {
     (void)state;
     locks_take_lock();
@@ -90,7 +90,7 @@ static void what_finds_no_place_is_given_back_later(void **state)
     assert_null(mount->locks->releases);
 }
 
-static void without_a_leader_nobody_waits_for_what_is_given_back(void **state)
+static void without_a_leader_no_program_waits_for_an_unlock(void **state)
 {
     (void)state;
     locks_take_lock();
@@ -103,7 +103,7 @@ static void without_a_leader_nobody_waits_for_what_is_given_back(void **state)
     assert_null(mount->locks->releases);
 }
 
-static void an_owner_asks_anew_when_the_ensemble_has_its_lock_back(void **state)
+static void an_owner_requests_a_lock_again_after_its_unlock_is_done(void **state)
 {
     (void)state;
     locks_take_lock();
@@ -118,7 +118,7 @@ static void an_owner_asks_anew_when_the_ensemble_has_its_lock_back(void **state)
     assert_int_equal(locks.replies[1], 0);
 }
 
-static void who_gets_a_lock_behind_a_close_of_its_process_gives_it_back(void **state)
+static void a_lock_granted_after_a_close_by_its_process_is_released(void **state)
 {
     (void)state;
     locks_ask();
@@ -132,18 +132,18 @@ static void who_gets_a_lock_behind_a_close_of_its_process_gives_it_back(void **s
     locks_expect_give_back(2);
 }
 
-static void what_may_have_been_taken_behind_a_close_is_given_back(void **state)
+static void a_lock_that_may_have_been_granted_after_a_close_is_released(void **state)
 {
     (void)state;
     locks_ask();
     locks_close_through(locks.handle);
     locks_answer(1, ERR_OK, false);
-    locks_answer(0, ERR_TIMEOUT, false); /* Nobody knows what became of it. */
+    locks_answer(0, ERR_TIMEOUT, false); /* The outcome of the request is unknown. */
     assert_int_equal(locks.replies[0], ETIMEDOUT);
     locks_expect_give_back(2);
 }
 
-static void an_unlock_that_waits_in_vain_for_a_publish_is_made_good(void **state)
+static void an_unlock_that_times_out_waiting_for_a_publish_is_completed_later(void **state)
 {
     (void)state;
     locks_take_lock();
@@ -171,7 +171,7 @@ static void an_unlock_that_is_done_has_no_deadline(void **state)
     assert_int_equal(locks.replies[1], 0);
 }
 
-static void the_number_of_an_owner_that_has_ended_may_be_anothers(void **state)
+static void the_number_of_an_owner_that_has_ended_may_be_reused(void **state)
 {
     (void)state;
     locks_take_lock();
@@ -198,7 +198,7 @@ static void the_number_of_an_owner_that_has_ended_may_be_anothers(void **state)
     assert_non_null(locks.handle->locks);
 }
 
-static void the_number_of_an_owner_that_could_not_be_watched_may_be_anothers(void **state)
+static void the_number_of_an_owner_that_could_not_be_watched_may_be_reused(void **state)
 {
     (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
@@ -211,7 +211,7 @@ static void the_number_of_an_owner_that_could_not_be_watched_may_be_anothers(voi
                                                      .type = WIRE__LOCK_TYPE__LOCK_TYPE_READ,
                                                      .pid = (uint32_t)child});
     locks_answer(0, ERR_OK, false);
-    /* Through the same file it may be the lock of the locks.file, which a child has inherited. */
+    /* Through the same file it may be the open file's lock, which a child has inherited. */
     locks_ask();
     locks_expect_lock_op(1, WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, 0);
     locks_answer(1, ERR_OK, false);
@@ -227,9 +227,9 @@ static void the_number_of_an_owner_that_could_not_be_watched_may_be_anothers(voi
     handle_close(mount, other);
 }
 
-/* ---- tickets for whose questions the client has no place ---- */
+/* ---- requests about tickets while the client is full ---- */
 
-static void who_waits_is_asked_about_when_there_is_a_place(void **state)
+static void a_waiting_ticket_is_queried_when_the_client_has_room(void **state)
 {
     (void)state;
     locks_ask();
@@ -244,7 +244,7 @@ static void who_waits_is_asked_about_when_there_is_a_place(void **state)
     assert_int_equal(locks.replies[0], 0);
 }
 
-static void who_is_interrupted_gives_up_when_there_is_a_place(void **state)
+static void an_interrupted_waiter_cancels_when_the_client_has_room(void **state)
 {
     (void)state;
     locks_ask();
@@ -262,7 +262,7 @@ static void who_is_interrupted_gives_up_when_there_is_a_place(void **state)
     assert_int_equal(locks.replies[0], EINTR);
 }
 
-static void who_is_interrupted_does_not_wait_for_ever_for_an_answer(void **state)
+static void an_interrupted_waiter_does_not_wait_for_ever_for_an_answer(void **state)
 {
     (void)state;
     locks.fixture.options.timeo_ms = 1;
@@ -275,14 +275,14 @@ static void who_is_interrupted_does_not_wait_for_ever_for_an_answer(void **state
     assert_int_equal(locks.replies[0], EIO);
     assert_int_equal(locks.fixture.call_count, 2);
     locks_expect_lock_op(1, WIRE__LOCK_TYPE__LOCK_TYPE_NONE, LOCKS_TICKET);
-    locks_answer(1, ERR_OK, false); /* It came first, and is nobody's. */
+    locks_answer(1, ERR_OK, false); /* The grant came first, and has no owner. */
     assert_int_equal(locks.fixture.call_count, 3);
     locks_expect_give_back(2);
 }
 
 /* ---- FLUSH ---- */
 
-static void a_close_gives_locks_back_behind_what_was_written_under_them(void **state)
+static void a_close_releases_locks_after_the_writes_made_under_them(void **state)
 {
     (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
@@ -294,14 +294,14 @@ static void a_close_gives_locks_back_behind_what_was_written_under_them(void **s
     locks_commit(1);
     assert_int_equal(locks.fixture.call_count, 3);
     locks_expect_give_back(2);
-    /* Who comes behind the close finds the lock free. */
+    /* A program that comes after the close finds the lock free. */
     assert_int_equal(locks.replies[1], LOCKS_UNANSWERED);
     locks_answer(2, ERR_OK, false);
     assert_int_equal(locks.replies[1], 0);
     handle_close(mount, other);
 }
 
-static void a_close_hears_of_what_was_lost_before_its_own_publish(void **state)
+static void a_close_reports_writes_that_were_lost_before_its_own_publish(void **state)
 {
     (void)state;
     locks_write_x();
@@ -315,7 +315,7 @@ static void a_close_hears_of_what_was_lost_before_its_own_publish(void **state)
     assert_int_equal(locks.replies[1], 0);
 }
 
-static void without_a_leader_a_close_does_not_wait_for_what_others_publish(void **state)
+static void without_a_leader_a_close_does_not_wait_for_publishes_of_others(void **state)
 {
     (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
@@ -332,7 +332,7 @@ static void without_a_leader_a_close_does_not_wait_for_what_others_publish(void 
     handle_close(mount, other);
 }
 
-static void a_close_that_waits_in_vain_for_a_publish_gives_locks_back(void **state)
+static void a_close_that_times_out_waiting_for_a_publish_releases_locks(void **state)
 {
     (void)state;
     locks_take_lock();
@@ -348,26 +348,26 @@ static void a_close_that_waits_in_vain_for_a_publish_gives_locks_back(void **sta
 
 /* ---- RELEASE ---- */
 
-static void a_lock_goes_behind_what_was_written_under_it(void **state)
+static void an_unlock_follows_the_writes_made_under_the_lock(void **state)
 {
     (void)state;
     locks_take_lock();
     locks_write_x();
     assert_true(publish_now(locks.file, NULL));
-    locks_write_x(); /* and more behind it */
+    locks_write_x(); /* and more after it */
     owner_release_handle(locks.handle);
     assert_int_equal(locks.fixture.call_count, 2);
     locks_commit(1);
     assert_int_equal(locks.fixture.call_count, 3);
     assert_int_equal(locks.fixture.call[2].op, WIRE__OP__BODY_WRITE);
-    /* Nobody hears of it: it is tried as long as the session lives. */
+    /* No program can be told of a failure, so it is retried as long as the session lives. */
     assert_int_equal(locks.fixture.call[2].options.timeout_ms, 0);
     locks_commit(2);
     assert_int_equal(locks.fixture.call_count, 4);
     locks_expect_give_back(3);
 }
 
-static void what_other_programs_wrote_before_goes_first_too(void **state)
+static void an_unlock_also_follows_earlier_writes_of_other_programs(void **state)
 {
     (void)state;
     struct inode *file = fixture_held(&locks.fixture, LOCKS_INO + 1, WIRE__KIND__KIND_FILE, 3);
@@ -381,7 +381,7 @@ static void what_other_programs_wrote_before_goes_first_too(void **state)
     locks_expect_give_back(2);
 }
 
-static void a_conditional_change_of_others_does_not_go_for_a_lock(void **state)
+static void an_unlock_does_not_publish_a_conditional_change_of_others(void **state)
 {
     (void)state;
     struct inode *file = fixture_held(&locks.fixture, LOCKS_INO + 1, WIRE__KIND__KIND_FILE, 3);
@@ -393,7 +393,7 @@ static void a_conditional_change_of_others_does_not_go_for_a_lock(void **state)
     locks_expect_give_back(1);
 }
 
-static void pages_of_mappings_come_back_before_a_lock_goes(void **state)
+static void pages_of_mappings_are_written_back_before_an_unlock(void **state)
 {
     (void)state;
     const char page[] = "before";
@@ -402,7 +402,7 @@ static void pages_of_mappings_come_back_before_a_lock_goes(void **state)
     locks_ask_through(locks.handle, WIRE__LOCK_TYPE__LOCK_TYPE_NONE);
     assert_int_equal(fixture_count(&locks.fixture, LOCKS_INO << 1, NULL), 1);
     assert_int_equal(locks.fixture.call_count, 1);
-    /* The kernel writes it back before it forgets it. */
+    /* The kernel writes the page back before it drops it. */
     assert_int_equal(mapped_write(mount, locks.file, 0, "befall", sizeof page), ERR_OK);
     locks_invalidate();
     assert_int_equal(locks.fixture.call_count, 2);
@@ -416,7 +416,7 @@ static void pages_of_mappings_come_back_before_a_lock_goes(void **state)
     assert_int_equal(locks.replies[1], 0);
 }
 
-static void what_was_written_goes_before_a_lock_is_only_for_reading(void **state)
+static void writes_are_published_before_a_lock_is_downgraded(void **state)
 {
     (void)state;
     locks_take_lock();
@@ -431,7 +431,7 @@ static void what_was_written_goes_before_a_lock_is_only_for_reading(void **state
     assert_int_equal(locks.replies[1], 0);
 }
 
-static void who_asks_behind_a_close_of_others_comes_behind_their_lock(void **state)
+static void a_lock_request_after_a_close_by_others_follows_their_unlock(void **state)
 {
     (void)state;
     struct handle *other = handle_open(mount, locks.file, O_RDWR, getpid());
@@ -467,12 +467,12 @@ static void a_lock_of_a_lost_session_is_not_given_back_in_another(void **state)
 }
 
 /* The program may write the same bytes again, and then nothing is missing. */
-static void a_synchronous_write_that_fails_is_missing_where_it_was(void **state)
+static void a_failed_synchronous_write_leaves_its_bytes_missing(void **state)
 {
     (void)state;
     struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locks.handle, .flags = O_RDWR | O_SYNC};
     ops_write(locks_request(), LOCKS_INO << 1, "abc", 3, 100, &fi);
-    locks_write_x(); /* while it is on its way */
+    locks_write_x(); /* while it is in flight */
     locks_answer(0, ERR_FILE_TOO_BIG, false);
     assert_int_equal(locks.replies[0], EFBIG);
     assert_int_equal(locks.file->publish->pending.refused.offset, 100);
@@ -484,33 +484,33 @@ static void a_synchronous_write_that_fails_is_missing_where_it_was(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(an_unlock_goes_on_without_who_asked),
+        TEST(an_unlock_continues_after_its_caller_is_gone),
         TEST(an_owner_is_forgotten_when_it_has_nothing),
         TEST(an_owner_that_waits_for_a_lock_is_not_forgotten),
-        TEST(what_finds_no_place_is_given_back_later),
-        TEST(without_a_leader_nobody_waits_for_what_is_given_back),
-        TEST(an_owner_asks_anew_when_the_ensemble_has_its_lock_back),
-        TEST(who_gets_a_lock_behind_a_close_of_its_process_gives_it_back),
-        TEST(what_may_have_been_taken_behind_a_close_is_given_back),
-        TEST(an_unlock_that_waits_in_vain_for_a_publish_is_made_good),
+        TEST(an_unlock_that_finds_the_client_full_is_sent_later),
+        TEST(without_a_leader_no_program_waits_for_an_unlock),
+        TEST(an_owner_requests_a_lock_again_after_its_unlock_is_done),
+        TEST(a_lock_granted_after_a_close_by_its_process_is_released),
+        TEST(a_lock_that_may_have_been_granted_after_a_close_is_released),
+        TEST(an_unlock_that_times_out_waiting_for_a_publish_is_completed_later),
         TEST(an_unlock_that_is_done_has_no_deadline),
-        TEST(the_number_of_an_owner_that_has_ended_may_be_anothers),
-        TEST(the_number_of_an_owner_that_could_not_be_watched_may_be_anothers),
-        TEST(who_waits_is_asked_about_when_there_is_a_place),
-        TEST(who_is_interrupted_gives_up_when_there_is_a_place),
-        TEST(who_is_interrupted_does_not_wait_for_ever_for_an_answer),
-        TEST(a_close_gives_locks_back_behind_what_was_written_under_them),
-        TEST(a_close_hears_of_what_was_lost_before_its_own_publish),
-        TEST(without_a_leader_a_close_does_not_wait_for_what_others_publish),
-        TEST(a_close_that_waits_in_vain_for_a_publish_gives_locks_back),
-        TEST(a_lock_goes_behind_what_was_written_under_it),
-        TEST(what_other_programs_wrote_before_goes_first_too),
-        TEST(a_conditional_change_of_others_does_not_go_for_a_lock),
-        TEST(pages_of_mappings_come_back_before_a_lock_goes),
-        TEST(what_was_written_goes_before_a_lock_is_only_for_reading),
-        TEST(who_asks_behind_a_close_of_others_comes_behind_their_lock),
+        TEST(the_number_of_an_owner_that_has_ended_may_be_reused),
+        TEST(the_number_of_an_owner_that_could_not_be_watched_may_be_reused),
+        TEST(a_waiting_ticket_is_queried_when_the_client_has_room),
+        TEST(an_interrupted_waiter_cancels_when_the_client_has_room),
+        TEST(an_interrupted_waiter_does_not_wait_for_ever_for_an_answer),
+        TEST(a_close_releases_locks_after_the_writes_made_under_them),
+        TEST(a_close_reports_writes_that_were_lost_before_its_own_publish),
+        TEST(without_a_leader_a_close_does_not_wait_for_publishes_of_others),
+        TEST(a_close_that_times_out_waiting_for_a_publish_releases_locks),
+        TEST(an_unlock_follows_the_writes_made_under_the_lock),
+        TEST(an_unlock_also_follows_earlier_writes_of_other_programs),
+        TEST(an_unlock_does_not_publish_a_conditional_change_of_others),
+        TEST(pages_of_mappings_are_written_back_before_an_unlock),
+        TEST(writes_are_published_before_a_lock_is_downgraded),
+        TEST(a_lock_request_after_a_close_by_others_follows_their_unlock),
         TEST(a_lock_of_a_lost_session_is_not_given_back_in_another),
-        TEST(a_synchronous_write_that_fails_is_missing_where_it_was),
+        TEST(a_failed_synchronous_write_leaves_its_bytes_missing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/names: what is known of names, and when it is forgotten.
+ * Tests of fs/mount/names: the cache of names and its invalidation.
  */
 #include "fs/mount/nodes/names.h"
 
@@ -63,32 +63,27 @@ static void names_are_known_by_directory(void **state)
     assert_int_equal(known(root, "a"), 22);
 }
 
-static void a_change_of_a_name_forgets_that_one(void **state)
+static void a_change_of_a_name_forgets_only_that_name(void **state)
 {
     (void)state;
-    Wire__Event event = WIRE__EVENT__INIT;
-    event.kind = WIRE__EVENT_KIND__EVENT_CREATED;
-    event.parent = 1;
-    event.ino = 30;
-    event.name = wire_bytes("a", 1);
     learn(root, "a", NAMES_NO_NODE);
     learn(root, "b", 21);
-    changes_event(&fixture.mount, &event);
+    changes_event(&fixture.mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_CREATED,
+                                       .parent = 1, .ino = 30, .name = wire_bytes("a", 1)));
     assert_int_equal(known(root, "a"), 0);
     assert_int_equal(known(root, "b"), 21);
     stale_name(&fixture.mount, root, "b", 1);
     assert_int_equal(known(root, "b"), 0);
 }
 
-static void a_directory_that_is_not_promised_any_more_forgets_all(void **state)
+static void a_directory_that_loses_its_promise_forgets_all_names(void **state)
 {
     (void)state;
-    Wire__Event event = WIRE__EVENT__INIT;
-    event.kind = WIRE__EVENT_KIND__EVENT_REVOKED;
-    event.ino = dir->ino;
+    Wire__Event *event =
+        WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REVOKED, .ino = dir->ino);
     learn(dir, "a", 20);
     learn(root, "a", 21);
-    changes_event(&fixture.mount, &event);
+    changes_event(&fixture.mount, event);
     assert_int_equal(known(dir, "a"), 0);
     assert_int_equal(known(root, "a"), 21);
     learn(dir, "b", 22);
@@ -96,7 +91,7 @@ static void a_directory_that_is_not_promised_any_more_forgets_all(void **state)
     assert_int_equal(known(dir, "b"), 22);
 }
 
-static void the_oldest_names_go_first(void **state)
+static void the_oldest_names_are_evicted_first(void **state)
 {
     (void)state;
     char name[16];
@@ -115,9 +110,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(names_are_known_by_directory),
-        TEST(a_change_of_a_name_forgets_that_one),
-        TEST(a_directory_that_is_not_promised_any_more_forgets_all),
-        TEST(the_oldest_names_go_first),
+        TEST(a_change_of_a_name_forgets_only_that_name),
+        TEST(a_directory_that_loses_its_promise_forgets_all_names),
+        TEST(the_oldest_names_are_evicted_first),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/base/offload: a question that gets no answer holds up nobody.
+ * Tests of fs/mount/base/offload: a call that never returns blocks no other work.
  */
 #include "fs/mount/base/offload.h"
 
@@ -59,7 +59,7 @@ static void a_job_that_hangs_holds_up_nobody(void **state)
     assert_false(offload_run(add, &sum, sizeof sum));
     assert_int_equal(sum.sum, 0);
     check_sum(2, 3);
-    /* It ends later; then nobody is told, and others are not disturbed. */
+    /* The job ends later; its result is dropped, and other jobs are not disturbed. */
     assert_int_equal(write(go[1], "", 1), 1);
     assert_int_equal(read(ended[0], &byte, 1), 1);
     assert_int_equal(sum.sum, 0);

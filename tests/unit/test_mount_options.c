@@ -33,7 +33,7 @@ static enum err parse(struct mount_options *out, struct buffer *error, bool root
     return parse_as("quorumfs", out, error, root, words);
 }
 
-static void servers_subtree_and_mountpoint_are_parted(void **state)
+static void servers_subtree_and_mountpoint_are_split(void **state)
 {
     (void)state;
     struct mount_options options;
@@ -63,7 +63,7 @@ static void a_unix_path_has_no_subtree_but_the_option_gives_one(void **state)
     buffer_done(&error);
 }
 
-static void owner_group_and_mode_that_are_shown_and_the_size_of_the_cache(void **state)
+static void options_set_the_shown_owner_group_and_mode_and_the_size_of_the_cache(void **state)
 {
     (void)state;
     struct mount_options options;
@@ -146,7 +146,7 @@ static void options_of_fstab_are_accepted_and_kernel_ones_handed_on(void **state
     buffer_done(&error);
 }
 
-static void what_fstab_and_mount_know_is_accepted(void **state)
+static void the_generic_options_of_fstab_and_mount_are_accepted(void **state)
 {
     (void)state;
     static const char *const lists[] = {
@@ -182,7 +182,7 @@ static void a_context_may_have_commas_between_quotes(void **state)
     buffer_done(&error);
 }
 
-static void a_helper_of_mount_takes_its_options(void **state)
+static void the_program_takes_the_options_of_a_mount_helper(void **state)
 {
     (void)state;
     struct mount_options options;
@@ -246,14 +246,14 @@ static void help_is_at_most_80_columns_wide(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(servers_subtree_and_mountpoint_are_parted),
+        cmocka_unit_test(servers_subtree_and_mountpoint_are_split),
         cmocka_unit_test(a_unix_path_has_no_subtree_but_the_option_gives_one),
-        cmocka_unit_test(owner_group_and_mode_that_are_shown_and_the_size_of_the_cache),
+        cmocka_unit_test(options_set_the_shown_owner_group_and_mode_and_the_size_of_the_cache),
         cmocka_unit_test(a_key_is_shown_by_its_absolute_path_and_taken_from_a_source),
         cmocka_unit_test(options_of_fstab_are_accepted_and_kernel_ones_handed_on),
-        cmocka_unit_test(what_fstab_and_mount_know_is_accepted),
+        cmocka_unit_test(the_generic_options_of_fstab_and_mount_are_accepted),
         cmocka_unit_test(a_context_may_have_commas_between_quotes),
-        cmocka_unit_test(a_helper_of_mount_takes_its_options),
+        cmocka_unit_test(the_program_takes_the_options_of_a_mount_helper),
         cmocka_unit_test(wrong_command_lines_are_refused_with_a_sentence),
         cmocka_unit_test(help_is_at_most_80_columns_wide),
     };

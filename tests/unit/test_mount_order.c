@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/order: no answer reaches the kernel before the changes that it stands behind.
+ * Tests of fs/mount/order: no answer reaches the kernel before the changes that precede it.
  */
 #include "fs/mount/kernel/order.h"
 
@@ -59,7 +59,7 @@ static void an_answer_waits_for_the_inodes_pushed_before_it(void **state)
     order_inode(&fixture.mount, 6, false);
     order_progress(&fixture.mount);
     assert_int_equal(replied_count, 0);
-    fixture.inodes_done = 1; /* The second one is none of its business. */
+    fixture.inodes_done = 1; /* The answer does not wait for the second one. */
     order_progress(&fixture.mount);
     assert_int_equal(replied_count, 1);
 }
@@ -77,7 +77,7 @@ static void an_answer_that_pages_wait_for_waits_for_no_page(void **state)
     fixture.mount.reclaiming = false;
 }
 
-static void held_answers_keep_their_order(void **state)
+static void delayed_answers_keep_their_order(void **state)
 {
     (void)state;
     order_inode(&fixture.mount, 4, false);
@@ -96,14 +96,14 @@ static void held_answers_keep_their_order(void **state)
     assert_ptr_equal(replied[2], &tasks[2]);
 }
 
-static void no_answer_waits_for_a_name_the_epoch_overtakes_it(void **state)
+static void the_epoch_overtakes_a_name_so_that_no_answer_waits_for_it(void **state)
 {
     (void)state;
     order_name(&fixture.mount, 1, "a", 1);
     task_reply(&tasks[0], reply);
     assert_int_equal(replied_count, 1);
     assert_int_equal(fixture.epochs, 1);
-    /* It stays in the queue: a listing under way may bring the old name with the new epoch. */
+    /* The name stays in the queue: a listing in progress may bring the old name with the new epoch. */
     assert_int_equal(fixture.names_dropped, 0);
     task_reply(&tasks[1], reply);
     assert_int_equal(fixture.epochs, 1);
@@ -146,7 +146,7 @@ static void names_that_have_taken_effect_need_no_epoch(void **state)
     assert_int_equal(fixture.epochs, 0);
 }
 
-static void names_that_come_while_an_answer_is_held_are_overtaken_before_it_goes(void **state)
+static void names_that_come_while_an_answer_waits_are_overtaken_before_it_is_sent(void **state)
 {
     (void)state;
     order_inode(&fixture.mount, 4, false);
@@ -167,7 +167,7 @@ static void too_many_names_are_replaced_by_one_epoch(void **state)
     assert_int_equal(fixture.names_dropped, 1);
 }
 
-static void answers_are_held_while_promises_are_reclaimed(void **state)
+static void answers_wait_while_promises_are_reclaimed(void **state)
 {
     (void)state;
     fixture.mount.reclaiming = true;
@@ -215,7 +215,7 @@ static void progress_before_the_mount_does_nothing(void **state)
     assert_int_equal(fixture.pushed_count, 0);
 }
 
-/* The loop looks so often. */
+/* The loop checks at this interval. */
 static void last_until(uint64_t ms)
 {
     while (fixture.lasts_ms < ms) {
@@ -277,14 +277,14 @@ int main(void)
         TEST(an_answer_goes_at_once_when_nothing_is_pending),
         TEST(an_answer_waits_for_the_inodes_pushed_before_it),
         TEST(an_answer_that_pages_wait_for_waits_for_no_page),
-        TEST(held_answers_keep_their_order),
-        TEST(no_answer_waits_for_a_name_the_epoch_overtakes_it),
+        TEST(delayed_answers_keep_their_order),
+        TEST(the_epoch_overtakes_a_name_so_that_no_answer_waits_for_it),
         TEST(a_name_that_changes_again_while_it_waits_is_overtaken_again),
         TEST(an_inode_that_the_kernel_does_not_know_yet_is_overtaken_once),
         TEST(names_that_have_taken_effect_need_no_epoch),
-        TEST(names_that_come_while_an_answer_is_held_are_overtaken_before_it_goes),
+        TEST(names_that_come_while_an_answer_waits_are_overtaken_before_it_is_sent),
         TEST(too_many_names_are_replaced_by_one_epoch),
-        TEST(answers_are_held_while_promises_are_reclaimed),
+        TEST(answers_wait_while_promises_are_reclaimed),
         TEST(a_task_that_is_taken_away_gets_no_reply),
         TEST(a_kernel_without_epochs_caches_no_names_and_gets_none),
         TEST(a_stuck_invalidation_ends_the_wait_then_the_connection),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/pages: of a page that comes back only what a program has changed is taken.
+ * Tests of fs/mount/pages: only the bytes that a program has changed are taken from a page that is written back.
  */
 #include "fs/mount/files/pages.h"
 
@@ -59,13 +59,13 @@ static void bytes_that_no_program_has_changed_are_not_taken(void **state)
     assert_int_equal(runs, 3);
     assert_memory_equal(file + PAGE, "bfbf", 4);
     assert_int_equal(file[2 * PAGE + 7], 'b');
-    /* What came back is what the kernel has. */
+    /* The kernel's page now equals the one that it wrote back. */
     come_back(&pages, PAGE, page, sizeof page);
     assert_int_equal(runs, 0);
     pages_done(&pages);
 }
 
-static void all_of_a_page_that_is_not_known_is_taken(void **state)
+static void an_unknown_page_is_taken_whole(void **state)
 {
     (void)state;
     struct pages pages = {0};
@@ -81,7 +81,7 @@ static void all_of_a_page_that_is_not_known_is_taken(void **state)
     pages_done(&pages);
 }
 
-static void behind_the_end_of_the_file_the_kernel_has_zeros(void **state)
+static void the_kernel_has_zeros_after_the_end_of_the_file(void **state)
 {
     (void)state;
     struct pages pages = {0};
@@ -115,7 +115,7 @@ static void a_page_that_was_changed_nearly_everywhere_is_one_run(void **state)
     pages_done(&pages);
 }
 
-static void what_could_not_be_taken_comes_again(void **state)
+static void bytes_that_could_not_be_taken_come_again(void **state)
 {
     (void)state;
     struct pages pages = {0};
@@ -134,9 +134,8 @@ static void what_could_not_be_taken_comes_again(void **state)
 
 #define TEST(name) cmocka_unit_test_setup(name, setup)
 
-/* The kernel keeps what write(2) has brought in its pages: a mapping that writes what was there before has
- * changed it. */
-static void what_was_written_by_write_is_known(void **state)
+/* The kernel keeps the bytes of write(2) in its pages, so a mapping that restores the earlier bytes makes a change. */
+static void bytes_written_by_write_are_known(void **state)
 {
     (void)state;
     struct pages pages = {0};
@@ -163,11 +162,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(bytes_that_no_program_has_changed_are_not_taken),
-        TEST(all_of_a_page_that_is_not_known_is_taken),
-        TEST(behind_the_end_of_the_file_the_kernel_has_zeros),
+        TEST(an_unknown_page_is_taken_whole),
+        TEST(the_kernel_has_zeros_after_the_end_of_the_file),
         TEST(a_page_that_was_changed_nearly_everywhere_is_one_run),
-        TEST(what_could_not_be_taken_comes_again),
-        TEST(what_was_written_by_write_is_known),
+        TEST(bytes_that_could_not_be_taken_come_again),
+        TEST(bytes_written_by_write_are_known),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

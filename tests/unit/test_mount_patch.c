@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/patch: the patch gives what the calls gave, on any data.
+ * Tests of fs/mount/patch: on any data, the patch has the same result as the calls.
  */
 #include "fs/mount/files/patch.h"
 
@@ -68,7 +68,7 @@ static void an_append_goes_to_the_end_of_whatever_is_there_at_publish(void **sta
     patch_done(&patch);
 }
 
-static void a_write_behind_an_append_keeps_their_order(void **state)
+static void a_write_after_an_append_keeps_their_order(void **state)
 {
     (void)state;
     struct patch patch = {0};
@@ -78,7 +78,7 @@ static void a_write_behind_an_append_keeps_their_order(void **state)
     patch_done(&patch);
 }
 
-static void a_longer_truncate_behind_a_shorter_one_fills_with_zeros(void **state)
+static void a_longer_truncate_after_a_shorter_one_fills_with_zeros(void **state)
 {
     (void)state;
     struct patch patch = {0};
@@ -247,7 +247,7 @@ static void check_stage(unsigned *seed, const struct patch *patch, const uint8_t
     patch_done(&again);
 }
 
-static void any_calls_give_what_a_plain_file_holds(void **state)
+static void random_calls_give_the_same_content_as_a_plain_file(void **state)
 {
     (void)state;
     unsigned seed = 20240117;
@@ -287,13 +287,13 @@ int main(void)
         cmocka_unit_test(an_empty_patch_changes_nothing),
         cmocka_unit_test(a_truncate_to_zero_and_writes_need_no_base),
         cmocka_unit_test(an_append_goes_to_the_end_of_whatever_is_there_at_publish),
-        cmocka_unit_test(a_write_behind_an_append_keeps_their_order),
-        cmocka_unit_test(a_longer_truncate_behind_a_shorter_one_fills_with_zeros),
+        cmocka_unit_test(a_write_after_an_append_keeps_their_order),
+        cmocka_unit_test(a_longer_truncate_after_a_shorter_one_fills_with_zeros),
         cmocka_unit_test(a_write_forgets_times_that_were_set_before_it),
         cmocka_unit_test(more_than_the_limit_is_refused_and_changes_nothing),
         cmocka_unit_test(too_many_ranges_are_refused_until_they_are_collapsed),
         cmocka_unit_test(an_op_carries_all_ranges_and_times),
-        cmocka_unit_test(any_calls_give_what_a_plain_file_holds),
+        cmocka_unit_test(random_calls_give_the_same_content_as_a_plain_file),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

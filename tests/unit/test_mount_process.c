@@ -101,7 +101,7 @@ static void family_start(int (*begin)(void))
     (void)close(ends[1]);
 }
 
-/* Whom it picks; it is watched. */
+/* Returns the process that is picked, which is then watched. */
 static pid_t kin(pid_t tid, enum process_relative kin)
 {
     struct process process = process_open_relative(tid, kin);
@@ -123,7 +123,7 @@ static void each_relative_is_found(void **state)
     assert_int_equal(kin(family.child, PROCESS_LEADER), family.child);
 }
 
-static void the_end_of_who_is_watched_is_seen(void **state)
+static void the_end_of_a_watched_process_is_noticed(void **state)
 {
     (void)state;
     family_start(begin_group);
@@ -148,7 +148,7 @@ static void a_leader_that_has_ended_is_no_leader(void **state)
     assert_int_not_equal(kin(family.grandchild, PROCESS_PARENT), leader);
 }
 
-static void who_adopts_is_no_parent(void **state)
+static void an_adopting_process_is_no_parent(void **state)
 {
     skip_if_emulated();
     (void)state;
@@ -162,7 +162,7 @@ static void who_adopts_is_no_parent(void **state)
 
 /* ---- in a container ---- */
 
-/* Of a container: one that hides what is others', or that of the host. */
+/* The /proc of a container: one that hides the processes of others, or the host's. */
 enum proc {
     PROC_HIDES,
     PROC_OF_HOST
@@ -174,8 +174,7 @@ static bool mount_proc(void)
            mount("proc", "/proc", "proc", 0, "hidepid=2") == 0;
 }
 
-/* Calls look() in process 1 of a container with such a /proc, with a child there; what it returns is to
- * be `wanted`. */
+/* Calls look() in process 1 of a container that has such a /proc and a child. It must return `wanted`. */
 static void look_in_container(enum proc proc, pid_t (*look)(pid_t child), pid_t wanted)
 {
     skip_if_emulated();
@@ -274,7 +273,7 @@ static void a_thread_is_not_looked_for_in_the_proc_of_another_namespace(void **s
     look_in_container(PROC_OF_HOST, look_from_thread, 0);
 }
 
-static void who_cannot_be_seen_is_unknown(void **state)
+static void an_invisible_process_is_unknown(void **state)
 {
     const enum process_relative kins[] = {PROCESS_ITSELF, PROCESS_PARENT, PROCESS_LEADER};
     (void)state;
@@ -331,14 +330,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(each_relative_is_found),
-        TEST(the_end_of_who_is_watched_is_seen),
+        TEST(the_end_of_a_watched_process_is_noticed),
         TEST(a_leader_that_has_ended_is_no_leader),
-        TEST(who_adopts_is_no_parent),
+        TEST(an_adopting_process_is_no_parent),
         TEST(process_1_of_a_container_is_a_parent),
         TEST(a_parent_that_proc_hides_is_unknown),
         TEST(a_thread_is_its_process),
         TEST(a_thread_is_not_looked_for_in_the_proc_of_another_namespace),
-        TEST(who_cannot_be_seen_is_unknown),
+        TEST(an_invisible_process_is_unknown),
         TEST(descriptors_that_write_to_a_file_are_counted),
         TEST(a_description_names_host_number_and_command),
     };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/publish: what programs wrote becomes one entry, in order, and somebody hears of
- * every failure.
+ * Tests of fs/mount/publish: the writes of programs become one entry, in order, and every failure is reported to a
+ * program.
  */
 #include "fs/mount/files/publish.h"
 
@@ -64,14 +64,11 @@ static void write_through(struct handle *handle, uint64_t offset, const char *te
 /* The entry is committed as `zxid`; the file has this version and length then. */
 static void commit(size_t index, uint64_t zxid, uint32_t version, size_t len)
 {
-    Wire__Answer answer = WIRE__ANSWER__INIT;
     Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, zxid);
     attr.version = version;
     attr.data_bytes = len;
-    answer.zxid = zxid;
-    answer.attr = &attr;
-    answer.grant = 2;
-    fixture_answer(&fixture, index, ERR_OK, &answer);
+    fixture_answer(&fixture, index, ERR_OK,
+                   WIRE(Answer, answer, .zxid = zxid, .attr = &attr, .grant = 2));
 }
 
 static void expect_view(const char *text)
@@ -126,7 +123,7 @@ static void a_rewrite_in_pieces_is_one_entry(void **state)
     assert_int_equal(file->content->mzxid, 5);
 }
 
-static void nothing_to_publish_is_nothing_to_wait_for(void **state)
+static void a_file_without_changes_has_no_publish_to_wait_for(void **state)
 {
     (void)state;
     struct waiting waiting;
@@ -134,7 +131,7 @@ static void nothing_to_publish_is_nothing_to_wait_for(void **state)
     assert_int_equal(waiting.count, 0);
 }
 
-static void what_is_written_meanwhile_follows_in_an_entry_of_its_own(void **state)
+static void writes_during_a_publish_follow_in_an_entry_of_their_own(void **state)
 {
     (void)state;
     struct waiting first;
@@ -157,7 +154,7 @@ static void what_is_written_meanwhile_follows_in_an_entry_of_its_own(void **stat
     assert_null(file->publish);
 }
 
-static void a_change_of_somebody_else_in_between_is_read_anew(void **state)
+static void a_file_that_another_host_changed_in_between_is_read_again(void **state)
 {
     (void)state;
     struct waiting waiting;
@@ -168,7 +165,7 @@ static void a_change_of_somebody_else_in_between_is_read_anew(void **state)
     assert_null(content_current(file));
 }
 
-static void a_failure_is_told_to_those_who_wait_and_the_changes_are_dropped(void **state)
+static void a_failure_is_reported_to_the_waiters_and_the_changes_are_dropped(void **state)
 {
     (void)state;
     struct waiting waiting;
@@ -183,7 +180,8 @@ static void a_failure_is_told_to_those_who_wait_and_the_changes_are_dropped(void
     assert_true(mount_is_without_leader(&fixture.mount));
 }
 
-static void without_a_listener_it_is_tried_for_ever_and_a_failure_is_told_once_later(void **state)
+static void
+a_publish_without_a_waiter_is_retried_and_its_failure_is_reported_once_later(void **state)
 {
     (void)state;
     struct handle *handle = handle_open(&fixture.mount, file, O_WRONLY, 0);
@@ -202,7 +200,7 @@ static void without_a_listener_it_is_tried_for_ever_and_a_failure_is_told_once_l
     assert_int_equal(fixture.mount.publishes->lost_closes, 1);
 }
 
-static void whoever_has_a_part_in_what_failed_hears_of_it(void **state)
+static void every_writer_of_a_failed_publish_gets_the_error(void **state)
 {
     (void)state;
     struct waiting waiting;
@@ -223,7 +221,7 @@ static void whoever_has_a_part_in_what_failed_hears_of_it(void **state)
     handle_close(&fixture.mount, idle);
 }
 
-static void behind_the_lost_beginning_of_a_new_file_nothing_is_published(void **state)
+static void nothing_is_published_after_the_lost_beginning_of_a_new_file(void **state)
 {
     (void)state;
     struct waiting waiting;
@@ -273,7 +271,7 @@ static void a_change_is_published_as_that_of_the_user_who_opened_the_file(void *
     assert_null(file->publish);
 }
 
-static void a_removed_file_lives_on_for_those_who_have_it_open(void **state)
+static void a_removed_file_lives_on_for_programs_that_have_it_open(void **state)
 {
     (void)state;
     struct waiting waiting;
@@ -285,7 +283,7 @@ static void a_removed_file_lives_on_for_those_who_have_it_open(void **state)
     expect_view("more than before");
 }
 
-static void a_wait_that_is_given_up_is_not_called(void **state)
+static void a_cancelled_waiter_is_not_called(void **state)
 {
     (void)state;
     struct waiting first;
@@ -303,7 +301,7 @@ static void a_wait_that_is_given_up_is_not_called(void **state)
     assert_null(file->publish);
 }
 
-static void an_append_is_only_its_bytes(void **state)
+static void an_append_sends_only_its_bytes(void **state)
 {
     (void)state;
     struct waiting waiting;
@@ -335,7 +333,7 @@ static void times_set_after_the_last_write_win(void **state)
     commit(0, 5, 1, 3);
 }
 
-static void more_than_the_limit_is_refused_and_what_was_there_stays(void **state)
+static void a_write_beyond_the_limit_is_refused_and_the_content_stays(void **state)
 {
     (void)state;
     fixture.status.file_bytes_max = 8;
@@ -389,7 +387,7 @@ static void a_new_content_of_which_a_part_was_refused_is_not_sent(void **state)
     assert_non_null(other);
     handle->truncated = true;
     rewrite("new");
-    publish_refuse_write(other, 3, 5, ERR_FILE_TOO_BIG); /* has no part in it */
+    publish_refuse_write(other, 3, 5, ERR_FILE_TOO_BIG); /* did not write to it */
     publish_refuse_write(handle, 3, 5, ERR_FILE_TOO_BIG);
     assert_true(publish(&waiting));
     assert_int_equal(waiting.err, ERR_FILE_TOO_BIG);
@@ -460,7 +458,7 @@ static void a_large_patch_goes_as_parts_and_then_as_one_entry(void **state)
     assert_int_equal(file->content->len, LARGE);
 }
 
-static void what_the_client_has_no_place_for_waits_its_turn(void **state)
+static void a_publish_that_finds_the_client_full_waits_its_turn(void **state)
 {
     (void)state;
     static uint8_t bytes[MIB];
@@ -484,7 +482,7 @@ static void what_the_client_has_no_place_for_waits_its_turn(void **state)
     assert_int_equal(waiting.err, ERR_OK);
 }
 
-static void what_waits_its_turn_is_dropped_if_its_file_is_another_one_now(void **state)
+static void a_waiting_publish_is_dropped_if_its_file_was_replaced(void **state)
 {
     (void)state;
     static uint8_t bytes[MIB];
@@ -585,7 +583,7 @@ static void changes_on_a_condition_are_seen_by_their_writer_alone_until_committe
     rewrite_through(handle, "longer");
     expect_view("old");
     assert_int_equal(publish_length_for(file, handle), 6);
-    assert_false(publish(&waiting)); /* by somebody else, who knows not whether this is all of it */
+    assert_false(publish(&waiting)); /* by another program, which cannot know if it is complete */
     publish_is_whole(handle);
     assert_true(publish(&waiting));
     expect_view("old");
@@ -595,7 +593,7 @@ static void changes_on_a_condition_are_seen_by_their_writer_alone_until_committe
     handle_close(&fixture.mount, handle);
 }
 
-static void who_changes_the_file_without_a_condition_overtakes_who_has_one(void **state)
+static void an_unconditional_change_overtakes_a_conditional_one(void **state)
 {
     (void)state;
     struct waiting waiting;
@@ -639,30 +637,30 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_rewrite_in_pieces_is_one_entry),
-        TEST(nothing_to_publish_is_nothing_to_wait_for),
-        TEST(what_is_written_meanwhile_follows_in_an_entry_of_its_own),
-        TEST(a_change_of_somebody_else_in_between_is_read_anew),
-        TEST(a_failure_is_told_to_those_who_wait_and_the_changes_are_dropped),
-        TEST(without_a_listener_it_is_tried_for_ever_and_a_failure_is_told_once_later),
-        TEST(whoever_has_a_part_in_what_failed_hears_of_it),
-        TEST(behind_the_lost_beginning_of_a_new_file_nothing_is_published),
+        TEST(a_file_without_changes_has_no_publish_to_wait_for),
+        TEST(writes_during_a_publish_follow_in_an_entry_of_their_own),
+        TEST(a_file_that_another_host_changed_in_between_is_read_again),
+        TEST(a_failure_is_reported_to_the_waiters_and_the_changes_are_dropped),
+        TEST(a_publish_without_a_waiter_is_retried_and_its_failure_is_reported_once_later),
+        TEST(every_writer_of_a_failed_publish_gets_the_error),
+        TEST(nothing_is_published_after_the_lost_beginning_of_a_new_file),
         TEST(a_change_is_published_as_that_of_the_user_who_opened_the_file),
-        TEST(a_removed_file_lives_on_for_those_who_have_it_open),
-        TEST(a_wait_that_is_given_up_is_not_called),
-        TEST(an_append_is_only_its_bytes),
+        TEST(a_removed_file_lives_on_for_programs_that_have_it_open),
+        TEST(a_cancelled_waiter_is_not_called),
+        TEST(an_append_sends_only_its_bytes),
         TEST(times_set_after_the_last_write_win),
-        TEST(more_than_the_limit_is_refused_and_what_was_there_stays),
+        TEST(a_write_beyond_the_limit_is_refused_and_the_content_stays),
         TEST(a_refused_first_write_leaves_no_publish_behind),
         TEST(bytes_on_top_of_a_new_content_that_failed_do_not_end_up_in_the_old_one),
         TEST(a_new_content_of_which_a_part_was_refused_is_not_sent),
         TEST(a_refused_append_takes_back_what_the_same_program_appended),
         TEST(a_large_patch_goes_as_parts_and_then_as_one_entry),
-        TEST(what_the_client_has_no_place_for_waits_its_turn),
-        TEST(what_waits_its_turn_is_dropped_if_its_file_is_another_one_now),
+        TEST(a_publish_that_finds_the_client_full_waits_its_turn),
+        TEST(a_waiting_publish_is_dropped_if_its_file_was_replaced),
         TEST(a_part_that_fails_ends_the_publish_and_drops_the_stage),
         TEST(a_condition_is_used_up_by_the_next_publish),
         TEST(changes_on_a_condition_are_seen_by_their_writer_alone_until_committed),
-        TEST(who_changes_the_file_without_a_condition_overtakes_who_has_one),
+        TEST(an_unconditional_change_overtakes_a_conditional_one),
         TEST(a_condition_does_not_hold_for_changes_that_others_have_begun),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

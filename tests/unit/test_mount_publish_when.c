@@ -13,7 +13,7 @@
 #define SHELL 10
 #define CAT   20
 
-static void the_opener_publishes_what_it_wrote(void **state)
+static void the_opener_publishes_its_writes(void **state)
 {
     (void)state;
     const struct publish_question question = {
@@ -29,14 +29,14 @@ static void a_flush_before_the_first_write_publishes_nothing(void **state)
     assert_false(publish_at_flush(&question));
 }
 
-static void who_closes_for_good_what_it_only_emptied_publishes_that(void **state)
+static void the_last_close_publishes_a_file_that_was_only_emptied(void **state)
 {
     (void)state;
     const struct publish_question question = {.closed = true, .flusher = SHELL, .opener = SHELL};
     assert_true(publish_at_flush(&question));
 }
 
-static void who_closes_the_last_copy_publishes_though_the_opener_lives(void **state)
+static void closing_the_last_copy_publishes_although_the_opener_lives(void **state)
 {
     (void)state;
     struct publish_question question = {
@@ -46,10 +46,10 @@ static void who_closes_the_last_copy_publishes_though_the_opener_lives(void **st
     assert_false(publish_at_flush(&question));
 }
 
-static void a_writer_that_did_not_open_it_does_not_publish(void **state)
+static void a_writer_that_did_not_open_the_file_does_not_publish(void **state)
 {
     (void)state;
-    /* { cat a; cat b; } > f, behind the first cat. */
+    /* { cat a; cat b; } > f, after the first cat. */
     const struct publish_question question = {
         .written = true, .flusher = CAT, .opener = SHELL, .flusher_wrote = true};
     assert_false(publish_at_flush(&question));
@@ -84,7 +84,7 @@ static void any_writer_stands_in_for_an_opener_that_is_gone(void **state)
 static void an_unknown_process_never_publishes_at_flush(void **state)
 {
     (void)state;
-    /* Of a foreign pid namespace: flusher and opener are both 0, and not the same. */
+    /* In a foreign pid namespace flusher and opener are both 0, but may differ. */
     struct publish_question question = {.written = true, .flusher = 0, .opener = 0};
     assert_false(publish_at_flush(&question));
     question.opener_gone = true;
@@ -92,7 +92,7 @@ static void an_unknown_process_never_publishes_at_flush(void **state)
     assert_false(publish_at_flush(&question));
 }
 
-static void an_unknown_opener_leaves_it_to_the_release(void **state)
+static void an_unknown_opener_leaves_the_publish_to_the_release(void **state)
 {
     (void)state;
     const struct publish_question question = {
@@ -103,15 +103,15 @@ static void an_unknown_opener_leaves_it_to_the_release(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_opener_publishes_what_it_wrote),
+        cmocka_unit_test(the_opener_publishes_its_writes),
         cmocka_unit_test(a_flush_before_the_first_write_publishes_nothing),
-        cmocka_unit_test(who_closes_for_good_what_it_only_emptied_publishes_that),
-        cmocka_unit_test(who_closes_the_last_copy_publishes_though_the_opener_lives),
-        cmocka_unit_test(a_writer_that_did_not_open_it_does_not_publish),
+        cmocka_unit_test(the_last_close_publishes_a_file_that_was_only_emptied),
+        cmocka_unit_test(closing_the_last_copy_publishes_although_the_opener_lives),
+        cmocka_unit_test(a_writer_that_did_not_open_the_file_does_not_publish),
         cmocka_unit_test(the_opener_waits_for_writers_that_still_run),
         cmocka_unit_test(any_writer_stands_in_for_an_opener_that_is_gone),
         cmocka_unit_test(an_unknown_process_never_publishes_at_flush),
-        cmocka_unit_test(an_unknown_opener_leaves_it_to_the_release),
+        cmocka_unit_test(an_unknown_opener_leaves_the_publish_to_the_release),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

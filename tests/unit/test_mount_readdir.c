@@ -113,7 +113,6 @@ static int teardown(void **state)
 
 static void answer_all(size_t call)
 {
-    Wire__Answer answer = WIRE__ANSWER__INIT;
     Wire__Entry entries[CHILDREN];
     Wire__Entry *list[CHILDREN];
     Wire__Attr attrs[CHILDREN];
@@ -127,14 +126,12 @@ static void answer_all(size_t call)
         entries[i].attr = &attrs[i];
         list[i] = &entries[i];
     }
-    answer.entries = list;
-    answer.n_entries = CHILDREN;
-    answer.grant = 7;
-    answer.end = true;
-    fixture_answer(&fixture, call, ERR_OK, &answer);
+    fixture_answer(
+        &fixture, call, ERR_OK,
+        WIRE(Answer, answer, .entries = list, .n_entries = CHILDREN, .grant = 7, .end = true));
 }
 
-/* Lists behind ".", ".." and the first children, with room for `size` bytes. */
+/* Lists the entries after ".", ".." and the first children, with room for `size` bytes. */
 static void list(off_t offset, size_t size)
 {
     replied_bytes = 0;
@@ -155,7 +152,7 @@ static void a_listing_without_memory_for_a_node_fails_and_goes_on_later(void **s
         callocs_left = callocs;
         list(2, REPLY_SIZE);
         callocs_left = -1;
-        /* Nothing and no error would be the end of the directory. */
+        /* An empty reply without an error would mean the end of the directory. */
         assert_true(replied_bytes > 0 || replied_error == ENOMEM);
         has_failed = has_failed || replied_error == ENOMEM;
     }
@@ -173,7 +170,7 @@ static void a_reply_without_room_for_an_entry_is_no_end(void **state)
     assert_int_equal(replied_error, EINVAL);
 }
 
-static void behind_the_last_entry_is_the_end(void **state)
+static void the_listing_ends_after_the_last_entry(void **state)
 {
     (void)state;
     list((off_t)(16 + CHILDREN), REPLY_SIZE);
@@ -181,14 +178,14 @@ static void behind_the_last_entry_is_the_end(void **state)
     assert_int_equal(replied_error, 0);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_listing_without_memory_for_a_node_fails_and_goes_on_later,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(a_reply_without_room_for_an_entry_is_no_end, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(behind_the_last_entry_is_the_end, setup, teardown),
+        TEST(a_listing_without_memory_for_a_node_fails_and_goes_on_later),
+        TEST(a_reply_without_room_for_an_entry_is_no_end),
+        TEST(the_listing_ends_after_the_last_entry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

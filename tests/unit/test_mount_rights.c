@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/files/rights: owner and mode of a new file come with its content or not at all, and until then
- * nobody elsewhere may do more than the program has asked for.
+ * Tests of fs/mount/files/rights. Owner and mode of a new file are published with its content or not at all. Until
+ * then other hosts have no more access than the program has asked for.
  */
 #include "fs/mount/files/rights.h"
 
@@ -81,17 +81,13 @@ static void expect_shown(uint32_t mode, uint32_t uid, uint32_t gid)
 /* Another host has set mode and owner. */
 static void change_elsewhere(uint32_t mode, uint32_t uid)
 {
-    Wire__Event event = WIRE__EVENT__INIT;
     Wire__Attr attr = file->attr;
     attr.mode = mode;
     attr.uid = uid;
     attr.aversion++;
     attr.azxid++;
-    event.kind = WIRE__EVENT_KIND__EVENT_ATTR;
-    event.ino = FILE_INO;
-    event.parent = attr.parent;
-    event.attr = &attr;
-    changes_event(&fixture.mount, &event);
+    changes_event(&fixture.mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_ATTR,
+                                       .ino = FILE_INO, .parent = attr.parent, .attr = &attr));
 }
 
 struct waiting {
@@ -134,7 +130,6 @@ static void rights_and_content_are_one_entry(void **state)
     assert_int_equal(call->rights.uid, 1000);
     assert_int_equal(call->rights.gid, 100);
 
-    Wire__Answer answer = WIRE__ANSWER__INIT;
     Wire__PartResult setattr = WIRE__PART_RESULT__INIT;
     Wire__PartResult write = WIRE__PART_RESULT__INIT;
     Wire__PartResult *parts[] = {&setattr, &write};
@@ -145,10 +140,8 @@ static void rights_and_content_are_one_entry(void **state)
     attr.version = 1;
     attr.data_bytes = 4;
     write.attr = &attr;
-    answer.zxid = 5;
-    answer.parts = parts;
-    answer.n_parts = 2;
-    fixture_answer(&fixture, 0, ERR_OK, &answer);
+    fixture_answer(&fixture, 0, ERR_OK,
+                   WIRE(Answer, answer, .zxid = 5, .parts = parts, .n_parts = 2));
     assert_int_equal(waiting.err, ERR_OK);
     assert_null(file->publish);
     assert_int_equal(file->content->mzxid, 5); /* known without a read */
@@ -171,8 +164,8 @@ static void a_failure_leaves_the_old_rights_and_no_content(void **state)
     assert_false(rights_are_waiting(file));
 }
 
-/* Whoever opens the file elsewhere meanwhile will read the content through that. */
-static void what_takes_a_right_away_does_not_wait(void **state)
+/* A program that opens the file on another host meanwhile could later read the content through its descriptor. */
+static void a_change_that_takes_a_right_away_does_not_wait(void **state)
 {
     static const struct {
         uint32_t made_mode, made_uid, mode, uid, gid;
@@ -198,7 +191,7 @@ static void what_takes_a_right_away_does_not_wait(void **state)
     }
 }
 
-/* What was asked for in between never counts: it was nowhere else to be seen. */
+/* The rights in between never take effect: no other host has seen them. */
 static void rights_that_wait_can_be_taken_away_again(void **state)
 {
     (void)state;
@@ -234,7 +227,7 @@ static void a_mode_is_not_lost_to_a_new_owner(void **state)
     expect_shown(0644, 1000, 0);
 }
 
-/* The change that they go ahead of may set the mode that there was. */
+/* The change that the rights overtake may set the old mode again. */
 static void rights_that_went_ahead_do_not_come_with_the_content(void **state)
 {
     (void)state;
@@ -245,7 +238,7 @@ static void rights_that_went_ahead_do_not_come_with_the_content(void **state)
     assert_int_equal(op.setattr.mode, 0644);
     assert_int_equal(op.setattr.yields->mode, 0600);
     expect_shown(0644, 0, 0);
-    change_elsewhere(0600, 0); /* So do changes of this host come. */
+    change_elsewhere(0600, 0); /* Changes of this host arrive in the same way. */
     expect_shown(0600, 0, 0);
     assert_true(publish_now(file, NULL));
     assert_int_equal(fixture.call[0].op, WIRE__OP__BODY_WRITE);
@@ -277,7 +270,7 @@ static void only_the_maker_of_a_new_file_that_has_content_can_let_them_wait(void
     struct handle *other = handle_open(mount, file, O_RDONLY, getpid());
     assert_false(wait_with(0644, 0, 0));
     handle_close(mount, other);
-    fixture.status.trusted = false; /* The replica judges. */
+    fixture.status.trusted = false; /* The replica decides. */
     assert_false(wait_with(0644, 0, 0));
     fixture.status.trusted = true;
     fixture.mount.feature_level = FEATURE_RIGHTS;
@@ -289,11 +282,11 @@ static void only_the_maker_of_a_new_file_that_has_content_can_let_them_wait(void
     file->attr.has_xattrs = false;
     assert_true(wait_with(0644, 0, 0));
     assert_true(publish_now(file, NULL));
-    assert_false(wait_with(0666, 0, 0)); /* It is on its way. */
+    assert_false(wait_with(0666, 0, 0)); /* The publish is in flight. */
     assert_true(rights_are_waiting(file));
 }
 
-static void a_file_that_is_removed_meanwhile_has_them_all_the_same(void **state)
+static void a_file_that_is_removed_meanwhile_still_gets_its_rights(void **state)
 {
     (void)state;
     struct waiting waiting;
@@ -306,7 +299,7 @@ static void a_file_that_is_removed_meanwhile_has_them_all_the_same(void **state)
     assert_int_equal(publish_length(file), 4);
 }
 
-static void an_acl_that_says_no_more_than_a_mode_is_one(void **state)
+static void an_acl_that_says_no_more_than_a_mode_is_a_mode(void **state)
 {
     (void)state;
     struct rights rights = {.mode = 01600};
@@ -326,15 +319,15 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(rights_and_content_are_one_entry),
         TEST(a_failure_leaves_the_old_rights_and_no_content),
-        TEST(what_takes_a_right_away_does_not_wait),
+        TEST(a_change_that_takes_a_right_away_does_not_wait),
         TEST(rights_that_wait_can_be_taken_away_again),
         TEST(rights_that_another_host_has_set_since_are_kept),
         TEST(a_mode_is_not_lost_to_a_new_owner),
         TEST(rights_that_went_ahead_do_not_come_with_the_content),
         TEST(rights_that_could_not_go_ahead_wait_again),
         TEST(only_the_maker_of_a_new_file_that_has_content_can_let_them_wait),
-        TEST(a_file_that_is_removed_meanwhile_has_them_all_the_same),
-        TEST(an_acl_that_says_no_more_than_a_mode_is_one),
+        TEST(a_file_that_is_removed_meanwhile_still_gets_its_rights),
+        TEST(an_acl_that_says_no_more_than_a_mode_is_a_mode),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/locks/unlock_flush: what is published before a lock goes, and which changes of other programs stay
- * behind, as they are not whole.
+ * Tests of fs/mount/locks/unlock_flush: the changes that are published before an unlock, and the incomplete changes
+ * of other programs that are not.
  */
 #include "fs/mount/locks/unlock_flush.h"
 
@@ -103,7 +103,7 @@ static void expect_only_lock(size_t index)
 
 /* ---- tests ---- */
 
-static void a_new_content_of_a_stranger_stays_until_it_is_whole(void **state)
+static void a_new_content_of_a_stranger_waits_until_it_is_whole(void **state)
 {
     (void)state;
     struct handle *handle = opened_by(stranger);
@@ -117,7 +117,7 @@ static void a_new_content_of_a_stranger_stays_until_it_is_whole(void **state)
     handle_close(mount, handle);
 }
 
-static void a_new_content_of_a_child_goes_before_the_lock(void **state)
+static void a_new_content_of_a_child_is_published_before_the_unlock(void **state)
 {
     (void)state;
     struct handle *handle = opened_by(child);
@@ -130,7 +130,7 @@ static void a_new_content_of_a_child_goes_before_the_lock(void **state)
 }
 
 /* A shell opens the file for it, or a program further above. */
-static void a_new_content_that_the_holder_writes_for_a_stranger_goes(void **state)
+static void a_new_content_that_the_holder_writes_for_a_stranger_is_published(void **state)
 {
     (void)state;
     struct handle *handle = opened_by(stranger);
@@ -143,7 +143,7 @@ static void a_new_content_that_the_holder_writes_for_a_stranger_goes(void **stat
     handle_close(mount, handle);
 }
 
-static void changes_in_place_go_whoever_makes_them(void **state)
+static void changes_in_place_are_published_for_any_writer(void **state)
 {
     (void)state;
     struct handle *handle = opened_by(stranger);
@@ -157,7 +157,7 @@ static void changes_in_place_go_whoever_makes_them(void **state)
     handle_close(mount, handle);
 }
 
-static void a_new_content_that_begins_while_a_publish_is_under_way_stays(void **state)
+static void a_new_content_that_begins_during_a_publish_waits(void **state)
 {
     (void)state;
     struct handle *handle = opened_by(stranger);
@@ -186,12 +186,12 @@ static void a_content_that_lacks_something_waits_for_its_writer(void **state)
     assert_int_equal(locks.file->publish->pending.refused.err, ERR_FILE_TOO_BIG);
 }
 
-static void pages_on_their_way_are_awaited_by_all(void **state)
+static void all_waiters_wait_for_pages_in_flight(void **state)
 {
     (void)state;
     assert_false(mapped_write_back_of(mount, locks.file));
     mapped_read(locks.file, 0, "page", 4, 4096);
-    assert_true(mapped_write_back_of(mount, locks.file)); /* a lock goes */
+    assert_true(mapped_write_back_of(mount, locks.file)); /* an unlock */
     assert_true(mapped_write_back_of(mount, locks.file)); /* and somebody reads */
     locks_invalidate();
     assert_false(mapped_write_back_of(mount, locks.file));
@@ -202,13 +202,13 @@ static void pages_on_their_way_are_awaited_by_all(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_new_content_of_a_stranger_stays_until_it_is_whole),
-        TEST(a_new_content_of_a_child_goes_before_the_lock),
-        TEST(a_new_content_that_the_holder_writes_for_a_stranger_goes),
-        TEST(changes_in_place_go_whoever_makes_them),
-        TEST(a_new_content_that_begins_while_a_publish_is_under_way_stays),
+        TEST(a_new_content_of_a_stranger_waits_until_it_is_whole),
+        TEST(a_new_content_of_a_child_is_published_before_the_unlock),
+        TEST(a_new_content_that_the_holder_writes_for_a_stranger_is_published),
+        TEST(changes_in_place_are_published_for_any_writer),
+        TEST(a_new_content_that_begins_during_a_publish_waits),
         TEST(a_content_that_lacks_something_waits_for_its_writer),
-        TEST(pages_on_their_way_are_awaited_by_all),
+        TEST(all_waiters_wait_for_pages_in_flight),
     };
     return cmocka_run_group_tests(tests, start_programs, end_programs);
 }

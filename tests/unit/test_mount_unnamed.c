@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/unnamed: a file without a name stays in the mount, and gets its name with all that it has.
+ * Tests of fs/mount/unnamed: a file without a name stays in the mount, and is published whole when it gets a name.
  */
 #include "fs/mount/files/unnamed.h"
 
@@ -77,16 +77,13 @@ static void name_it(const char *name)
 /* The replica has made the node. */
 static void answer_made(size_t index, uint64_t ino, size_t len)
 {
-    Wire__Answer answer = WIRE__ANSWER__INIT;
     Wire__Attr attr = fixture_attr(ino, WIRE__KIND__KIND_FILE, 5);
     attr.data_bytes = len;
-    answer.zxid = 5;
-    answer.attr = &attr;
-    answer.grant = 2;
-    fixture_answer(&fixture, index, ERR_OK, &answer);
+    fixture_answer(&fixture, index, ERR_OK,
+                   WIRE(Answer, answer, .zxid = 5, .attr = &attr, .grant = 2));
 }
 
-static void nothing_is_published_before_it_has_a_name(void **state)
+static void nothing_is_published_before_the_file_has_a_name(void **state)
 {
     (void)state;
     write_text("text");
@@ -97,7 +94,7 @@ static void nothing_is_published_before_it_has_a_name(void **state)
     expect_text("text");
 }
 
-static void its_name_comes_with_its_content_in_one_entry(void **state)
+static void name_and_content_are_published_in_one_entry(void **state)
 {
     (void)state;
     write_text("text");
@@ -116,7 +113,7 @@ static void its_name_comes_with_its_content_in_one_entry(void **state)
     expect_text("text");
 }
 
-static void the_kernel_goes_on_to_know_it_by_its_old_nodeid(void **state)
+static void the_kernel_keeps_the_old_nodeid_of_the_file(void **state)
 {
     (void)state;
     enum face face = FACE_DIR;
@@ -128,7 +125,7 @@ static void the_kernel_goes_on_to_know_it_by_its_old_nodeid(void **state)
     assert_null(inode_find(mount, NODE_INO));
 }
 
-static void a_refused_name_leaves_it_as_it_was(void **state)
+static void a_refused_name_leaves_the_file_as_it_was(void **state)
 {
     (void)state;
     write_text("one");
@@ -147,7 +144,7 @@ static void a_refused_name_leaves_it_as_it_was(void **state)
     expect_text("one two");
 }
 
-static void what_is_written_meanwhile_follows(void **state)
+static void writes_during_the_link_follow_it(void **state)
 {
     (void)state;
     write_text("one");
@@ -162,7 +159,7 @@ static void what_is_written_meanwhile_follows(void **state)
     answer_made(1, NODE_INO, 7);
 }
 
-static void without_a_name_it_goes_when_the_kernel_forgets_it(void **state)
+static void a_file_without_a_name_is_freed_when_the_kernel_forgets_it(void **state)
 {
     (void)state;
     uint64_t ino = file->ino;
@@ -187,18 +184,18 @@ static void a_node_that_is_known_already_is_another_file(void **state)
     expect_text("text");
 }
 
-#define test_of(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test_of(nothing_is_published_before_it_has_a_name),
-        test_of(its_name_comes_with_its_content_in_one_entry),
-        test_of(the_kernel_goes_on_to_know_it_by_its_old_nodeid),
-        test_of(a_refused_name_leaves_it_as_it_was),
-        test_of(what_is_written_meanwhile_follows),
-        test_of(without_a_name_it_goes_when_the_kernel_forgets_it),
-        test_of(a_node_that_is_known_already_is_another_file),
+        TEST(nothing_is_published_before_the_file_has_a_name),
+        TEST(name_and_content_are_published_in_one_entry),
+        TEST(the_kernel_keeps_the_old_nodeid_of_the_file),
+        TEST(a_refused_name_leaves_the_file_as_it_was),
+        TEST(writes_during_the_link_follow_it),
+        TEST(a_file_without_a_name_is_freed_when_the_kernel_forgets_it),
+        TEST(a_node_that_is_known_already_is_another_file),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -74,15 +74,10 @@ static int teardown(void **state)
 /* Another host has written this, and it has been fetched. */
 static void change(const char *text)
 {
-    Wire__Event event = WIRE__EVENT__INIT;
     Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, file->attr.azxid + 1);
     attr.data_bytes = strlen(text);
-    event.kind = WIRE__EVENT_KIND__EVENT_DATA;
-    event.zxid = attr.azxid;
-    event.parent = 1;
-    event.ino = FILE_INO;
-    event.attr = &attr;
-    changes_event(mount, &event);
+    changes_event(mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_DATA,
+                              .zxid = attr.azxid, .parent = 1, .ino = FILE_INO, .attr = &attr));
     content_set(mount, file, content_new(text, strlen(text), attr.mzxid));
 }
 
@@ -219,7 +214,7 @@ static void a_file_in_a_layer_of_an_overlay_has_one_kinode(void **state)
     assert_ptr_equal(look_up(FOR_WRITING), &file->kinode);
 }
 
-static void the_inode_goes_with_the_last_lookup_of_its_kinodes(void **state)
+static void the_inode_is_freed_with_the_last_lookup_of_its_kinodes(void **state)
 {
     (void)state;
     change("newer");
@@ -271,7 +266,7 @@ int main(void)
         TEST(a_locker_follows_the_file_when_no_reader_is_left),
         TEST(all_names_of_a_linked_file_are_looked_up_again),
         TEST(a_file_in_a_layer_of_an_overlay_has_one_kinode),
-        TEST(the_inode_goes_with_the_last_lookup_of_its_kinodes),
+        TEST(the_inode_is_freed_with_the_last_lookup_of_its_kinodes),
         TEST(the_next_program_finds_a_version_only_at_the_beginning_of_the_file),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/virtual and of lifetimes in common/word: what user.znode.* say of lifetimes, fences and quotas.
+ * Tests of fs/mount/virtual and of lifetimes in common/word: the attributes user.znode.* for lifetimes, fences and
+ * quotas.
  */
 #include "fs/mount/nodes/virtual.h"
 
@@ -38,7 +39,7 @@ static void assert_value(const char *name, const Wire__Attr *attr, const Wire__A
     buffer_done(&out);
 }
 
-static void every_policy_has_a_word_and_back(void **state)
+static void every_policy_converts_to_a_word_and_back(void **state)
 {
     static const char *const words[] = {"persistent", "session", "fd",
                                         "process",    "parent",  "group"};
@@ -52,7 +53,7 @@ static void every_policy_has_a_word_and_back(void **state)
     assert_string_equal(word_of_lifetime((Wire__Lifetime)1000), "session");
 }
 
-static void what_is_no_word_is_refused(void **state)
+static void an_unknown_word_is_refused(void **state)
 {
     static const char *const words[] = {"", "fds", "f", "Parent", "parent ", "parent\n", "ttl 5"};
     (void)state;
@@ -63,7 +64,7 @@ static void what_is_no_word_is_refused(void **state)
     }
 }
 
-static void a_lifetime_is_the_policy_or_why_it_goes_by_itself(void **state)
+static void a_lifetime_shows_the_policy_or_why_the_node_ends_by_itself(void **state)
 {
     (void)state;
     Wire__Attr dir = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_PARENT, 0);
@@ -80,7 +81,7 @@ static void a_lifetime_is_the_policy_or_why_it_goes_by_itself(void **state)
     assert_value(VIRTUAL_LIFETIME, &plain, NULL, "ttl 1500");
 }
 
-static void a_fence_is_that_of_the_lock_or_since_when_it_is_held(void **state)
+static void a_fence_is_the_grant_of_the_lock_or_the_creation_of_the_node(void **state)
 {
     (void)state;
     Wire__Answer asked = WIRE__ANSWER__INIT;
@@ -94,7 +95,7 @@ static void a_fence_is_that_of_the_lock_or_since_when_it_is_held(void **state)
     assert_value("user.znode.fence", &file, &asked, "99");
 }
 
-static void a_quota_is_its_own_directory_s_to_read_as_limits(void **state)
+static void only_the_directory_of_a_quota_shows_it_as_limits(void **state)
 {
     (void)state;
     Wire__Attr dir = attr_of(WIRE__KIND__KIND_DIR, WIRE__LIFETIME__LIFETIME_PERSISTENT, 0);
@@ -115,7 +116,7 @@ static void a_quota_is_its_own_directory_s_to_read_as_limits(void **state)
     assert_value(VIRTUAL_QUOTA_NODES, &dir, &asked, NULL);
 }
 
-static void names_are_known_or_not_and_all_is_one_line_each(void **state)
+static void names_are_known_or_unknown_and_the_summary_has_a_line_for_each(void **state)
 {
     (void)state;
     assert_true(virtual_is_name("user.znode"));
@@ -138,12 +139,12 @@ static void names_are_known_or_not_and_all_is_one_line_each(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_policy_has_a_word_and_back),
-        cmocka_unit_test(what_is_no_word_is_refused),
-        cmocka_unit_test(a_lifetime_is_the_policy_or_why_it_goes_by_itself),
-        cmocka_unit_test(a_fence_is_that_of_the_lock_or_since_when_it_is_held),
-        cmocka_unit_test(a_quota_is_its_own_directory_s_to_read_as_limits),
-        cmocka_unit_test(names_are_known_or_not_and_all_is_one_line_each),
+        cmocka_unit_test(every_policy_converts_to_a_word_and_back),
+        cmocka_unit_test(an_unknown_word_is_refused),
+        cmocka_unit_test(a_lifetime_shows_the_policy_or_why_the_node_ends_by_itself),
+        cmocka_unit_test(a_fence_is_the_grant_of_the_lock_or_the_creation_of_the_node),
+        cmocka_unit_test(only_the_directory_of_a_quota_shows_it_as_limits),
+        cmocka_unit_test(names_are_known_or_unknown_and_the_summary_has_a_line_for_each),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

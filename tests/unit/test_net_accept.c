@@ -28,8 +28,8 @@ void *__real_calloc(size_t count, size_t bytes);
 int __wrap_accept4(int fd, struct sockaddr *address, socklen_t *len, int flags);
 int __real_accept4(int fd, struct sockaddr *address, socklen_t *len, int flags);
 
-static size_t good_callocs = SIZE_MAX; /* as many succeed, then none does */
-static unsigned bad_accepts;           /* as many fail with accept_errno */
+static size_t good_callocs = SIZE_MAX; /* so many succeed, then all fail */
+static unsigned bad_accepts;           /* so many fail with accept_errno */
 static int accept_errno;
 
 void *__wrap_calloc(size_t count, size_t bytes)

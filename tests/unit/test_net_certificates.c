@@ -153,7 +153,7 @@ static SSL *client_of(const struct fixture *fixture, const struct identity *iden
     return ssl;
 }
 
-/* Shakes hands and sends "hello" until nothing is on the way. */
+/* Does the handshake and sends "hello", until no bytes are in flight. */
 static enum tls_state connect_them(SSL *client, struct tls *server, struct buffer *plain)
 {
     struct buffer to_client = {0};
@@ -182,7 +182,7 @@ static enum tls_state connect_them(SSL *client, struct tls *server, struct buffe
     return state;
 }
 
-static void who_shows_a_certificate_of_the_authority_is_known_by_its_name(void **state)
+static void a_client_with_a_certificate_of_the_authority_is_known_by_its_name(void **state)
 {
     static const int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
     const struct fixture *fixture = *state;
@@ -226,7 +226,7 @@ static void expect_refused(const struct fixture *fixture, const struct identity 
     tls_free(server);
 }
 
-static void others_are_refused_with_the_reason(void **state)
+static void other_clients_are_refused_with_the_reason(void **state)
 {
     const struct fixture *fixture = *state;
     struct identity other;
@@ -256,7 +256,7 @@ static void an_issuing_authority_counts_without_its_root(void **state)
     struct tls *server = tls_new_server(&keys);
     SSL *client = client_of(&own, &issued, TLS1_3_VERSION);
     assert_int_equal(connect_them(client, server, &plain), TLS_SECURED);
-    /* Other clients of the root are not trusted by that. */
+    /* That does not make other clients of the root trusted. */
     expect_refused(&own, &own.client,
                    "its certificate: self-signed certificate in certificate chain");
     SSL_free(client);
@@ -358,7 +358,7 @@ static void keys_are_accepted_beside_certificates(void **state)
     buffer_done(&to_client);
     tls_free(client);
 
-    /* One that is unknown is not helped by them. */
+    /* Certificates do not help an unknown key. */
     tls_free(server);
     server = tls_new_server(&keys);
     memcpy(key.name, "web2", 5);
@@ -439,8 +439,8 @@ static void a_key_with_which_no_service_works_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(who_shows_a_certificate_of_the_authority_is_known_by_its_name),
-        cmocka_unit_test(others_are_refused_with_the_reason),
+        cmocka_unit_test(a_client_with_a_certificate_of_the_authority_is_known_by_its_name),
+        cmocka_unit_test(other_clients_are_refused_with_the_reason),
         cmocka_unit_test(an_issuing_authority_counts_without_its_root),
         cmocka_unit_test(a_client_with_a_ticket_of_another_server_is_accepted_at_once),
         cmocka_unit_test(a_key_with_which_no_service_works_is_refused),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Two replicas introduce themselves: only who knows the key is believed, and no recorded or
- * reflected proof helps.
+ * Tests of the handshake between replicas: only a peer that knows the key is accepted, and recorded or reflected
+ * proofs fail.
  */
 #include "server/net/handshake.h"
 
@@ -85,7 +85,7 @@ static void exchange_hellos(struct pair *pair)
     assert_false(done);
 }
 
-static void both_sides_learn_who_the_other_is(void **state)
+static void each_side_learns_the_identity_of_the_other(void **state)
 {
     struct pair pair;
     bool done = false;
@@ -113,7 +113,7 @@ static void both_sides_learn_who_the_other_is(void **state)
     pair_done(&pair);
 }
 
-static void another_key_is_a_stranger(void **state)
+static void a_peer_with_another_key_is_a_stranger(void **state)
 {
     struct pair pair;
     bool done = false;
@@ -139,7 +139,7 @@ static void a_proof_sent_back_to_its_maker_is_refused(void **state)
     (void)state;
     begin(&pair, "sixteen byte key", "sixteen byte key");
     exchange_hellos(&pair);
-    /* What the acceptor sent to the dialer goes to the acceptor. */
+    /* The acceptor gets back its own message to the dialer. */
     assert_int_equal(frame_parse(pair.to_dialer.data, pair.to_dialer.len, &frame), FRAME_WHOLE);
     assert_int_equal(
         handshake_take(&pair.acceptor, &pair.self_acceptor, &frame, &pair.to_acceptor, &done),
@@ -196,15 +196,14 @@ static void another_message_is_malformed(void **state)
     struct pair pair;
     struct buffer bytes = {0};
     struct frame frame = {0};
-    Wire__Touched touched = WIRE__TOUCHED__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
     bool done = false;
 
     (void)state;
     begin(&pair, "sixteen byte key", "sixteen byte key");
-    message.body_case = WIRE__PEER_MESSAGE__BODY_TOUCHED;
-    message.touched = &touched;
-    assert_int_equal(wire_frame(&message.base, NULL, 0, &bytes), ERR_OK);
+    Wire__PeerMessage *message =
+        WIRE(PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_TOUCHED,
+             .touched = WIRE(Touched, touched, ));
+    assert_int_equal(wire_frame(&message->base, NULL, 0, &bytes), ERR_OK);
     assert_int_equal(frame_parse(bytes.data, bytes.len, &frame), FRAME_WHOLE);
     assert_int_equal(
         handshake_take(&pair.acceptor, &pair.self_acceptor, &frame, &pair.to_dialer, &done),
@@ -213,7 +212,7 @@ static void another_message_is_malformed(void **state)
     pair_done(&pair);
 }
 
-/* Both proofs; whether the two believe each other. */
+/* Exchanges both proofs. Returns true if the two accept each other. */
 static bool exchange_proofs(struct pair *pair)
 {
     bool dialer = false;
@@ -227,7 +226,7 @@ static bool exchange_proofs(struct pair *pair)
 }
 
 /* Each replica is restarted twice: with the new key in front of the old one, then without that. */
-static void a_key_is_replaced_without_a_pair_that_has_none_in_common(void **state)
+static void any_two_replicas_share_a_key_while_it_is_replaced(void **state)
 {
     static const struct handshake_key old = {(const uint8_t *)"the old key, 16b", 16};
     static const struct handshake_key new = {(const uint8_t *)"the new key, 16b", 16};
@@ -256,9 +255,9 @@ static void a_key_is_replaced_without_a_pair_that_has_none_in_common(void **stat
     pair_done(&pair);
 }
 
-/* What a replica of an older release says is its hello without the fields that it does not know; and nobody on the way
- * can make a newer one look like that. */
-static void a_hello_without_its_promise_to_encrypt_is_not_believed(void **state)
+/* An older release sends the hello without the fields that it does not know. An attacker on the path cannot make a
+ * newer replica look like that. */
+static void a_hello_stripped_of_its_promise_to_encrypt_is_refused(void **state)
 {
     ProtobufCMessage *unpacked = NULL;
     struct buffer changed = {0};
@@ -289,14 +288,14 @@ static void a_hello_without_its_promise_to_encrypt_is_not_believed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(both_sides_learn_who_the_other_is),
-        cmocka_unit_test(another_key_is_a_stranger),
+        cmocka_unit_test(each_side_learns_the_identity_of_the_other),
+        cmocka_unit_test(a_peer_with_another_key_is_a_stranger),
         cmocka_unit_test(a_proof_sent_back_to_its_maker_is_refused),
         cmocka_unit_test(a_recorded_proof_does_not_open_a_later_connection),
         cmocka_unit_test(a_proof_before_the_hello_or_a_second_hello_is_malformed),
         cmocka_unit_test(another_message_is_malformed),
-        cmocka_unit_test(a_key_is_replaced_without_a_pair_that_has_none_in_common),
-        cmocka_unit_test(a_hello_without_its_promise_to_encrypt_is_not_believed),
+        cmocka_unit_test(any_two_replicas_share_a_key_while_it_is_replaced),
+        cmocka_unit_test(a_hello_stripped_of_its_promise_to_encrypt_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A large request of a ZooKeeper client in pieces: put together they are the request again, whatever steps its bytes
- * come in.
+ * Tests of splitting a large request of a ZooKeeper client. The pieces add up to the request, in whatever steps its
+ * bytes arrive.
  */
 #include "server/net/large_request.h"
 
@@ -140,7 +140,8 @@ static void take_packet(const struct frame *frame, const struct buffer *request,
     put_be32(rest->data + 4, get_be32(request->data + 8));
 }
 
-/* Cuts it, of which `step` more bytes come whenever there is not enough. Returns in how many packets the rest was. */
+/* Splits the request, and feeds `step` more bytes whenever the parser needs more. Returns the number of packets of
+ * the rest. */
 static size_t expect_whole(const struct buffer *request, size_t step, bool is_in_packets)
 {
     struct large_request cut = {.left = 0};
@@ -218,8 +219,8 @@ static void the_parts_of_a_long_transaction_leave_in_packets(void **state)
     buffer_done(&multi);
 }
 
-/* With each of its first bytes changed: it ends, and hands on no more than came. */
-static void what_is_no_request_ends(void **state)
+/* Changes each of its first bytes. The parser must end, and pass on no more bytes than it received. */
+static void the_parser_ends_on_a_malformed_request(void **state)
 {
     struct buffer request = {0};
 
@@ -290,7 +291,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(data_leaves_in_pieces_and_the_rest_names_it),
         cmocka_unit_test(the_parts_of_a_long_transaction_leave_in_packets),
-        cmocka_unit_test(what_is_no_request_ends),
+        cmocka_unit_test(the_parser_ends_on_a_malformed_request),
         cmocka_unit_test(a_rest_that_is_too_large_is_refused),
         cmocka_unit_test(a_text_that_is_too_long_is_refused_before_it_comes),
     };

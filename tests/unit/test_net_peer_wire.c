@@ -119,7 +119,7 @@ static void raw_bytes_cut_anywhere_are_refused(void **state)
     packed_done(&packed);
 }
 
-static void bytes_behind_the_last_entry_are_refused(void **state)
+static void bytes_after_the_last_entry_are_refused(void **state)
 {
     struct packed packed;
     struct buffer longer = {0};
@@ -136,15 +136,13 @@ static void bytes_behind_the_last_entry_are_refused(void **state)
 
 static void an_entry_longer_than_any_command_is_refused(void **state)
 {
-    Wire__Raft raft = WIRE__RAFT__INIT;
     struct raft_message back;
     uint8_t header[29] = {0};
 
     (void)state;
-    raft.type = RAFT_MSG_APPEND;
-    raft.entry_count = 1;
+    Wire__Raft *raft = WIRE(Raft, raft, .type = RAFT_MSG_APPEND, .entry_count = 1);
     put_be32(header + 25, UINT32_MAX);
-    assert_int_equal(peer_wire_unpack(&raft, header, sizeof(header), &back), ERR_MALFORMED);
+    assert_int_equal(peer_wire_unpack(raft, header, sizeof(header), &back), ERR_MALFORMED);
 }
 
 static void unknown_types_and_counts_above_the_limit_are_refused(void **state)
@@ -166,7 +164,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_message_comes_back_with_all_fields_and_entries),
         cmocka_unit_test(raw_bytes_cut_anywhere_are_refused),
-        cmocka_unit_test(bytes_behind_the_last_entry_are_refused),
+        cmocka_unit_test(bytes_after_the_last_entry_are_refused),
         cmocka_unit_test(an_entry_longer_than_any_command_is_refused),
         cmocka_unit_test(unknown_types_and_counts_above_the_limit_are_refused),
     };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Streams with TLS, one at each end of a unix socket: what holds for plain ones holds for them, and each failure has
- * its reason at both ends.
+ * Tests of streams with TLS at both ends of a unix socket. They behave like plain streams, and both ends report the
+ * reason of each failure.
  */
 #include "net/stream.h"
 
@@ -201,7 +201,7 @@ static void frames_pass_in_both_directions(void **state)
     assert_int_equal(stream_unsent_bytes(fixture->server.stream), 0);
 }
 
-static void a_turn_without_time_still_goes_on(void **state)
+static void a_turn_without_time_still_makes_progress(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -212,7 +212,7 @@ static void a_turn_without_time_still_goes_on(void **state)
     TURN_UNTIL(fixture, fixture->server.frames == 10);
 }
 
-static void who_comes_without_tls_is_served_too(void **state)
+static void a_client_without_tls_is_served_too(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -223,7 +223,7 @@ static void who_comes_without_tls_is_served_too(void **state)
     assert_string_equal(fixture->server.key_name, "");
 }
 
-static void both_ends_say_what_is_wrong_with_a_key(void **state)
+static void both_ends_report_why_a_key_is_wrong(void **state)
 {
     struct fixture *fixture = *state;
     struct tls_psk wrong = web1;
@@ -238,7 +238,7 @@ static void both_ends_say_what_is_wrong_with_a_key(void **state)
     assert_false(fixture->client.connected);
 }
 
-static void an_end_during_the_handshake_is_told_as_that(void **state)
+static void a_close_during_the_handshake_is_reported_as_such(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -250,7 +250,7 @@ static void an_end_during_the_handshake_is_told_as_that(void **state)
     assert_string_equal(fixture->client.reason, "closed during the TLS handshake");
 }
 
-static void an_ended_stream_still_sends_what_it_has(void **state)
+static void an_ended_stream_still_sends_its_queued_frames(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -287,7 +287,7 @@ static void the_end_waits_until_paused_frames_are_taken(void **state)
     assert_int_equal(fixture->server.what, STREAM_CLOSED);
 }
 
-static void who_never_reads_is_closed_at_the_limit(void **state)
+static void a_peer_that_never_reads_is_closed_at_the_limit(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -304,8 +304,8 @@ static void who_never_reads_is_closed_at_the_limit(void **state)
     assert_int_equal(fixture->server.what, STREAM_FULL);
 }
 
-/* As between replicas: the dialer's third frame, and all that was sent before, is not encrypted. */
-static void tls_begins_behind_a_frame(void **state)
+/* As between replicas: the dialer's first three frames are not encrypted. */
+static void tls_begins_after_a_frame(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -322,7 +322,7 @@ static void tls_begins_behind_a_frame(void **state)
     TURN_UNTIL(fixture, fixture->server.frames == 40 && fixture->client.frames == 4);
 }
 
-static void a_frame_without_tls_behind_its_beginning_is_refused(void **state)
+static void a_plain_frame_after_the_start_of_tls_is_refused(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -342,15 +342,15 @@ int main(void)
     const struct CMUnitTest tests[] = {
 #define SECURE_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         SECURE_TEST(frames_pass_in_both_directions),
-        SECURE_TEST(a_turn_without_time_still_goes_on),
-        SECURE_TEST(who_comes_without_tls_is_served_too),
-        SECURE_TEST(both_ends_say_what_is_wrong_with_a_key),
-        SECURE_TEST(an_end_during_the_handshake_is_told_as_that),
-        SECURE_TEST(an_ended_stream_still_sends_what_it_has),
+        SECURE_TEST(a_turn_without_time_still_makes_progress),
+        SECURE_TEST(a_client_without_tls_is_served_too),
+        SECURE_TEST(both_ends_report_why_a_key_is_wrong),
+        SECURE_TEST(a_close_during_the_handshake_is_reported_as_such),
+        SECURE_TEST(an_ended_stream_still_sends_its_queued_frames),
         SECURE_TEST(the_end_waits_until_paused_frames_are_taken),
-        SECURE_TEST(who_never_reads_is_closed_at_the_limit),
-        SECURE_TEST(tls_begins_behind_a_frame),
-        SECURE_TEST(a_frame_without_tls_behind_its_beginning_is_refused),
+        SECURE_TEST(a_peer_that_never_reads_is_closed_at_the_limit),
+        SECURE_TEST(tls_begins_after_a_frame),
+        SECURE_TEST(a_plain_frame_after_the_start_of_tls_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

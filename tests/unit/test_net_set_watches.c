@@ -39,7 +39,7 @@ static size_t path_of(size_t number, char path[SET_WATCHES_PART_BYTES * 2])
     return (size_t)len;
 }
 
-/* Behind its length: the lists have `count` paths each, the second is null, the fourth empty. */
+/* After the length come the lists, with `count` paths each. The second is null, the fourth empty. */
 static void make_request(struct buffer *out, size_t count)
 {
     char path[SET_WATCHES_PART_BYTES * 2];
@@ -59,7 +59,7 @@ static void make_request(struct buffer *out, size_t count)
     put_be32(out->data, (uint32_t)out->len - 4);
 }
 
-/* Appends the paths of a part to those of each list; tells whether it is the last part. */
+/* Appends the paths of a part to each list. Returns true for the last part. */
 static bool gather(const struct frame *frame, struct buffer lists[LISTS])
 {
     const uint8_t *at = frame->message;
@@ -82,7 +82,7 @@ static bool gather(const struct frame *frame, struct buffer lists[LISTS])
     return (type & ZK_CONTINUES) == 0;
 }
 
-/* Cuts the request, of which `step` more bytes come whenever there is not enough. */
+/* Splits the request, and feeds `step` more bytes whenever the parser needs more. */
 static void expect_whole(const struct buffer *request, size_t step)
 {
     struct set_watches all = {.left = 0};
@@ -179,7 +179,7 @@ static void impossible_lengths_are_refused(void **state)
     make_request(&request, 2000);
     assert_int_equal(cut_all(&request), FRAME_WHOLE);
     len = get_be32(request.data);
-    put_be32(request.data, len + 1); /* a byte behind the last list */
+    put_be32(request.data, len + 1); /* a byte after the last list */
     assert_int_equal(cut_all(&request), FRAME_MALFORMED);
     put_be32(request.data, len - 1); /* the last list is cut off */
     assert_int_equal(cut_all(&request), FRAME_MALFORMED);

@@ -138,14 +138,13 @@ static int teardown(void **state)
 /* A frame with a number as its raw bytes. */
 static void append_frame(struct buffer *out, uint64_t sequence)
 {
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
-    Wire__Touched touched = WIRE__TOUCHED__INIT;
     uint8_t raw[8];
 
     put_be64(raw, sequence);
-    message.body_case = WIRE__PEER_MESSAGE__BODY_TOUCHED;
-    message.touched = &touched;
-    assert_int_equal(wire_frame(&message.base, raw, sizeof(raw), out), ERR_OK);
+    Wire__PeerMessage *message =
+        WIRE(PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_TOUCHED,
+             .touched = WIRE(Touched, touched, ));
+    assert_int_equal(wire_frame(&message->base, raw, sizeof(raw), out), ERR_OK);
 }
 
 static void write_all(int fd, const uint8_t *bytes, size_t len)
@@ -193,7 +192,7 @@ static void a_paused_stream_keeps_its_frames_until_it_is_resumed(void **state)
     buffer_done(&bytes);
 }
 
-static void bytes_that_are_no_frame_break_it(void **state)
+static void bytes_that_are_no_frame_break_the_stream(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -203,7 +202,7 @@ static void bytes_that_are_no_frame_break_it(void **state)
     assert_int_equal(fixture->frames, 0);
 }
 
-static void a_frame_of_two_gib_breaks_it_at_its_header(void **state)
+static void a_frame_of_two_gib_breaks_the_stream_at_its_header(void **state)
 {
     struct fixture *fixture = *state;
     uint8_t header[8] = {0xD1, 'Q', 'F', 1, 0x80, 0, 0, 0};
@@ -244,7 +243,7 @@ static void the_end_between_two_frames_is_a_polite_one(void **state)
     buffer_done(&bytes);
 }
 
-static void who_never_reads_is_closed_at_the_limit(void **state)
+static void a_peer_that_never_reads_is_closed_at_the_limit(void **state)
 {
     struct fixture *fixture = *state;
     size_t packed = 0;
@@ -316,7 +315,7 @@ static void bytes_that_are_read_are_progress_however_many_are_left(void **state)
     assert_true(stream_unsent_bytes(fixture->stream) > unsent);
 }
 
-static void an_ended_stream_still_sends_what_it_has(void **state)
+static void an_ended_stream_still_sends_its_queued_frames(void **state)
 {
     struct fixture *fixture = *state;
     struct buffer *out = stream_send_begin(fixture->stream);
@@ -349,7 +348,7 @@ static void dialing_where_nobody_listens_breaks_with_that_reason(void **state)
     assert_int_equal(other.what, STREAM_CONNECT_FAILED);
 }
 
-static void a_port_in_use_is_told_with_its_address(void **state)
+static void a_port_in_use_is_reported_with_its_address(void **state)
 {
     struct fixture *fixture = *state;
     struct listener *second = NULL;
@@ -371,7 +370,7 @@ static void a_port_in_use_is_told_with_its_address(void **state)
     listener_close(second);
 }
 
-/* In a turn there is at least one frame of what waited, and one of what comes. */
+/* A turn delivers at least one waiting frame and one new frame. */
 static void a_turn_hands_over_no_more_when_its_time_is_over(void **state)
 {
     struct fixture *fixture = *state;
@@ -393,7 +392,7 @@ static void a_turn_hands_over_no_more_when_its_time_is_over(void **state)
     }
 }
 
-static void the_end_waits_behind_the_frames_before_it(void **state)
+static void the_end_waits_for_the_frames_before_it(void **state)
 {
     struct fixture *fixture = *state;
     struct buffer bytes = {0};
@@ -417,18 +416,18 @@ int main(void)
 #define STREAM_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         STREAM_TEST(frames_in_pieces_of_one_byte_arrive_whole),
         STREAM_TEST(a_paused_stream_keeps_its_frames_until_it_is_resumed),
-        STREAM_TEST(bytes_that_are_no_frame_break_it),
-        STREAM_TEST(a_frame_of_two_gib_breaks_it_at_its_header),
+        STREAM_TEST(bytes_that_are_no_frame_break_the_stream),
+        STREAM_TEST(a_frame_of_two_gib_breaks_the_stream_at_its_header),
         STREAM_TEST(the_end_within_a_frame_is_told_apart_from_the_end_between_two),
         STREAM_TEST(the_end_between_two_frames_is_a_polite_one),
-        STREAM_TEST(who_never_reads_is_closed_at_the_limit),
+        STREAM_TEST(a_peer_that_never_reads_is_closed_at_the_limit),
         STREAM_TEST(answers_of_equal_length_that_are_read_are_progress),
         STREAM_TEST(bytes_that_are_read_are_progress_however_many_are_left),
-        STREAM_TEST(an_ended_stream_still_sends_what_it_has),
+        STREAM_TEST(an_ended_stream_still_sends_its_queued_frames),
         STREAM_TEST(dialing_where_nobody_listens_breaks_with_that_reason),
         STREAM_TEST(a_turn_hands_over_no_more_when_its_time_is_over),
-        STREAM_TEST(the_end_waits_behind_the_frames_before_it),
-        STREAM_TEST(a_port_in_use_is_told_with_its_address),
+        STREAM_TEST(the_end_waits_for_the_frames_before_it),
+        STREAM_TEST(a_port_in_use_is_reported_with_its_address),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

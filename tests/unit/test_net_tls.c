@@ -39,7 +39,7 @@ struct pair {
     int asked;
     enum tls_state client_state;
     enum tls_state server_state;
-    struct buffer to_client; /* on the way */
+    struct buffer to_client; /* in flight */
     struct buffer to_server;
     struct buffer at_client; /* plain */
     struct buffer at_server;
@@ -57,7 +57,7 @@ static void begin(struct pair *pair, const struct tls_psk *psk)
     assert_int_equal(pair->to_server.data[0], TLS_FIRST_BYTE);
 }
 
-/* Carries `piece` bytes at a time until nothing is on the way. */
+/* Carries `piece` bytes at a time until none are in flight. */
 static void carry(struct pair *pair, size_t piece)
 {
     while (pair->to_server.len != 0 || pair->to_client.len != 0) {
@@ -183,7 +183,7 @@ static void a_name_that_no_key_can_have_is_not_looked_for(void **state)
     done(&pair);
 }
 
-static void who_does_not_speak_tls_is_told_so(void **state)
+static void a_peer_that_does_not_speak_tls_is_told_so(void **state)
 {
     struct pair pair;
 
@@ -199,7 +199,7 @@ static void who_does_not_speak_tls_is_told_so(void **state)
     done(&pair);
 }
 
-static void the_end_is_told_and_the_other_direction_stays_open(void **state)
+static void the_end_is_reported_and_the_other_direction_stays_open(void **state)
 {
     struct pair pair;
 
@@ -260,7 +260,7 @@ static void recorded_bytes_open_no_connection(void **state)
 
 /* ---- OpenSSL's client ---- */
 
-/* It sends what comes to *out_in, and writes to *out_out what it is sent. */
+/* The client sends the bytes written to *out_in, and writes the bytes that it receives to *out_out. */
 static pid_t start_openssl(const char *path, int listener, int *out_in, int *out_out)
 {
     int in[2] = {-1, -1};
@@ -353,8 +353,8 @@ int main(void)
         cmocka_unit_test(three_mebibytes_arrive_as_they_were_sent),
         cmocka_unit_test(both_sides_say_which_key_was_wrong),
         cmocka_unit_test(a_name_that_no_key_can_have_is_not_looked_for),
-        cmocka_unit_test(who_does_not_speak_tls_is_told_so),
-        cmocka_unit_test(the_end_is_told_and_the_other_direction_stays_open),
+        cmocka_unit_test(a_peer_that_does_not_speak_tls_is_told_so),
+        cmocka_unit_test(the_end_is_reported_and_the_other_direction_stays_open),
         cmocka_unit_test(a_changed_bit_ends_the_connection),
         cmocka_unit_test(recorded_bytes_open_no_connection),
         cmocka_unit_test(the_client_of_openssl_connects),

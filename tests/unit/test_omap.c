@@ -66,7 +66,7 @@ static void an_empty_map_has_nothing(void **state)
     omap_free(NULL);
 }
 
-static void a_prefix_comes_before_what_it_begins(void **state)
+static void a_prefix_sorts_before_its_longer_keys(void **state)
 {
     (void)state;
     struct omap *map = omap_new();
@@ -156,7 +156,7 @@ static void a_put_without_memory_changes_nothing(void **state)
     omap_free(map);
 }
 
-/* Keys of the model are their index as one, two or four letters: some begin others. */
+/* Keys of the model are their index as one, two or four letters, so some are prefixes of others. */
 static size_t model_key(uint32_t index, uint8_t key[4])
 {
     size_t len = index % 3 == 0 ? 1 : index % 3 == 1 ? 2 : 4;
@@ -319,7 +319,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_empty_map_has_nothing),
-        cmocka_unit_test(a_prefix_comes_before_what_it_begins),
+        cmocka_unit_test(a_prefix_sorts_before_its_longer_keys),
         cmocka_unit_test(a_tombstone_is_an_entry_and_an_empty_value_is_none),
         cmocka_unit_test(a_value_may_be_overwritten_by_a_part_of_itself),
         cmocka_unit_test(the_room_of_a_large_value_is_given_back),

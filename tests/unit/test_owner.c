@@ -84,7 +84,7 @@ static int teardown(void **state)
     return nftw(folder, remove_one, 8, FTW_DEPTH | FTW_PHYS);
 }
 
-static void test_a_replicas_folder_is_given_with_all_in_it(void **state)
+static void the_folder_of_a_replica_is_given_to_the_user_with_all_its_files(void **state)
 {
     (void)state;
     make_file("data/identity");
@@ -96,7 +96,7 @@ static void test_a_replicas_folder_is_given_with_all_in_it(void **state)
     assert_false(is_given("other/file"));
 }
 
-static void test_a_folder_without_a_replica_stays(void **state)
+static void a_folder_without_a_replica_keeps_its_owner(void **state)
 {
     (void)state;
     make_file("data/letter");
@@ -104,7 +104,7 @@ static void test_a_folder_without_a_replica_stays(void **state)
     assert_false(is_given("data") || is_given("data/letter"));
 }
 
-static void test_an_empty_folder_behind_a_link_is_given(void **state)
+static void an_empty_folder_behind_a_link_is_given_to_the_user(void **state)
 {
     (void)state;
     assert_int_equal(symlink("other", path_of("link")), 0);
@@ -113,7 +113,7 @@ static void test_an_empty_folder_behind_a_link_is_given(void **state)
     assert_true(is_given("other"));
 }
 
-static void test_keys_beside_the_configuration_are_given(void **state)
+static void keys_beside_the_configuration_are_given_to_the_user(void **state)
 {
     (void)state;
     make_file("etc/peer.key");
@@ -127,7 +127,7 @@ static void test_keys_beside_the_configuration_are_given(void **state)
     assert_false(is_given("etc/ca.key") || is_given("ssl/host.key"));
 }
 
-static void test_a_new_disk_is_given(void **state)
+static void a_new_disk_is_given_to_the_user(void **state)
 {
     (void)state;
     assert_int_equal(mkdir(path_of("data/lost+found"), 0700), 0);
@@ -135,7 +135,7 @@ static void test_a_new_disk_is_given(void **state)
     assert_true(is_given("data"));
 }
 
-static void test_the_folder_of_a_missing_disk_is_not_made(void **state)
+static void the_folder_of_a_missing_disk_is_not_made(void **state)
 {
     struct buffer error = {0};
     (void)state;
@@ -149,7 +149,7 @@ static void test_the_folder_of_a_missing_disk_is_not_made(void **state)
 }
 
 /* As in a container, whose volume belongs to the user. */
-static void test_a_missing_folder_in_one_of_the_user_is_no_error(void **state)
+static void a_missing_folder_inside_a_folder_of_the_user_is_no_error(void **state)
 {
     (void)state;
     assert_int_equal(chown(path_of("other"), USER_UID, USER_UID), 0);
@@ -157,7 +157,7 @@ static void test_a_missing_folder_in_one_of_the_user_is_no_error(void **state)
     give();
 }
 
-static void test_files_of_other_programs_in_the_folder_stay(void **state)
+static void files_of_other_programs_in_the_folder_keep_their_owner(void **state)
 {
     (void)state;
     make_file("data/identity");
@@ -172,7 +172,7 @@ static void test_files_of_other_programs_in_the_folder_stay(void **state)
                  is_given("data/letter"));
 }
 
-static void test_a_filesystem_mounted_below_the_log_stays(void **state)
+static void a_filesystem_mounted_below_the_log_keeps_its_owner(void **state)
 {
     (void)state;
     make_file("data/identity");
@@ -188,7 +188,7 @@ static void test_a_filesystem_mounted_below_the_log_stays(void **state)
     assert_false(is_changed);
 }
 
-static void test_only_regular_files_below_a_folder_of_ours_are_given(void **state)
+static void only_regular_files_below_our_folders_are_given_to_the_user(void **state)
 {
     char ours[128];
     (void)state;
@@ -207,7 +207,7 @@ static void test_only_regular_files_below_a_folder_of_ours_are_given(void **stat
     assert_false(owner_gives_file(path_of("etc/quorumfs2/host.key"), ours));
 }
 
-static void test_a_replica_that_runs_as_another_user_keeps_its_files(void **state)
+static void a_replica_that_runs_as_another_user_keeps_its_files(void **state)
 {
     struct buffer error = {0};
     (void)state;
@@ -220,7 +220,7 @@ static void test_a_replica_that_runs_as_another_user_keeps_its_files(void **stat
     (void)close(fd);
 }
 
-static void test_an_unknown_user_is_an_error(void **state)
+static void an_unknown_user_is_an_error(void **state)
 {
     struct buffer error = {0};
     (void)state;
@@ -229,30 +229,23 @@ static void test_an_unknown_user_is_an_error(void **state)
     buffer_done(&error);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_replicas_folder_is_given_with_all_in_it, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_a_folder_without_a_replica_stays, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_an_empty_folder_behind_a_link_is_given, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_keys_beside_the_configuration_are_given, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_a_new_disk_is_given, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_the_folder_of_a_missing_disk_is_not_made, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_a_missing_folder_in_one_of_the_user_is_no_error, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_files_of_other_programs_in_the_folder_stay, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_a_filesystem_mounted_below_the_log_stays, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_only_regular_files_below_a_folder_of_ours_are_given,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_replica_that_runs_as_another_user_keeps_its_files,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_an_unknown_user_is_an_error, setup, teardown),
+        TEST(the_folder_of_a_replica_is_given_to_the_user_with_all_its_files),
+        TEST(a_folder_without_a_replica_keeps_its_owner),
+        TEST(an_empty_folder_behind_a_link_is_given_to_the_user),
+        TEST(keys_beside_the_configuration_are_given_to_the_user),
+        TEST(a_new_disk_is_given_to_the_user),
+        TEST(the_folder_of_a_missing_disk_is_not_made),
+        TEST(a_missing_folder_inside_a_folder_of_the_user_is_no_error),
+        TEST(files_of_other_programs_in_the_folder_keep_their_owner),
+        TEST(a_filesystem_mounted_below_the_log_keeps_its_owner),
+        TEST(only_regular_files_below_our_folders_are_given_to_the_user),
+        TEST(a_replica_that_runs_as_another_user_keeps_its_files),
+        TEST(an_unknown_user_is_an_error),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes on their way: offered in order, again after a change of leader, dropped with their client.
+ * Tests of proposals: they are offered in order, offered again after a change of leader, and dropped with their
+ * client.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -40,7 +41,7 @@ static void add(struct proposals *proposals, uint64_t sequence, struct client *c
     assert_null(proposal.bytes.data);
 }
 
-static void each_is_offered_once_in_order_of_admission(void **state)
+static void each_proposal_is_offered_once_in_order_of_admission(void **state)
 {
     (void)state;
     struct proposals *proposals = proposals_new();
@@ -57,7 +58,7 @@ static void each_is_offered_once_in_order_of_admission(void **state)
     proposals_free(proposals);
 }
 
-static void what_the_leader_had_no_room_for_is_offered_in_the_next_turn(void **state)
+static void a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_turn(void **state)
 {
     (void)state;
     struct proposals *proposals = proposals_new();
@@ -88,7 +89,7 @@ static void after_a_change_of_leader_and_after_a_while_all_are_offered_again(voi
     proposals_free(proposals);
 }
 
-static void a_clients_proposals_go_with_it_and_a_resend_replaces_its_first(void **state)
+static void proposals_end_with_their_client_and_a_resend_replaces_the_original(void **state)
 {
     (void)state;
     struct proposals *proposals = proposals_new();
@@ -106,7 +107,7 @@ static void a_clients_proposals_go_with_it_and_a_resend_replaces_its_first(void 
     proposals_free(proposals);
 }
 
-/* This would take minutes if each end looked at all. */
+/* This would take minutes if the end of each client visited all proposals. */
 static void the_end_of_a_client_does_not_look_at_the_writes_of_others(void **state)
 {
     (void)state;
@@ -130,7 +131,7 @@ static void the_end_of_a_client_does_not_look_at_the_writes_of_others(void **sta
     proposals_free(proposals);
 }
 
-static void bytes_are_counted_and_what_is_removed_is_not_offered(void **state)
+static void bytes_are_counted_and_a_removed_proposal_is_not_offered(void **state)
 {
     (void)state;
     struct proposals *proposals = proposals_new();
@@ -159,12 +160,12 @@ static void bytes_are_counted_and_what_is_removed_is_not_offered(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_is_offered_once_in_order_of_admission),
-        cmocka_unit_test(what_the_leader_had_no_room_for_is_offered_in_the_next_turn),
+        cmocka_unit_test(each_proposal_is_offered_once_in_order_of_admission),
+        cmocka_unit_test(a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_turn),
         cmocka_unit_test(after_a_change_of_leader_and_after_a_while_all_are_offered_again),
-        cmocka_unit_test(a_clients_proposals_go_with_it_and_a_resend_replaces_its_first),
+        cmocka_unit_test(proposals_end_with_their_client_and_a_resend_replaces_the_original),
         cmocka_unit_test(the_end_of_a_client_does_not_look_at_the_writes_of_others),
-        cmocka_unit_test(bytes_are_counted_and_what_is_removed_is_not_offered),
+        cmocka_unit_test(bytes_are_counted_and_a_removed_proposal_is_not_offered),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

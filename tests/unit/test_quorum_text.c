@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Members as ZooKeeper writes them: lines to members and back, and the sentence for each thing that is
- * wrong.
+ * Tests of ZooKeeper's text for members: conversion in both directions, and the message for each error.
  */
 #include "server/ensemble/quorum_text.h"
 
@@ -62,7 +61,7 @@ static void all_forms_of_a_line_are_read(void **state)
     buffer_done(&error);
 }
 
-static void no_text_is_no_server(void **state)
+static void an_empty_text_has_no_servers(void **state)
 {
     struct quorum_servers servers = {.count = 7};
     struct buffer error = {0};
@@ -75,7 +74,7 @@ static void no_text_is_no_server(void **state)
     buffer_done(&error);
 }
 
-static void what_was_written_is_read_again(void **state)
+static void written_members_are_read_back(void **state)
 {
     static const struct quorum_server server[] = {
         {.id = 1, .voter = true, .address = "127.0.0.1:2888", .clients = "127.0.0.1:2181"},
@@ -143,7 +142,7 @@ static void a_line_that_is_too_long_or_has_a_zero_is_refused(void **state)
     buffer_done(&error);
 }
 
-static void an_ensemble_has_no_more_than_its_members(void **state)
+static void too_many_members_are_refused(void **state)
 {
     struct quorum_servers servers;
     struct buffer text = {0};
@@ -201,11 +200,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(all_forms_of_a_line_are_read),
-        cmocka_unit_test(no_text_is_no_server),
-        cmocka_unit_test(what_was_written_is_read_again),
+        cmocka_unit_test(an_empty_text_has_no_servers),
+        cmocka_unit_test(written_members_are_read_back),
         cmocka_unit_test(each_bad_line_has_its_sentence),
         cmocka_unit_test(a_line_that_is_too_long_or_has_a_zero_is_refused),
-        cmocka_unit_test(an_ensemble_has_no_more_than_its_members),
+        cmocka_unit_test(too_many_members_are_refused),
         cmocka_unit_test(ids_are_read_with_commas_between_them),
     };
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes of the members and snapshots, step by step: what joint members need, who ends a change,
- * what a removed replica can still do, when a follower needs a snapshot (dissertation 4;
- * docs/consensus.md, "Members" and "Snapshots").
+ * Changes of the members and snapshots, step by step: joint majorities, the end of a change, removed replicas,
+ * followers that need a snapshot (dissertation 4; docs/consensus.md, "Members" and "Snapshots").
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -103,11 +102,11 @@ static void joint_members_commit_with_both_majorities_only(void **state)
     uint64_t commit = ensemble_status(e, 1).commit_index;
 
     (void)state;
-    settle_among(e, 0x07); /* a majority of before, and one of those to come */
+    settle_among(e, 0x07); /* a majority of the old voters, and one new voter */
     assert_int_equal(ensemble_status(e, 1).commit_index, commit);
     ensemble_free(e);
     e = begin_change(5, 2, 0x19);
-    settle_among(e, 0x19); /* all of those to come, and one of before */
+    settle_among(e, 0x19); /* all new voters, and one old voter */
     assert_int_equal(ensemble_status(e, 1).commit_index, commit);
     for (size_t i = 0; i < 20; i++) {
         ensemble_wait(e, 50);
@@ -119,7 +118,7 @@ static void joint_members_commit_with_both_majorities_only(void **state)
     ensemble_free(e);
 }
 
-static void who_lost_its_vote_does_not_count_in_elections(void **state)
+static void a_former_voter_does_not_count_in_elections(void **state)
 {
     struct ensemble *e = begin_change(5, 2, 0x19);
 
@@ -154,7 +153,7 @@ static void joint_members_elect_with_both_majorities_only(void **state)
     }
     ensemble_wait(e, 700);
     ensemble_timeout(e, 4);
-    settle_among(e, 0x1A); /* 2, 4, 5: of those to come two of three, of before one of three */
+    settle_among(e, 0x1A); /* 2, 4, 5: two of the three new voters, one of the three old ones */
     assert_int_not_equal(ensemble_status(e, 4).role, RAFT_LEADER);
     for (size_t i = 0; i < 5 && ensemble_status(e, 4).role != RAFT_LEADER; i++) {
         ensemble_timeout(e, 4);
@@ -186,7 +185,7 @@ static void a_change_ends_though_its_leader_is_gone(void **state)
     ensemble_free(e);
 }
 
-static void a_leader_that_is_removed_tells_it_and_hands_over(void **state)
+static void a_removed_leader_announces_the_change_and_hands_over(void **state)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
     struct raft_members wanted;
@@ -198,7 +197,7 @@ static void a_leader_that_is_removed_tells_it_and_hands_over(void **state)
     ensemble_settle(e);
     assert_int_equal(ensemble_status(e, 1).role, RAFT_FOLLOWER);
     assert_int_equal(raft_members(e->node[2].raft)->count, 2);
-    /* Somebody else leads already, without a timeout. */
+    /* Another node leads already, without a timeout. */
     assert_true(ensemble_status(e, 2).role == RAFT_LEADER ||
                 ensemble_status(e, 3).role == RAFT_LEADER);
     ensemble_free(e);
@@ -315,7 +314,7 @@ static void a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_there(voi
     heartbeats(e, 3);
     assert_int_equal(ensemble_snapshot_wanted(e, 1), 3);
     assert_true(ensemble_status(e, 1).peer[1].snapshot);
-    /* Meanwhile the others go on, and nothing but heartbeats goes to it. */
+    /* Meanwhile the others continue, and the follower gets only heartbeats. */
     assert_int_equal(ensemble_propose(e, 1, "y"), ERR_OK);
     assert_null(ensemble_find(e, RAFT_MSG_APPEND, 3));
     ensemble_settle(e);
@@ -343,7 +342,7 @@ static void a_snapshot_that_failed_is_asked_for_again_after_a_while(void **state
     ensemble_free(e);
 }
 
-/* The leader does not hear of it: another one gave it, or the word was lost. */
+/* The leader does not learn of the snapshot: another node sent it, or the message was lost. */
 static void a_follower_that_came_back_with_a_snapshot_needs_no_second_one(void **state)
 {
     struct ensemble *e = leave_behind(10);
@@ -362,7 +361,7 @@ static void a_follower_that_came_back_with_a_snapshot_needs_no_second_one(void *
     ensemble_free(e);
 }
 
-/* The sender cannot tell that from one that takes nothing. */
+/* The sender cannot tell this follower from one that accepts no snapshot. */
 static void a_follower_that_refuses_a_snapshot_it_has_is_sent_entries(void **state)
 {
     struct ensemble *e = leave_behind(10);
@@ -406,9 +405,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(joint_members_commit_with_both_majorities_only),
         cmocka_unit_test(joint_members_elect_with_both_majorities_only),
-        cmocka_unit_test(who_lost_its_vote_does_not_count_in_elections),
+        cmocka_unit_test(a_former_voter_does_not_count_in_elections),
         cmocka_unit_test(a_change_ends_though_its_leader_is_gone),
-        cmocka_unit_test(a_leader_that_is_removed_tells_it_and_hands_over),
+        cmocka_unit_test(a_removed_leader_announces_the_change_and_hands_over),
         cmocka_unit_test(a_removed_replica_does_not_disrupt),
         cmocka_unit_test(a_wiped_replica_neither_campaigns_nor_counts),
         cmocka_unit_test(a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_there),

@@ -13,7 +13,7 @@
 
 #include "tests/lib/raft_ensemble.h"
 
-/* Node 1 of three alone, the test being the others. */
+/* Runs only node 1 of three; the test plays the others. */
 static struct ensemble *alone(void)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
@@ -87,7 +87,7 @@ static void a_prevote_raises_no_term(void **state)
     ensemble_free(e);
 }
 
-static void who_is_asked_for_a_prevote_keeps_its_term(void **state)
+static void a_node_that_is_asked_for_a_prevote_keeps_its_term(void **state)
 {
     struct ensemble *e = alone();
 
@@ -168,7 +168,7 @@ static void messages_of_a_term_that_ended_before_it_was_durable_are_not_sent(voi
     ensemble_free(e);
 }
 
-static void one_record_is_on_its_way_to_the_disk_at_a_time(void **state)
+static void only_one_record_is_being_saved_at_a_time(void **state)
 {
     struct ensemble *e = alone();
 
@@ -295,7 +295,7 @@ static void append_unsynced(struct ensemble *e)
     assert_int_equal(ensemble_status(e, 1).durable_index, 1);
 }
 
-static void nobody_campaigns_with_entries_that_are_not_durable(void **state)
+static void a_node_does_not_campaign_with_entries_that_are_not_durable(void **state)
 {
     struct ensemble *e = alone();
 
@@ -328,7 +328,7 @@ static void a_voter_compares_with_the_durable_end_of_its_log(void **state)
     ensemble_free(e);
 }
 
-static void the_own_vote_counts_when_it_is_durable(void **state)
+static void the_vote_of_a_node_for_itself_counts_when_it_is_durable(void **state)
 {
     struct ensemble *e = ensemble_new(1, 0, 1);
 
@@ -355,7 +355,7 @@ static void a_single_member_elects_itself_without_waiting(void **state)
     ensemble_free(e);
 }
 
-static void who_hears_its_leader_refuses_votes(void **state)
+static void a_node_that_hears_its_leader_refuses_votes(void **state)
 {
     struct ensemble *e = alone();
     struct raft_message ask = {
@@ -379,7 +379,7 @@ static void who_hears_its_leader_refuses_votes(void **state)
     ensemble_free(e);
 }
 
-static void who_lost_the_connection_to_the_leader_does_not_refuse(void **state)
+static void a_node_that_lost_the_connection_to_its_leader_grants_votes(void **state)
 {
     struct ensemble *e = alone();
     struct raft_message ask = {
@@ -590,7 +590,7 @@ static void a_follower_that_hears_nothing_does_not_disturb(void **state)
     ensemble_free(e);
 }
 
-static void of_two_who_ask_at_the_same_time_one_steps_back(void **state)
+static void one_of_two_simultaneous_candidates_steps_back(void **state)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
@@ -729,7 +729,7 @@ static void a_leader_hands_over_to_a_voter_that_has_everything(void **state)
     ensemble_free(e);
 }
 
-static void a_hand_over_that_does_not_happen_is_given_up(void **state)
+static void a_handover_that_does_not_happen_is_abandoned(void **state)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
@@ -751,22 +751,22 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_prevote_raises_no_term),
-        cmocka_unit_test(who_is_asked_for_a_prevote_keeps_its_term),
+        cmocka_unit_test(a_node_that_is_asked_for_a_prevote_keeps_its_term),
         cmocka_unit_test(a_prevote_for_a_term_that_has_begun_is_refused),
         cmocka_unit_test(a_campaign_begins_only_after_a_majority_said_it_would_vote),
         cmocka_unit_test(no_message_carries_a_term_that_is_not_durable),
         cmocka_unit_test(messages_of_a_term_that_ended_before_it_was_durable_are_not_sent),
-        cmocka_unit_test(one_record_is_on_its_way_to_the_disk_at_a_time),
+        cmocka_unit_test(only_one_record_is_being_saved_at_a_time),
         cmocka_unit_test(a_replica_votes_once_a_term),
         cmocka_unit_test(a_vote_survives_a_crash),
         cmocka_unit_test(an_entry_newer_than_the_record_brings_its_term),
         cmocka_unit_test(a_log_that_is_behind_gets_no_vote),
-        cmocka_unit_test(nobody_campaigns_with_entries_that_are_not_durable),
+        cmocka_unit_test(a_node_does_not_campaign_with_entries_that_are_not_durable),
         cmocka_unit_test(a_voter_compares_with_the_durable_end_of_its_log),
-        cmocka_unit_test(the_own_vote_counts_when_it_is_durable),
+        cmocka_unit_test(the_vote_of_a_node_for_itself_counts_when_it_is_durable),
         cmocka_unit_test(a_single_member_elects_itself_without_waiting),
-        cmocka_unit_test(who_hears_its_leader_refuses_votes),
-        cmocka_unit_test(who_lost_the_connection_to_the_leader_does_not_refuse),
+        cmocka_unit_test(a_node_that_hears_its_leader_refuses_votes),
+        cmocka_unit_test(a_node_that_lost_the_connection_to_its_leader_grants_votes),
         cmocka_unit_test(a_broken_connection_of_the_leader_starts_a_prevote_within_30_ms),
         cmocka_unit_test(a_forced_vote_is_given_although_the_leader_is_heard),
         cmocka_unit_test(a_leader_refuses_votes),
@@ -777,14 +777,14 @@ int main(void)
         cmocka_unit_test(a_leader_without_a_majority_steps_down),
         cmocka_unit_test(a_leader_that_only_speaks_and_never_hears_is_replaced),
         cmocka_unit_test(a_follower_that_hears_nothing_does_not_disturb),
-        cmocka_unit_test(of_two_who_ask_at_the_same_time_one_steps_back),
+        cmocka_unit_test(one_of_two_simultaneous_candidates_steps_back),
         cmocka_unit_test(a_split_vote_is_tried_again_soon),
         cmocka_unit_test(a_vote_counts_once_and_only_for_its_term),
         cmocka_unit_test(a_learner_never_campaigns_but_votes),
         cmocka_unit_test(a_stalled_replica_does_not_campaign_on_old_ticks),
         cmocka_unit_test(each_election_has_its_own_random_timeout),
         cmocka_unit_test(a_leader_hands_over_to_a_voter_that_has_everything),
-        cmocka_unit_test(a_hand_over_that_does_not_happen_is_given_up),
+        cmocka_unit_test(a_handover_that_does_not_happen_is_abandoned),
     };
 
     return cmocka_run_group_tests_name("raft election", tests, NULL, NULL);

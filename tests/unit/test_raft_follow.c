@@ -32,7 +32,7 @@ static struct ensemble *follower(const uint64_t *terms)
     return e;
 }
 
-/* An append of leader 2: entries of these terms (0 ends them) behind (index, term). */
+/* An append from leader 2, with entries of these terms (0 ends them) after (index, term). */
 static enum err append(struct ensemble *e, uint64_t term, uint64_t index, uint64_t index_term,
                        const uint64_t *terms, uint64_t commit)
 {
@@ -60,7 +60,7 @@ static enum err append(struct ensemble *e, uint64_t term, uint64_t index, uint64
     return err;
 }
 
-/* A row of terms; a 0 ends it. */
+/* A list of terms that ends with 0. */
 #define TERMS(...) ((const uint64_t[]){__VA_ARGS__})
 
 /* The newest answer to an append; UINT64_MAX: none, or a rejection if that is not wanted. */
@@ -114,13 +114,13 @@ static void follower_rejects_entries_of_an_older_term(void **state)
     ensemble_free(e);
 }
 
-static void follower_acknowledges_only_what_is_durable(void **state)
+static void a_follower_acknowledges_only_durable_entries(void **state)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
     (void)state;
     assert_int_equal(append(e, 2, 2, 2, TERMS(2, 2, 0), 1), ERR_OK);
-    assert_acknowledged(e, 2); /* the place before the entries fits, and is durable */
+    assert_acknowledged(e, 2); /* the position before the entries matches, and is durable */
     assert_int_equal(append(e, 2, 4, 2, TERMS(2, 0), 1), ERR_OK);
     assert_int_equal(answer(e).log_index, UINT64_MAX);
     assert_true(ensemble_sync_one(e, 1));
@@ -143,7 +143,8 @@ static void follower_rejects_a_gap_and_says_where_it_ends(void **state)
     ensemble_free(e);
 }
 
-static void follower_rejects_a_place_of_another_term_with_a_hint_that_skips_it(void **state)
+static void
+a_follower_rejects_a_position_of_another_term_with_a_hint_that_skips_the_term(void **state)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
@@ -194,7 +195,7 @@ static void an_older_and_shorter_append_removes_nothing(void **state)
     ensemble_free(e);
 }
 
-static void what_an_older_leader_sent_is_not_acknowledged_to_the_new_one(void **state)
+static void entries_of_an_older_leader_are_not_acknowledged_to_the_new_one(void **state)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
@@ -208,7 +209,7 @@ static void what_an_older_leader_sent_is_not_acknowledged_to_the_new_one(void **
     ensemble_free(e);
 }
 
-static void a_save_that_was_overtaken_does_not_count_for_what_replaced_it(void **state)
+static void an_overtaken_save_does_not_count_for_the_entries_that_replaced_it(void **state)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
@@ -244,12 +245,12 @@ static void a_truncation_waits_until_the_saves_before_it_are_done(void **state)
     ensemble_free(e);
 }
 
-static void entries_on_disk_that_fit_are_not_written_again(void **state)
+static void matching_entries_on_disk_are_not_written_again(void **state)
 {
     struct ensemble *e = follower(TERMS(2, 2, 3, 3, 0));
 
     (void)state;
-    /* Their terms are not known at first; an entry behind them that fits says that all fit. */
+    /* Their terms are not known at first. A later entry that matches shows that all of them match. */
     assert_int_equal(append(e, 4, 1, 1, TERMS(2, 2, 3, 3, 4, 0), 1), ERR_OK);
     assert_int_equal(e->node[1].fetches, 0);
     assert_int_equal(e->node[1].saved_entries, 1);
@@ -291,7 +292,7 @@ static void many_entries_on_disk_are_read_in_parts(void **state)
     ensemble_free(e);
 }
 
-static void the_commit_index_goes_no_further_than_what_the_append_covers(void **state)
+static void the_commit_index_goes_no_further_than_the_append(void **state)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
@@ -319,7 +320,7 @@ static void only_durable_entries_are_applied(void **state)
     ensemble_free(e);
 }
 
-static void what_contradicts_a_committed_entry_is_refused(void **state)
+static void an_append_that_contradicts_a_committed_entry_is_refused(void **state)
 {
     struct ensemble *e = follower(TERMS(2, 0));
 
@@ -413,20 +414,21 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(follower_rejects_entries_of_an_older_term),
-        cmocka_unit_test(follower_acknowledges_only_what_is_durable),
+        cmocka_unit_test(a_follower_acknowledges_only_durable_entries),
         cmocka_unit_test(follower_rejects_a_gap_and_says_where_it_ends),
-        cmocka_unit_test(follower_rejects_a_place_of_another_term_with_a_hint_that_skips_it),
+        cmocka_unit_test(
+            a_follower_rejects_a_position_of_another_term_with_a_hint_that_skips_the_term),
         cmocka_unit_test(follower_replaces_a_suffix_that_conflicts_in_one_save),
         cmocka_unit_test(an_older_and_shorter_append_removes_nothing),
-        cmocka_unit_test(what_an_older_leader_sent_is_not_acknowledged_to_the_new_one),
-        cmocka_unit_test(a_save_that_was_overtaken_does_not_count_for_what_replaced_it),
+        cmocka_unit_test(entries_of_an_older_leader_are_not_acknowledged_to_the_new_one),
+        cmocka_unit_test(an_overtaken_save_does_not_count_for_the_entries_that_replaced_it),
         cmocka_unit_test(a_truncation_waits_until_the_saves_before_it_are_done),
-        cmocka_unit_test(entries_on_disk_that_fit_are_not_written_again),
+        cmocka_unit_test(matching_entries_on_disk_are_not_written_again),
         cmocka_unit_test(terms_on_disk_are_read_before_anything_is_removed),
         cmocka_unit_test(many_entries_on_disk_are_read_in_parts),
-        cmocka_unit_test(the_commit_index_goes_no_further_than_what_the_append_covers),
+        cmocka_unit_test(the_commit_index_goes_no_further_than_the_append),
         cmocka_unit_test(only_durable_entries_are_applied),
-        cmocka_unit_test(what_contradicts_a_committed_entry_is_refused),
+        cmocka_unit_test(an_append_that_contradicts_a_committed_entry_is_refused),
         cmocka_unit_test(malformed_messages_are_refused_and_change_nothing),
         cmocka_unit_test(an_entry_that_is_already_there_is_not_saved_twice),
         cmocka_unit_test(a_heartbeat_with_a_round_is_answered_and_one_without_is_not),

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Members: their bytes, majorities, and when a change of them is allowed and takes effect
- * (dissertation 4.1, 4.3; docs/consensus.md, "Members"). Also what the core does when there is no
- * memory.
+ * (dissertation 4.1, 4.3; docs/consensus.md, "Members"). Also the core without memory.
  *
  * link: -Wl,--wrap=realloc -Wl,--wrap=calloc -Wl,--wrap=malloc
  */
@@ -206,7 +205,7 @@ static void joint_members_lie_between_two_sets_of_voters(void **state)
     final = raft_members_final(&joint);
     assert_int_equal(final.count, 5);
     assert_memory_equal(final.member, wanted.member, 5 * sizeof(wanted.member[0]));
-    /* The voters stay: nothing lies between. */
+    /* The voters do not change, so no joint members are needed. */
     wanted = now;
     wanted.member[2].incarnation = 0;
     wanted.last_id = 1;
@@ -288,8 +287,8 @@ static void members_that_are_truncated_are_forgotten(void **state)
     ensemble_free(e);
 }
 
-/* Failing at every single allocation: the core says so or goes on, and frees all. */
-static void without_memory_the_core_says_so(void **state)
+/* Fails each allocation in turn: the core reports the failure or continues, and frees everything. */
+static void the_core_reports_a_lack_of_memory(void **state)
 {
     struct raft_config config = {.id = 1,
                                  .incarnation = 100,
@@ -340,7 +339,7 @@ int main(void)
         cmocka_unit_test(a_learner_is_promoted_by_an_entry),
         cmocka_unit_test(members_change_only_after_the_no_op_of_the_term),
         cmocka_unit_test(members_that_are_truncated_are_forgotten),
-        cmocka_unit_test(without_memory_the_core_says_so),
+        cmocka_unit_test(the_core_reports_a_lack_of_memory),
     };
 
     return cmocka_run_group_tests_name("raft members", tests, NULL, NULL);

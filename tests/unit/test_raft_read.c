@@ -11,19 +11,6 @@
 
 #include "tests/lib/raft_ensemble.h"
 
-/* Node 1 leads; the others are silent, the test speaks for them. */
-static struct ensemble *leader_of(size_t count)
-{
-    struct ensemble *e = ensemble_new(count, 0, 1);
-
-    ensemble_elect(e, 1);
-    for (uint64_t id = 2; id <= count; id++) {
-        ensemble_crash(e, id, 0);
-    }
-    e->by_hand = true;
-    return e;
-}
-
 static void answer_round(struct ensemble *e, uint64_t from, uint64_t round)
 {
     assert_int_equal(ensemble_message(e, (struct raft_message){.type = RAFT_MSG_HEARTBEAT_ANSWER,
@@ -55,7 +42,7 @@ static void assert_read(const struct ensemble *e, uint64_t id, size_t i, uint64_
 
 static void a_read_waits_for_a_round_that_began_after_it(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
     uint64_t before = 0;
 
     (void)state;
@@ -74,7 +61,7 @@ static void a_read_waits_for_a_round_that_began_after_it(void **state)
 
 static void a_round_needs_a_majority(void **state)
 {
-    struct ensemble *e = leader_of(5);
+    struct ensemble *e = ensemble_new_leader(5);
     uint64_t round = 0;
 
     (void)state;
@@ -88,9 +75,9 @@ static void a_round_needs_a_majority(void **state)
     ensemble_free(e);
 }
 
-static void one_round_is_for_all_reads_that_wait(void **state)
+static void one_round_serves_all_waiting_reads(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
     uint64_t first = 0;
 
     (void)state;
@@ -110,7 +97,7 @@ static void one_round_is_for_all_reads_that_wait(void **state)
 
 static void a_lost_round_is_made_up_by_the_next_heartbeat(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     assert_int_equal(ensemble_read(e, 1, 7), ERR_OK);
@@ -121,7 +108,7 @@ static void a_lost_round_is_made_up_by_the_next_heartbeat(void **state)
     ensemble_free(e);
 }
 
-static void no_read_before_the_no_op_of_the_term_is_committed(void **state)
+static void reads_wait_until_the_no_op_of_the_term_is_committed(void **state)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
 
@@ -330,9 +317,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_read_waits_for_a_round_that_began_after_it),
         cmocka_unit_test(a_round_needs_a_majority),
-        cmocka_unit_test(one_round_is_for_all_reads_that_wait),
+        cmocka_unit_test(one_round_serves_all_waiting_reads),
         cmocka_unit_test(a_lost_round_is_made_up_by_the_next_heartbeat),
-        cmocka_unit_test(no_read_before_the_no_op_of_the_term_is_committed),
+        cmocka_unit_test(reads_wait_until_the_no_op_of_the_term_is_committed),
         cmocka_unit_test(a_leader_that_was_replaced_answers_no_read),
         cmocka_unit_test(a_single_member_confirms_reads_at_once),
         cmocka_unit_test(a_follower_asks_the_leader),

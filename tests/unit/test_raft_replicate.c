@@ -16,19 +16,6 @@
 
 #include "tests/lib/raft_ensemble.h"
 
-/* Node 1 of `count` leads term 2, has entries 1 and 2; the others are silent. */
-static struct ensemble *leader_of(size_t count)
-{
-    struct ensemble *e = ensemble_new(count, 0, 1);
-
-    ensemble_elect(e, 1);
-    for (uint64_t id = 2; id <= count; id++) {
-        ensemble_crash(e, id, 0);
-    }
-    e->by_hand = true;
-    return e;
-}
-
 static void tell(struct ensemble *e, struct raft_message message)
 {
     message.to = 1;
@@ -77,7 +64,7 @@ static size_t count_of(const struct ensemble *e, enum raft_message_type type, ui
 
 static void an_entry_is_committed_when_a_majority_has_it_durable(void **state)
 {
-    struct ensemble *e = leader_of(5);
+    struct ensemble *e = ensemble_new_leader(5);
 
     (void)state;
     propose(e, "x");
@@ -92,7 +79,7 @@ static void an_entry_is_committed_when_a_majority_has_it_durable(void **state)
     ensemble_free(e);
 }
 
-/* That the leader has told this peer. */
+/* The commit index that the leader has sent to this peer. */
 static uint64_t newest_commit_for(const struct ensemble *e, uint64_t to)
 {
     uint64_t index = 0;
@@ -105,11 +92,12 @@ static uint64_t newest_commit_for(const struct ensemble *e, uint64_t to)
 
 static void a_leader_commits_without_its_own_disk_but_does_not_apply(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     propose(e, "x");
-    for (uint64_t id = 2; id <= 3; id++) { /* They would commit what is on the leader's disk. */
+    /* Their acknowledgements would commit the entries on the leader's disk. */
+    for (uint64_t id = 2; id <= 3; id++) {
         tell(e, (struct raft_message){
                     .type = RAFT_MSG_APPEND_ANSWER, .from = id, .log_index = 3, .commit = 2});
     }
@@ -155,7 +143,7 @@ static void an_entry_of_an_older_term_is_not_committed_by_counting(void **state)
 
 static void an_acknowledgement_of_an_older_term_does_not_count(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     propose(e, "x");
@@ -168,7 +156,7 @@ static void an_acknowledgement_of_an_older_term_does_not_count(void **state)
 
 static void an_acknowledgement_beyond_the_log_is_refused(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
     struct raft_message answer = {
         .type = RAFT_MSG_APPEND_ANSWER, .from = 2, .to = 1, .term = 2, .log_index = 99};
 
@@ -180,7 +168,7 @@ static void an_acknowledgement_beyond_the_log_is_refused(void **state)
 
 static void proposals_of_a_turn_are_one_save_and_one_append(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     for (size_t i = 0; i < 10; i++) {
@@ -199,9 +187,9 @@ static void proposals_of_a_turn_are_one_save_and_one_append(void **state)
     ensemble_free(e);
 }
 
-static void appends_go_out_before_the_own_disk_is_done(void **state)
+static void appends_are_sent_before_the_leader_has_saved_them(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     propose(e, "x");
@@ -211,9 +199,9 @@ static void appends_go_out_before_the_own_disk_is_done(void **state)
     ensemble_free(e);
 }
 
-static void a_commit_index_that_moved_is_told_in_the_same_turn(void **state)
+static void a_new_commit_index_is_sent_in_the_same_turn(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     propose(e, "x");
@@ -228,9 +216,9 @@ static void a_commit_index_that_moved_is_told_in_the_same_turn(void **state)
     ensemble_free(e);
 }
 
-static void no_heartbeat_tells_more_than_the_follower_has(void **state)
+static void a_heartbeat_commits_no_more_than_the_follower_has(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     propose(e, "x");
@@ -245,7 +233,7 @@ static void no_heartbeat_tells_more_than_the_follower_has(void **state)
 
 static void the_window_bounds_messages_in_flight(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     ensemble_drop_all(e, 0, 0);
@@ -253,7 +241,7 @@ static void the_window_bounds_messages_in_flight(void **state)
         propose(e, "x");
     }
     assert_int_equal(count_of(e, RAFT_MSG_APPEND, 2), INFLIGHT_MESSAGES_MAX);
-    acknowledge(e, 2, 4); /* two of them: room for one more message with all that waits */
+    acknowledge(e, 2, 4); /* two of them: room for one more message with all waiting entries */
     assert_int_equal(count_of(e, RAFT_MSG_APPEND, 2), INFLIGHT_MESSAGES_MAX + 1);
     assert_int_equal(ensemble_status(e, 1).peer[0].next_index,
                      ensemble_status(e, 1).last_index + 1);
@@ -262,7 +250,7 @@ static void the_window_bounds_messages_in_flight(void **state)
 
 static void the_window_bounds_bytes_in_flight(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
     size_t bytes = 0;
 
     (void)state;
@@ -279,7 +267,7 @@ static void the_window_bounds_bytes_in_flight(void **state)
 
 static void heartbeats_do_not_wait_for_the_window(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     for (size_t i = 0; i < INFLIGHT_MESSAGES_MAX + 10; i++) {
@@ -295,7 +283,7 @@ static void heartbeats_do_not_wait_for_the_window(void **state)
 
 static void an_append_has_a_maximum(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     /* While the peer is probed, entries gather. */
@@ -324,7 +312,7 @@ static void an_append_has_a_maximum(void **state)
 
 static void uncommitted_entries_have_a_maximum(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
     size_t taken = 0;
 
     (void)state;
@@ -343,7 +331,7 @@ static void uncommitted_entries_have_a_maximum(void **state)
 
 static void a_rejection_that_was_overtaken_changes_nothing(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     propose(e, "x");
@@ -362,13 +350,14 @@ static void a_rejection_that_was_overtaken_changes_nothing(void **state)
 
 static void a_follower_that_lost_the_end_of_its_log_is_sent_it_again(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     propose(e, "x");
     propose(e, "y");
     acknowledge(e, 2, 4);
-    /* It starts again with an older disk. Nothing of what it said counts, and it is told what it had. */
+    /* The follower restarts with an older disk. Its acknowledgements no longer count, and the leader tells it its
+     * former end. */
     ensemble_drop_all(e, 0, 0);
     (void)ensemble_step(e, 1, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 2});
     assert_int_equal(ensemble_find(e, RAFT_MSG_HEARTBEAT, 2)->message.commit, 0);
@@ -427,7 +416,7 @@ static struct ensemble_packet *next_to_2(const struct ensemble *e, size_t bytes_
     return p != NULL && p->message.entry_count * MIB <= bytes_max ? p : NULL;
 }
 
-/* Delivers and syncs all but what goes to node 2. */
+/* Delivers and syncs everything except the messages to node 2. */
 static void settle_others(struct ensemble *e)
 {
     struct ensemble_packet *p = e->packets;
@@ -445,8 +434,8 @@ static void settle_others(struct ensemble *e)
     }
 }
 
-/* A connection loses nothing while it lasts: what takes long is only late. To send it again would fill the queue of the
- * connection until that is closed. */
+/* A live connection loses nothing: a slow message is only late. Resending it would fill the connection's queue until
+ * the connection is closed. */
 static void a_slow_link_carries_each_entry_once(void **state)
 {
     struct ensemble *e = ensemble_new(3, 0, 1);
@@ -480,7 +469,7 @@ static void a_slow_link_carries_each_entry_once(void **state)
 
 static void a_leader_only_appends_to_its_log(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
     struct raft_message other = {.type = RAFT_MSG_APPEND, .from = 2, .to = 1, .term = 2};
 
     (void)state;
@@ -497,7 +486,7 @@ static void a_leader_only_appends_to_its_log(void **state)
 
 static void time_never_goes_back_in_the_log(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
     struct raft_entry *late = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
     struct raft_entry *early = raft_entry_new(RAFT_ENTRY_COMMAND, "y", 1);
 
@@ -521,7 +510,7 @@ static void time_goes_back_only_from_a_distance(void **state)
         int64_t asked_ns;
         int64_t given_ns;
     } steps[] = {{5000, 5000}, {4001, 5000}, {4000, 4000}, {4500, 4500}, {-9000, -9000}, {1, 1}};
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
@@ -566,7 +555,7 @@ static void a_rejection_leads_to_the_place_of_its_hint(void **state)
     ensemble_sync(e, 1);
     tell(e, (struct raft_message){.type = RAFT_MSG_VOTE_ANSWER, .from = 2, .term = 3});
     ensemble_drop_all(e, 0, 0);
-    /* The probe stood behind entry 12; the follower ends with 9, of the same term. */
+    /* The probe was after entry 12; the follower ends with 9, of the same term. */
     tell(e, (struct raft_message){.type = RAFT_MSG_APPEND_ANSWER,
                                   .from = 2,
                                   .term = 3,
@@ -577,7 +566,7 @@ static void a_rejection_leads_to_the_place_of_its_hint(void **state)
     assert_int_equal(ensemble_find(e, RAFT_MSG_APPEND, 2)->message.log_index, 9);
     assert_int_equal(ensemble_find(e, RAFT_MSG_APPEND, 2)->message.log_term, 2);
     ensemble_drop_all(e, 0, 0);
-    /* The other has a term that the leader's log does not have: what is older is tried. */
+    /* The other follower has a term that the leader's log lacks, so the leader tries older entries. */
     tell(e, (struct raft_message){.type = RAFT_MSG_APPEND_ANSWER,
                                   .from = 3,
                                   .term = 3,
@@ -650,9 +639,9 @@ static void fetched(struct ensemble *e, uint64_t log_term, uint64_t index, uint6
     raft_entry_unref(entry);
 }
 
-static void what_was_fetched_for_an_earlier_question_is_not_sent(void **state)
+static void entries_fetched_for_an_earlier_request_are_not_sent(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     fill(e, 40);
@@ -665,16 +654,16 @@ static void what_was_fetched_for_an_earlier_question_is_not_sent(void **state)
     fetched(e, 2, 3, 3); /* an entry that is not in the log any more */
     assert_null(ensemble_find(e, RAFT_MSG_APPEND, 3));
     assert_int_equal(e->node[1].fetches, 2); /* so it is asked for again */
-    fetched(e, 1, 3, 2);                     /* behind another one */
+    fetched(e, 1, 3, 2);                     /* after another one */
     assert_null(ensemble_find(e, RAFT_MSG_APPEND, 3));
     fetched(e, 2, 3, 2);
     assert_int_equal(ensemble_find(e, RAFT_MSG_APPEND, 3)->message.log_index, 2);
     ensemble_free(e);
 }
 
-static void memory_keeps_what_is_not_durable_or_not_committed(void **state)
+static void memory_keeps_entries_that_are_not_durable_or_not_committed(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
     struct raft *raft = e->node[1].raft;
     uint64_t last = 2;
 
@@ -700,7 +689,7 @@ static void memory_keeps_what_is_not_durable_or_not_committed(void **state)
 
 static void effects_may_be_looked_at_twice(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
     struct raft *raft = e->node[1].raft;
     struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
     struct raft_event event = {.type = RAFT_EV_PROPOSE, .now_ms = e->now_ms, .entry = entry};
@@ -728,7 +717,7 @@ static void effects_may_be_looked_at_twice(void **state)
 
 static void a_report_of_a_save_that_is_not_in_flight_is_ignored(void **state)
 {
-    struct ensemble *e = leader_of(3);
+    struct ensemble *e = ensemble_new_leader(3);
 
     (void)state;
     propose(e, "x");
@@ -753,9 +742,9 @@ int main(void)
         cmocka_unit_test(an_acknowledgement_of_an_older_term_does_not_count),
         cmocka_unit_test(an_acknowledgement_beyond_the_log_is_refused),
         cmocka_unit_test(proposals_of_a_turn_are_one_save_and_one_append),
-        cmocka_unit_test(appends_go_out_before_the_own_disk_is_done),
-        cmocka_unit_test(a_commit_index_that_moved_is_told_in_the_same_turn),
-        cmocka_unit_test(no_heartbeat_tells_more_than_the_follower_has),
+        cmocka_unit_test(appends_are_sent_before_the_leader_has_saved_them),
+        cmocka_unit_test(a_new_commit_index_is_sent_in_the_same_turn),
+        cmocka_unit_test(a_heartbeat_commits_no_more_than_the_follower_has),
         cmocka_unit_test(the_window_bounds_messages_in_flight),
         cmocka_unit_test(the_window_bounds_bytes_in_flight),
         cmocka_unit_test(heartbeats_do_not_wait_for_the_window),
@@ -771,8 +760,8 @@ int main(void)
         cmocka_unit_test(time_goes_back_only_from_a_distance),
         cmocka_unit_test(entries_that_left_memory_are_fetched),
         cmocka_unit_test(entries_that_are_not_available_are_asked_for_again_later),
-        cmocka_unit_test(what_was_fetched_for_an_earlier_question_is_not_sent),
-        cmocka_unit_test(memory_keeps_what_is_not_durable_or_not_committed),
+        cmocka_unit_test(entries_fetched_for_an_earlier_request_are_not_sent),
+        cmocka_unit_test(memory_keeps_entries_that_are_not_durable_or_not_committed),
         cmocka_unit_test(effects_may_be_looked_at_twice),
         cmocka_unit_test(a_report_of_a_save_that_is_not_in_flight_is_ignored),
     };

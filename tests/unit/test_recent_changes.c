@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/list: which changes are remembered, under which paths, and what is lost.
+ * Tests of the recent changes: which changes are remembered, under which paths, and which are dropped.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "server/clients/recent_changes.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define BYTES_PLENTY (1u << 20)
@@ -33,7 +34,7 @@ static void add(struct recent_changes *recent, struct tree *tree, const struct t
     }
 }
 
-/* Takes what the newest command changed. */
+/* Records the changes of the newest command. */
 static void take(struct recent_changes *recent, struct tree_fixture *fixture)
 {
     add(recent, fixture->tree, fixture->result.changes, fixture->result.change_count);
@@ -59,13 +60,11 @@ static void expect(const struct change_record *record, enum change_kind kind, co
     assert_memory_equal(to_path, record->bytes + record->path_len, record->to_path_len);
 }
 
-static void every_kind_of_change_stands_under_its_path(void **state)
+static void every_kind_of_change_is_recorded_under_its_path(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 100);
-    Wire__SetattrOp chmod = WIRE__SETATTR_OP__INIT;
-    chmod.set_mode = true;
-    chmod.mode = 0700;
+    Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0700);
 
     assert_int_equal(ERR_OK, fixture_create(fixture, "/d", NODE_DIR, ""));
     take(recent, fixture);
@@ -80,10 +79,10 @@ static void every_kind_of_change_stands_under_its_path(void **state)
     assert_int_equal(1, newest(recent, 0)->version);
     assert_int_equal(tree_applied_index(fixture->tree), newest(recent, 0)->zxid);
     assert_int_equal(1, newest(recent, 0)->number);
-    assert_int_equal(ERR_OK, fixture_setattr(fixture, "/d/f", &chmod));
+    assert_int_equal(ERR_OK, fixture_setattr(fixture, "/d/f", chmod));
     take(recent, fixture);
     expect(newest(recent, 0), CHANGE_ATTR, "/d/f", "");
-    assert_int_equal(ERR_OK, fixture_setattr(fixture, "/", &chmod));
+    assert_int_equal(ERR_OK, fixture_setattr(fixture, "/", chmod));
     take(recent, fixture);
     expect(newest(recent, 0), CHANGE_ATTR, "/", "");
     assert_int_equal(ERR_OK, fixture_rename(fixture, "/d/f", "/g", FIXTURE_RENAME));
@@ -114,7 +113,7 @@ static void the_path_of_a_new_directory_is_known_without_the_tree(void **state)
     recent_changes_free(recent);
 }
 
-static void names_below_a_moved_directory_stand_under_their_new_path(void **state)
+static void names_below_a_moved_directory_are_recorded_under_their_new_path(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 100);
@@ -139,19 +138,17 @@ static void names_below_a_moved_directory_stand_under_their_new_path(void **stat
 }
 
 /* The end of a session removes many nodes in one entry. */
-static void nodes_of_an_ended_session_are_told_in_one_order(void **state)
+static void nodes_of_an_ended_session_are_reported_in_a_fixed_order(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 100);
     uint64_t first = fixture->session;
     uint64_t epoch = fixture->epoch;
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
 
     assert_int_equal(ERR_OK, fixture_create(fixture, "/e", NODE_DIR, ""));
-    op.kind = WIRE__KIND__KIND_FILE;
-    op.ephemeral = true;
-    assert_int_equal(ERR_OK, fixture_create_with(fixture, "/e/1", &op));
-    assert_int_equal(ERR_OK, fixture_create_with(fixture, "/e/2", &op));
+    Wire__CreateOp *op = CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .ephemeral = true);
+    assert_int_equal(ERR_OK, fixture_create_with(fixture, "/e/1", op));
+    assert_int_equal(ERR_OK, fixture_create_with(fixture, "/e/2", op));
     fixture_open(fixture, 9);
     assert_int_equal(ERR_OK, fixture_close(fixture, first, epoch));
     take(recent, fixture);
@@ -168,8 +165,8 @@ static void nodes_of_an_ended_session_are_told_in_one_order(void **state)
     recent_changes_free(recent);
 }
 
-/* As an entry would be that takes away a directory together with what is in it. */
-static void a_directory_that_went_in_the_same_entry_has_its_path_from_the_changes(void **state)
+/* Imitates an entry that removes a directory together with its contents. */
+static void a_directory_removed_in_the_same_entry_gets_its_path_from_the_changes(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 100);
@@ -199,7 +196,7 @@ static void a_directory_that_went_in_the_same_entry_has_its_path_from_the_change
     recent_changes_free(recent);
 }
 
-static void the_oldest_go_when_there_are_too_many(void **state)
+static void the_oldest_changes_are_dropped_when_there_are_too_many(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct recent_changes *recent = new_recent(fixture, 3);
@@ -228,7 +225,7 @@ static void the_oldest_go_when_there_are_too_many(void **state)
     recent_changes_free(recent);
 }
 
-static void the_oldest_go_when_their_bytes_are_too_many(void **state)
+static void the_oldest_changes_are_dropped_when_they_take_too_many_bytes(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct recent_changes *recent =
@@ -257,17 +254,10 @@ static void a_path_that_is_too_long_is_cut(void **state)
 
     memset(name, 'n', sizeof name);
     for (size_t i = 0; i < 20; i++) { /* 20 * 256 bytes, made by number: no path names them. */
-        Wire__Address at = WIRE__ADDRESS__INIT;
-        Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-        Wire__Op op = WIRE__OP__INIT;
-        at.ino = ino;
-        at.name = wire_bytes(name, NAME_BYTES_OLD);
-        create.at = &at;
-        create.kind = WIRE__KIND__KIND_DIR;
-        create.mode = 0755;
-        op.body_case = WIRE__OP__BODY_CREATE;
-        op.create = &create;
-        assert_int_equal(ERR_OK, fixture_apply(fixture, &op));
+        Wire__Op *op = REQUEST_CREATE(AT_NAME(ino, name, NAME_BYTES_OLD),
+                                      .kind = WIRE__KIND__KIND_DIR, .mode = 0755)
+                           ->op;
+        assert_int_equal(ERR_OK, fixture_apply(fixture, op));
         take(recent, fixture);
         ino = fixture->result.ino;
         size_t whole = (i + 1) * (NAME_BYTES_OLD + 1);
@@ -347,13 +337,13 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
-        TEST(every_kind_of_change_stands_under_its_path),
+        TEST(every_kind_of_change_is_recorded_under_its_path),
         TEST(the_path_of_a_new_directory_is_known_without_the_tree),
-        TEST(names_below_a_moved_directory_stand_under_their_new_path),
-        TEST(nodes_of_an_ended_session_are_told_in_one_order),
-        TEST(a_directory_that_went_in_the_same_entry_has_its_path_from_the_changes),
-        TEST(the_oldest_go_when_there_are_too_many),
-        TEST(the_oldest_go_when_their_bytes_are_too_many),
+        TEST(names_below_a_moved_directory_are_recorded_under_their_new_path),
+        TEST(nodes_of_an_ended_session_are_reported_in_a_fixed_order),
+        TEST(a_directory_removed_in_the_same_entry_gets_its_path_from_the_changes),
+        TEST(the_oldest_changes_are_dropped_when_there_are_too_many),
+        TEST(the_oldest_changes_are_dropped_when_they_take_too_many_bytes),
         cmocka_unit_test_setup_teardown(a_path_that_is_too_long_is_cut, fixture_setup, give_up),
         TEST(paths_are_those_of_the_tree_after_random_moves),
     };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What quorumd --recover-alone leaves in identity and log, also when it cannot write. How such a
- * replica goes on is in tests/cluster/recover.bats.
+ * Tests of the identity and log that quorumd --recover-alone leaves, also when it cannot write.
+ * tests/cluster/recover.bats runs such a replica.
  */
 #include "server/host/recover.h"
 
@@ -211,7 +211,7 @@ static void nothing_is_written_unless_asked_for(void **state)
     close_folder(fixture);
 }
 
-static void asked_again_it_finds_nothing_to_do(void **state)
+static void a_second_recovery_finds_nothing_to_do(void **state)
 {
     struct fixture *fixture = *state;
     enum recover_result result = RECOVER_NEEDED;
@@ -227,7 +227,7 @@ static void asked_again_it_finds_nothing_to_do(void **state)
     close_folder(fixture);
 }
 
-/* Of members in entries that no majority may have had, the newest count. */
+/* The newest members in the log count, even if no majority has had their entry. */
 static void members_of_the_unapplied_log_are_the_ones_that_are_dropped(void **state)
 {
     struct fixture *fixture = *state;
@@ -341,22 +341,19 @@ static void a_damaged_log_is_cut_for_a_new_ensemble(void **state)
     close_folder(fixture);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(the_survivor_is_the_only_member_of_a_new_ensemble, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(nothing_is_written_unless_asked_for, setup, teardown),
-        cmocka_unit_test_setup_teardown(asked_again_it_finds_nothing_to_do, setup, teardown),
-        cmocka_unit_test_setup_teardown(members_of_the_unapplied_log_are_the_ones_that_are_dropped,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(a_failure_leaves_a_log_that_names_the_others, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(a_log_that_does_not_reach_the_tree_is_refused, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(a_damaged_log_stays_if_the_recovery_is_refused, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(a_damaged_log_is_cut_for_a_new_ensemble, setup, teardown),
+        TEST(the_survivor_is_the_only_member_of_a_new_ensemble),
+        TEST(nothing_is_written_unless_asked_for),
+        TEST(a_second_recovery_finds_nothing_to_do),
+        TEST(members_of_the_unapplied_log_are_the_ones_that_are_dropped),
+        TEST(a_failure_leaves_a_log_that_names_the_others),
+        TEST(a_log_that_does_not_reach_the_tree_is_refused),
+        TEST(a_damaged_log_stays_if_the_recovery_is_refused),
+        TEST(a_damaged_log_is_cut_for_a_new_ensemble),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/kept: which removed nodes are kept, and for how long. After each test the fixture counts the
- * rows: none is left of a node that is kept no more.
+ * Tests of which removed nodes the replica keeps, and for how long. After each test the fixture counts the rows: a
+ * node that is no longer kept has none left.
  */
 #include "server/native/removed_nodes.h"
 
@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 static struct watches *watches;
@@ -40,7 +41,7 @@ static int teardown(void **state)
     return fixture_teardown(state);
 }
 
-/* Makes a file of which a mount is told; its ino. */
+/* Creates a file that a mount has cached. Returns its ino. */
 static uint64_t make(struct tree_fixture *fixture, const char *path, const char *data)
 {
     uint64_t revoked = 0;
@@ -90,7 +91,7 @@ static void removed_and_replaced_files_are_kept_for_a_while(void **state)
     assert_null(removed_nodes_find(removed, second));
 }
 
-static void what_no_mount_knows_is_not_kept(void **state)
+static void a_file_that_no_mount_knows_is_not_kept(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t ino = make(fixture, "/a", "data");
@@ -99,7 +100,7 @@ static void what_no_mount_knows_is_not_kept(void **state)
     assert_null(removed_nodes_find(removed, ino));
 }
 
-static void the_oldest_go_when_there_is_no_room(void **state)
+static void the_oldest_files_are_dropped_when_there_is_no_room(void **state)
 {
     struct tree_fixture *fixture = *state;
     static char data[FILE_BYTES_MAX];
@@ -135,28 +136,20 @@ static enum err remove_and_check(struct tree_fixture *fixture, const char *path)
 {
     static Wire__Part parts[PARTS];
     Wire__Part *pointers[PARTS];
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
-    Wire__CheckOp check = WIRE__CHECK_OP__INIT;
     Wire__Address at[] = {WIRE__ADDRESS__INIT, WIRE__ADDRESS__INIT};
     at[0].path = wire_bytes("/a", 2);
     at[1].path = wire_bytes(path, strlen(path));
-    remove.at = &at[0];
-    check.at = &at[1];
+    Wire__RemoveOp *remove = REMOVE_OP(.at = &at[0]);
+    Wire__CheckOp *check = WIRE(CheckOp, check_op, .at = &at[1]);
     for (unsigned i = 0; i < PARTS; i++) {
         wire__part__init(&parts[i]);
         parts[i].body_case = WIRE__PART__BODY_CHECK;
-        parts[i].check = &check;
+        parts[i].check = check;
         pointers[i] = &parts[i];
     }
     parts[0].body_case = WIRE__PART__BODY_REMOVE;
-    parts[0].remove = &remove;
-    multi.n_parts = PARTS;
-    multi.parts = pointers;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    return fixture_apply(fixture, &op);
+    parts[0].remove = remove;
+    return fixture_apply(fixture, REQUEST_MULTI(pointers, PARTS)->op);
 }
 
 static void let_time_go_on(struct tree_fixture *fixture)
@@ -166,7 +159,7 @@ static void let_time_go_on(struct tree_fixture *fixture)
 }
 
 /* The fixture counts the rows in the end. */
-static void a_file_that_a_long_transaction_removes_is_dropped_behind_it(void **state)
+static void a_file_that_a_long_transaction_removes_is_dropped_after_it(void **state)
 {
     struct tree_fixture *fixture = *state;
     static char data[FILE_BYTES_MAX];
@@ -198,11 +191,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(removed_and_replaced_files_are_kept_for_a_while),
-        TEST(what_no_mount_knows_is_not_kept),
-        TEST(the_oldest_go_when_there_is_no_room),
+        TEST(a_file_that_no_mount_knows_is_not_kept),
+        TEST(the_oldest_files_are_dropped_when_there_is_no_room),
         TEST(a_new_tree_has_nothing_left_of_removed_nodes),
         TEST(a_file_that_a_failed_transaction_removed_keeps_its_data),
-        TEST(a_file_that_a_long_transaction_removes_is_dropped_behind_it),
+        TEST(a_file_that_a_long_transaction_removes_is_dropped_after_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

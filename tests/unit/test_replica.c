@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The replica of an ensemble of one: sessions, leases, barriers, what it takes for the log.
+ * Tests of the replica of an ensemble of one: sessions, leases, barriers and admission to the log.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/replica_fixture.h"
 
 static int setup(void **state)
@@ -62,7 +63,7 @@ static void a_close_that_is_refused_is_answered(void **state)
     replica_fixture_turn(fixture);
     replica_fixture_connect(fixture, second);
     replica_fixture_ask_session(fixture, second, first,
-                                "nonce of the 2nd"); /* Stands before the close. */
+                                "nonce of the 2nd"); /* This command precedes the close. */
     replica_fixture_send_close(fixture, first, 77);
     replica_fixture_turn(fixture);
     assert_int_equal(second->opened_err, ERR_OK);
@@ -74,7 +75,7 @@ static void a_close_that_is_refused_is_answered(void **state)
     assert_false(second->closed);
 }
 
-static void an_open_sent_again_on_another_connection_parts_the_first(void **state)
+static void an_open_sent_again_on_another_connection_closes_the_first(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *first = &fixture->conn[0];
@@ -140,7 +141,7 @@ static void a_ping_is_not_confirmed_when_the_close_of_its_session_may_be_in_the_
     assert_true(conn->closed);
 }
 
-static void a_session_that_ends_costs_no_other_its_lease(void **state)
+static void the_end_of_a_session_costs_no_other_session_its_lease(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *ending = &fixture->conn[0];
@@ -177,7 +178,7 @@ static void a_stall_of_the_process_ends_no_session(void **state)
     assert_true(conn->closed);
 }
 
-static void events_are_judged_by_the_time_at_which_they_are_handed_in(void **state)
+static void events_count_with_the_time_at_which_they_are_passed_in(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = &fixture->conn[0];
@@ -210,33 +211,22 @@ static void a_replica_that_was_leaving_serves_as_an_ensemble_of_one(void **state
 static enum err send_stage(struct replica_fixture *fixture, struct client_conn *conn,
                            uint64_t sequence)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__StageOp stage = WIRE__STAGE_OP__INIT;
-    stage.stage = 1;
-    stage.append = wire_bytes("x", 1);
-    op.body_case = WIRE__OP__BODY_STAGE;
-    op.stage = &stage;
-    replica_fixture_send_op(fixture, conn, sequence, &op);
+    replica_fixture_send_op(fixture, conn, sequence,
+                            REQUEST_STAGE(1, .append = wire_bytes("x", 1))->op);
     return err_from_number(conn->answer_err);
 }
 
 static enum err send_truncate(struct replica_fixture *fixture, struct client_conn *conn,
                               uint64_t sequence, uint64_t bytes, uint64_t claimed_max)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-    Wire__Address root = WIRE__ADDRESS__INIT;
-    write.at = &root;
-    write.truncate = true;
-    write.truncate_bytes = bytes;
-    write.bytes_max = claimed_max;
-    op.body_case = WIRE__OP__BODY_WRITE;
-    op.write = &write;
-    replica_fixture_send_op(fixture, conn, sequence, &op);
+    Wire__Op *op = REQUEST_WRITE(WIRE(Address, address, ), .truncate = true,
+                                 .truncate_bytes = bytes, .bytes_max = claimed_max)
+                       ->op;
+    replica_fixture_send_op(fixture, conn, sequence, op);
     return err_from_number(conn->answer_err);
 }
 
-static void what_not_all_replicas_know_is_refused_at_admission(void **state)
+static void an_operation_that_some_replicas_do_not_know_is_refused_at_admission(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
@@ -255,7 +245,7 @@ static void a_replica_for_small_files_takes_no_parts_of_large_ones(void **state)
     struct client_conn *conn = replica_fixture_attached(fixture);
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
     assert_int_equal(send_stage(fixture, conn, 1), ERR_FILE_TOO_BIG);
-    /* Whatever a client says of its limit. */
+    /* That holds whatever limit the client names. */
     assert_int_equal(send_truncate(fixture, conn, 2, FILE_BYTES_MAX + 1ull, FILE_BYTES_LIMIT),
                      ERR_FILE_TOO_BIG);
     assert_int_equal(send_truncate(fixture, conn, 3, FILE_BYTES_MAX, 0), ERR_OK);
@@ -277,17 +267,10 @@ static enum err write_under(struct replica_fixture *fixture, struct client_conn 
                             uint64_t sequence, uint64_t fence)
 {
     Wire__Request request = WIRE__REQUEST__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-    Wire__Address root = WIRE__ADDRESS__INIT;
-    write.at = &root;
-    write.append = wire_bytes("x", 1);
-    op.body_case = WIRE__OP__BODY_WRITE;
-    op.write = &write;
     request.call = request.sequence = sequence;
     request.fence = fence;
     request.body_case = WIRE__REQUEST__BODY_OP;
-    request.op = &op;
+    request.op = REQUEST_WRITE(WIRE(Address, address, ), .append = wire_bytes("x", 1))->op;
     replica_fixture_send(fixture, conn, &request);
     replica_fixture_turn(fixture);
     assert_int_equal(conn->answer_call, sequence);
@@ -298,17 +281,13 @@ static void a_write_that_names_a_lock_is_refused_without_one(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
     uint64_t fence = conn->session + 1;
     assert_int_equal(write_under(fixture, conn, 1, 0), ERR_OK);
     assert_int_equal(write_under(fixture, conn, 2, fence), ERR_LOCK_LOST);
-    lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK;
-    lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
-    lock.end = UINT64_MAX;
-    op.body_case = WIRE__OP__BODY_LOCK;
-    op.lock = &lock;
-    replica_fixture_send_op(fixture, conn, 3, &op);
+    Wire__Op *op = OP(LOCK, lock,
+                      LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
+                              .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .end = UINT64_MAX));
+    replica_fixture_send_op(fixture, conn, 3, op);
     assert_int_equal(conn->answer_err, ERR_OK);
     assert_int_equal(write_under(fixture, conn, 4, fence), ERR_OK);
     assert_int_equal(write_under(fixture, conn, 5, conn->session - 1), ERR_LOCK_LOST);
@@ -322,31 +301,24 @@ static void before_all_replicas_know_of_locks_in_writes_none_is_refused(void **s
     assert_int_equal(write_under(fixture, conn, 1, 1), ERR_OK);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_close_that_is_refused_is_answered, setup,
-                                        replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(an_open_sent_again_on_another_connection_parts_the_first,
-                                        setup, replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(
-            a_read_barrier_of_a_leader_alone_is_answered_in_the_same_turn, setup,
-            replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_ping_is_confirmed_while_the_session_lives, setup,
-                                        replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(
-            a_ping_is_not_confirmed_when_the_close_of_its_session_may_be_in_the_log, setup,
-            replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_session_that_ends_costs_no_other_its_lease, setup,
-                                        replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_stall_of_the_process_ends_no_session, setup,
-                                        replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(events_are_judged_by_the_time_at_which_they_are_handed_in,
-                                        setup, replica_fixture_teardown),
+        TEST(a_close_that_is_refused_is_answered),
+        TEST(an_open_sent_again_on_another_connection_closes_the_first),
+        TEST(a_read_barrier_of_a_leader_alone_is_answered_in_the_same_turn),
+        TEST(a_ping_is_confirmed_while_the_session_lives),
+        TEST(a_ping_is_not_confirmed_when_the_close_of_its_session_may_be_in_the_log),
+        TEST(the_end_of_a_session_costs_no_other_session_its_lease),
+        TEST(a_stall_of_the_process_ends_no_session),
+        TEST(events_count_with_the_time_at_which_they_are_passed_in),
         cmocka_unit_test_setup_teardown(a_replica_that_was_leaving_serves_as_an_ensemble_of_one,
                                         setup_recovered, replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(what_not_all_replicas_know_is_refused_at_admission,
-                                        setup_without_level, replica_fixture_teardown),
+        cmocka_unit_test_setup_teardown(
+            an_operation_that_some_replicas_do_not_know_is_refused_at_admission,
+            setup_without_level, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(a_replica_for_small_files_takes_no_parts_of_large_ones,
                                         setup_with_small_files, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(a_replica_for_large_files_lets_them_grow,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Commands on their way from a follower to a leader that has no room for all: they stay in order. Clients hear who
- * leads.
+ * Tests of forwarding commands to a leader that has no room for all of them: they stay in order. Clients learn which
+ * replica leads.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -27,34 +27,30 @@ static int begin(void **state)
     return replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_BASE});
 }
 
-/* The other replica is no member, which this part does not ask. */
+/* The other replica is no member, but this module does not check that. */
 static void forward(struct replica_fixture *fixture, uint64_t round, uint64_t first, size_t count,
                     size_t bytes)
 {
     struct replica *replica = fixture->replica;
     ProtobufCBinaryData commands[UNCOMMITTED_BYTES_MAX / MIB + 1];
     uint8_t *command = calloc(1, bytes);
-    Wire__Forward forward = WIRE__FORWARD__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
     assert_non_null(command);
     for (size_t i = 0; i < count; i++) {
         commands[i] = wire_bytes(command, bytes);
     }
-    forward.round = round;
-    forward.first = first;
-    forward.commands = commands;
-    forward.n_commands = count;
-    message.body_case = WIRE__PEER_MESSAGE__BODY_FORWARD;
-    message.forward = &forward;
+    Wire__PeerMessage *message =
+        WIRE(PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_FORWARD,
+             .forward = WIRE(Forward, forward, .round = round, .first = first, .commands = commands,
+                             .n_commands = count));
     replica->peers->peer[0].id = OTHER;
     replica->peers->count = 1;
-    assert_int_equal(replica_peer_message(replica, OTHER, &message), ERR_OK);
+    assert_int_equal(replica_peer_message(replica, OTHER, message), ERR_OK);
     replica->peers->count = 0;
     free(command);
     replica_fixture_turn(fixture);
 }
 
-static void a_leader_that_is_full_takes_nothing_behind_what_it_refused(void **state)
+static void a_full_leader_takes_no_command_after_one_that_it_refused(void **state)
 {
     struct replica_fixture *fixture = *state;
     size_t count = UNCOMMITTED_BYTES_MAX / MIB + 1;
@@ -66,7 +62,7 @@ static void a_leader_that_is_full_takes_nothing_behind_what_it_refused(void **st
     assert_int_equal(fixture->refused_count, 1);
     assert_int_equal(fixture->refused_round, 3);
     assert_int_equal(fixture->refused_first, 100 + taken);
-    /* Small enough, but it was sent behind them. */
+    /* This command is small enough, but it was sent after the refused ones. */
     forward(fixture, 3, 100 + count, 1, 1);
     assert_int_equal(fixture->last, before + taken);
     assert_int_equal(fixture->refused_count, 2);
@@ -163,16 +159,13 @@ static void expect_sent(struct follower *follower, const char *letters)
 
 static void refuse(struct follower *follower, uint64_t round, uint64_t first)
 {
-    Wire__ForwardRefused refused = WIRE__FORWARD_REFUSED__INIT;
-    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
-    refused.round = round;
-    refused.first = first;
-    message.body_case = WIRE__PEER_MESSAGE__BODY_FORWARD_REFUSED;
-    message.forward_refused = &refused;
-    assert_int_equal(replica_peer_message(&follower->replica, OTHER, &message), ERR_OK);
+    Wire__PeerMessage *message = WIRE(
+        PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_FORWARD_REFUSED,
+        .forward_refused = WIRE(ForwardRefused, forward_refused, .round = round, .first = first));
+    assert_int_equal(replica_peer_message(&follower->replica, OTHER, message), ERR_OK);
 }
 
-static void a_follower_offers_what_was_refused_and_all_behind_it_again(void **state)
+static void a_follower_offers_the_refused_command_and_all_later_ones_again(void **state)
 {
     struct follower *follower = calloc(1, sizeof *follower);
     (void)state;
@@ -209,7 +202,8 @@ static void a_follower_offers_what_was_refused_and_all_behind_it_again(void **st
     replica->now_ms += 50;
     expect_sent(follower, "bcde");
     assert_int_not_equal(follower->round, round);
-    refuse(follower, round, first + 1); /* It is said with each that was on its way. */
+    /* The leader sends a refusal for each command that was in flight. */
+    refuse(follower, round, first + 1);
     replica->now_ms += 50;
     expect_sent(follower, "");
 
@@ -221,11 +215,11 @@ static void a_follower_offers_what_was_refused_and_all_behind_it_again(void **st
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_leader_that_is_full_takes_nothing_behind_what_it_refused,
+        cmocka_unit_test_setup_teardown(a_full_leader_takes_no_command_after_one_that_it_refused,
                                         begin, replica_fixture_teardown),
         cmocka_unit_test_setup_teardown(clients_are_told_once_that_there_is_no_leader_or_one_again,
                                         begin, replica_fixture_teardown),
-        cmocka_unit_test(a_follower_offers_what_was_refused_and_all_behind_it_again),
+        cmocka_unit_test(a_follower_offers_the_refused_command_and_all_later_ones_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

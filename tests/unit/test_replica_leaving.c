@@ -69,7 +69,7 @@ static void lead(struct replica_fixture *fixture)
 
 /* ---- tests ---- */
 
-static void who_is_removed_votes_until_the_members_without_it_are_committed(void **state)
+static void a_removed_replica_votes_until_the_members_without_it_are_committed(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct raft_message append = {
@@ -87,7 +87,7 @@ static void who_is_removed_votes_until_the_members_without_it_are_committed(void
     assert_true(members_has_left(fixture->replica));
 }
 
-static void a_leader_that_is_removed_leaves_when_that_is_committed(void **state)
+static void a_removed_leader_leaves_when_the_removal_is_committed(void **state)
 {
     struct replica_fixture *fixture = *state;
     lead(fixture);
@@ -109,9 +109,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
-            who_is_removed_votes_until_the_members_without_it_are_committed, setup,
+            a_removed_replica_votes_until_the_members_without_it_are_committed, setup,
             replica_fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_leader_that_is_removed_leaves_when_that_is_committed,
+        cmocka_unit_test_setup_teardown(a_removed_leader_leaves_when_the_removal_is_committed,
                                         setup, replica_fixture_teardown),
     };
     return cmocka_run_group_tests_name("replica that leaves", tests, NULL, NULL);

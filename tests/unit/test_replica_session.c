@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The replica of an ensemble of one: who is there, who is sent away, and what goes by itself.
+ * Tests of the replica of an ensemble of one: listing sessions, killing them, and nodes that expire.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,6 +15,7 @@
 #include "common/version.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/replica_fixture.h"
 
 static int setup(void **state)
@@ -28,64 +29,37 @@ static int setup(void **state)
 static void create(struct replica_fixture *fixture, struct client_conn *conn, uint64_t sequence,
                    const char *path, Wire__CreateOp *create_op)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    create_op->at = &at;
+    create_op->at = AT(path);
     create_op->kind = WIRE__KIND__KIND_DIR;
-    op.body_case = WIRE__OP__BODY_CREATE;
-    op.create = create_op;
-    replica_fixture_send_op(fixture, conn, sequence, &op);
+    replica_fixture_send_op(fixture, conn, sequence, OP(CREATE, create, create_op));
     assert_int_equal(conn->answer_err, ERR_OK);
 }
 
 static void remove_path(struct replica_fixture *fixture, struct client_conn *conn,
                         uint64_t sequence, const char *path)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    remove.at = &at;
-    op.body_case = WIRE__OP__BODY_REMOVE;
-    op.remove = &remove;
-    replica_fixture_send_op(fixture, conn, sequence, &op);
+    replica_fixture_send_op(fixture, conn, sequence, REQUEST_REMOVE(AT(path))->op);
 }
 
 static enum err look_up(struct replica_fixture *fixture, struct client_conn *conn, const char *path)
 {
-    Wire__Request request = WIRE__REQUEST__INIT;
-    Wire__LookupRead lookup = WIRE__LOOKUP_READ__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    lookup.at = &at;
-    request.body_case = WIRE__REQUEST__BODY_LOOKUP;
-    request.lookup = &lookup;
-    replica_fixture_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, REQUEST_LOOKUP(AT(path)));
     return err_from_number(conn->answer_err);
 }
 
 static void list(struct replica_fixture *fixture, struct client_conn *conn, uint64_t after)
 {
-    Wire__Request request = WIRE__REQUEST__INIT;
-    Wire__SessionsRead sessions = WIRE__SESSIONS_READ__INIT;
-    sessions.after = after;
-    request.body_case = WIRE__REQUEST__BODY_SESSIONS;
-    request.sessions = &sessions;
-    replica_fixture_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, REQUEST_SESSIONS(after));
     assert_int_equal(conn->answer_err, ERR_OK);
 }
 
 /* Does not turn. */
 static void ask_kill(struct replica_fixture *fixture, struct client_conn *conn, uint64_t session)
 {
-    Wire__Request request = WIRE__REQUEST__INIT;
-    Wire__SessionKill kill = WIRE__SESSION_KILL__INIT;
-    kill.session = session;
-    request.call = 77;
-    request.body_case = WIRE__REQUEST__BODY_SESSION_KILL;
-    request.session_kill = &kill;
-    replica_fixture_send(fixture, conn, &request);
+    Wire__Request *request =
+        WIRE(Request, request, .call = 77, .body_case = WIRE__REQUEST__BODY_SESSION_KILL,
+             .session_kill = WIRE(SessionKill, session_kill, .session = session));
+    replica_fixture_send(fixture, conn, request);
 }
 
 static enum err kill(struct replica_fixture *fixture, struct client_conn *conn, uint64_t session)
@@ -108,24 +82,19 @@ static struct client_conn *another(struct replica_fixture *fixture, size_t i, co
     return conn;
 }
 
-/* ---- who is there ---- */
+/* ---- listing sessions ---- */
 
-static void sessions_are_listed_with_what_they_have(void **state)
+static void sessions_are_listed_with_their_nodes_and_locks(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
-    Wire__CreateOp ephemeral = WIRE__CREATE_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
-    ephemeral.ephemeral = true;
-    create(fixture, conn, 1, "/e", &ephemeral);
-    create(fixture, conn, 2, "/e/below", &ephemeral);
-    lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS;
-    lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
-    lock.end = 1;
-    op.body_case = WIRE__OP__BODY_LOCK;
-    op.lock = &lock;
-    replica_fixture_send_op(fixture, conn, 3, &op);
+    Wire__CreateOp *ephemeral = CREATE_OP(.ephemeral = true);
+    create(fixture, conn, 1, "/e", ephemeral);
+    create(fixture, conn, 2, "/e/below", ephemeral);
+    Wire__Op *op = OP(LOCK, lock,
+                      LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS,
+                              .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .end = 1));
+    replica_fixture_send_op(fixture, conn, 3, op);
     list(fixture, conn, 0);
     assert_int_equal(conn->session_count, 1);
     assert_true(conn->end);
@@ -169,23 +138,21 @@ static void more_sessions_than_a_page_are_listed_in_parts(void **state)
     assert_int_equal(conn->session_count, SESSIONS_PAGE_MAX);
     assert_false(conn->end);
     listed = conn->session_count;
-    after = 1000 + SESSIONS_PAGE_MAX - 2; /* behind the last one listed */
+    after = 1000 + SESSIONS_PAGE_MAX - 2; /* after the last one listed */
     list(fixture, conn, after);
     assert_int_equal(conn->first_session, after + 1);
     assert_true(conn->end);
     assert_int_equal(listed + conn->session_count, SESSIONS_PAGE_MAX + 1);
 }
 
-/* ---- who is sent away ---- */
+/* ---- killing sessions ---- */
 
 static void a_trusted_client_ends_the_session_of_another(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *victim = replica_fixture_attached(fixture);
     struct client_conn *killer = another(fixture, 1, "fedcba9876543210");
-    Wire__CreateOp ephemeral = WIRE__CREATE_OP__INIT;
-    ephemeral.ephemeral = true;
-    create(fixture, victim, 1, "/e", &ephemeral);
+    create(fixture, victim, 1, "/e", CREATE_OP(.ephemeral = true));
     assert_int_equal(kill(fixture, killer, victim->session), ERR_OK);
     assert_true(victim->closed);
     assert_false(killer->closed);
@@ -195,7 +162,7 @@ static void a_trusted_client_ends_the_session_of_another(void **state)
     assert_int_equal(kill(fixture, killer, victim->session), ERR_SESSION_EXPIRED);
 }
 
-static void others_end_no_session_but_their_own(void **state)
+static void an_untrusted_client_ends_no_session_but_its_own(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *victim = replica_fixture_attached(fixture);
@@ -227,7 +194,7 @@ static void a_client_that_is_attached_anew_in_time_stays(void **state)
     assert_true(again->closed);
 }
 
-static void two_that_ask_for_the_same_end_are_both_answered(void **state)
+static void two_requests_to_end_the_same_session_are_both_answered(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *killer = replica_fixture_attached(fixture);
@@ -243,7 +210,7 @@ static void two_that_ask_for_the_same_end_are_both_answered(void **state)
 }
 
 /* A polite close and a kill of the same session have an answer each. */
-static void who_closes_while_being_killed_is_answered_too(void **state)
+static void a_client_that_closes_while_being_killed_is_answered_too(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *killer = replica_fixture_attached(fixture);
@@ -258,17 +225,14 @@ static void who_closes_while_being_killed_is_answered_too(void **state)
     assert_int_equal(killer->answer_err, ERR_OK);
 }
 
-/* ---- what goes by itself ---- */
+/* ---- nodes that expire ---- */
 
 static void the_leader_removes_an_empty_container(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
-    Wire__CreateOp container = WIRE__CREATE_OP__INIT;
-    Wire__CreateOp child = WIRE__CREATE_OP__INIT;
-    container.container = true;
-    create(fixture, conn, 1, "/c", &container);
-    create(fixture, conn, 2, "/c/a", &child);
+    create(fixture, conn, 1, "/c", CREATE_OP(.container = true));
+    create(fixture, conn, 2, "/c/a", CREATE_OP());
     for (unsigned i = 0; i < 3; i++) {
         replica_fixture_pass_time(fixture, 500);
         replica_fixture_send_ping(fixture, conn, i + 1);
@@ -281,15 +245,14 @@ static void the_leader_removes_an_empty_container(void **state)
     assert_int_equal(look_up(fixture, conn, "/c"), ERR_NO_NODE);
 }
 
-static void the_leader_removes_what_has_outlived_its_time(void **state)
+static void the_leader_removes_a_node_whose_time_to_live_has_passed(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
-    Wire__CreateOp ttl = WIRE__CREATE_OP__INIT;
-    ttl.ttl_ms = 500;
-    create(fixture, conn, 1, "/t", &ttl);
-    ttl.ttl_ms = 500000;
-    create(fixture, conn, 2, "/u", &ttl);
+    Wire__CreateOp *ttl = CREATE_OP(.ttl_ms = 500);
+    create(fixture, conn, 1, "/t", ttl);
+    ttl->ttl_ms = 500000;
+    create(fixture, conn, 2, "/u", ttl);
     replica_fixture_pass_time(fixture, 1600);
     assert_int_equal(look_up(fixture, conn, "/t"), ERR_NO_NODE);
     assert_int_equal(look_up(fixture, conn, "/u"), ERR_OK);
@@ -299,10 +262,8 @@ static void nothing_goes_into_the_log_while_nothing_is_due(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
-    Wire__CreateOp ttl = WIRE__CREATE_OP__INIT;
     uint64_t last = 0;
-    ttl.ttl_ms = 500000;
-    create(fixture, conn, 1, "/t", &ttl);
+    create(fixture, conn, 1, "/t", CREATE_OP(.ttl_ms = 500000));
     last = fixture->last;
     for (unsigned i = 0; i < 5; i++) {
         replica_fixture_pass_time(fixture, 1000);
@@ -316,21 +277,12 @@ static void a_client_cannot_have_nodes_removed_as_due(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
-    Wire__ToReplica message = WIRE__TO_REPLICA__INIT;
-    Wire__Request request = WIRE__REQUEST__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__ReapOp reap = WIRE__REAP_OP__INIT;
     uint64_t ino = 1;
-    reap.inos = &ino;
-    reap.n_inos = 1;
-    op.body_case = WIRE__OP__BODY_REAP;
-    op.reap = &reap;
-    request.sequence = 1;
-    request.body_case = WIRE__REQUEST__BODY_OP;
-    request.op = &op;
-    message.body_case = WIRE__TO_REPLICA__BODY_REQUEST;
-    message.request = &request;
-    assert_int_equal(native_message(fixture->replica, conn->client, &message), ERR_MALFORMED);
+    Wire__ToReplica *message =
+        TO_REPLICA(REQUEST, request,
+                   WIRE(Request, request, .sequence = 1, .body_case = WIRE__REQUEST__BODY_OP,
+                        .op = OP(REAP, reap, WIRE(ReapOp, reap_op, .inos = &ino, .n_inos = 1))));
+    assert_int_equal(native_message(fixture->replica, conn->client, message), ERR_MALFORMED);
 }
 
 /* ---- quotas ---- */
@@ -338,50 +290,32 @@ static void a_client_cannot_have_nodes_removed_as_due(void **state)
 static enum err ask_space(struct replica_fixture *fixture, struct client_conn *conn,
                           const char *path)
 {
-    Wire__Request request = WIRE__REQUEST__INIT;
     Wire__StatfsRead statfs = WIRE__STATFS_READ__INIT;
     Wire__Address at = WIRE__ADDRESS__INIT;
     if (path != NULL) {
         at.path = wire_bytes(path, strlen(path));
         statfs.at = &at;
     }
-    request.body_case = WIRE__REQUEST__BODY_STATFS;
-    request.statfs = &statfs;
-    replica_fixture_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, REQUEST(STATFS, statfs, &statfs));
     return err_from_number(conn->answer_err);
 }
 
 static void ask_attributes(struct replica_fixture *fixture, struct client_conn *conn,
                            const char *path)
 {
-    Wire__Request request = WIRE__REQUEST__INIT;
-    Wire__XattrsRead xattrs = WIRE__XATTRS_READ__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    at.path = wire_bytes(path, strlen(path));
-    xattrs.at = &at;
-    request.body_case = WIRE__REQUEST__BODY_XATTRS;
-    request.xattrs = &xattrs;
-    replica_fixture_send(fixture, conn, &request);
+    replica_fixture_send(fixture, conn, REQUEST_XATTRS(AT(path)));
     assert_int_equal(conn->answer_err, ERR_OK);
 }
 
-static void the_quota_that_a_node_lies_under_is_told(void **state)
+static void statfs_reports_the_quota_above_a_node(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = replica_fixture_attached(fixture);
     Wire__CreateOp dir = WIRE__CREATE_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__QuotaOp quota = WIRE__QUOTA_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
     create(fixture, conn, 1, "/q", &dir);
     create(fixture, conn, 2, "/q/a", &dir);
-    at.path = wire_bytes("/q", 2);
-    quota.at = &at;
-    quota.set_nodes = true;
-    quota.nodes_max = 7;
-    op.body_case = WIRE__OP__BODY_QUOTA;
-    op.quota = &quota;
-    replica_fixture_send_op(fixture, conn, 3, &op);
+    replica_fixture_send_op(fixture, conn, 3,
+                            REQUEST_QUOTA(AT("/q"), .set_nodes = true, .nodes_max = 7)->op);
     assert_int_equal(conn->answer_err, ERR_OK);
     assert_int_equal(ask_space(fixture, conn, "/q/a"), ERR_OK);
     assert_true(conn->has_quota);
@@ -398,24 +332,24 @@ static void the_quota_that_a_node_lies_under_is_told(void **state)
     assert_int_equal(ask_space(fixture, conn, "/none"), ERR_NO_NODE);
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(sessions_are_listed_with_what_they_have),
-        test(a_session_whose_client_has_gone_is_listed_without_it),
-        test(more_sessions_than_a_page_are_listed_in_parts),
-        test(a_trusted_client_ends_the_session_of_another),
-        test(others_end_no_session_but_their_own),
-        test(a_client_that_is_attached_anew_in_time_stays),
-        test(two_that_ask_for_the_same_end_are_both_answered),
-        test(who_closes_while_being_killed_is_answered_too),
-        test(the_leader_removes_an_empty_container),
-        test(the_leader_removes_what_has_outlived_its_time),
-        test(nothing_goes_into_the_log_while_nothing_is_due),
-        test(a_client_cannot_have_nodes_removed_as_due),
-        test(the_quota_that_a_node_lies_under_is_told),
+        TEST(sessions_are_listed_with_their_nodes_and_locks),
+        TEST(a_session_whose_client_has_gone_is_listed_without_it),
+        TEST(more_sessions_than_a_page_are_listed_in_parts),
+        TEST(a_trusted_client_ends_the_session_of_another),
+        TEST(an_untrusted_client_ends_no_session_but_its_own),
+        TEST(a_client_that_is_attached_anew_in_time_stays),
+        TEST(two_requests_to_end_the_same_session_are_both_answered),
+        TEST(a_client_that_closes_while_being_killed_is_answered_too),
+        TEST(the_leader_removes_an_empty_container),
+        TEST(the_leader_removes_a_node_whose_time_to_live_has_passed),
+        TEST(nothing_goes_into_the_log_while_nothing_is_due),
+        TEST(a_client_cannot_have_nodes_removed_as_due),
+        TEST(statfs_reports_the_quota_above_a_node),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the turn of a replica: how much of the log it applies before others get their turn. Not in time,
- * which depends on the machine, but in entries, changes and events.
+ * Tests of how much of the log a replica applies in one turn. They count entries, changes and events, not time,
+ * which depends on the machine.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,17 +15,9 @@
 #include "server/ensemble/upkeep.h"
 #include "server/native/restored.h"
 #include "tests/lib/asker.h"
+#include "tests/lib/messages.h"
 
 #define TRANSACTIONS 5
-
-static int setup(void **state)
-{
-    int status =
-        replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
-
-    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
-    return status;
-}
 
 static void make_dir(struct replica_fixture *fixture, struct client_conn *conn, const char *path)
 {
@@ -69,7 +61,7 @@ static void a_turn_applies_one_large_transaction_at_most(void **state)
 
 #define CHANGES 6000
 
-/* Applies an entry of which more is to be told than a turn may. */
+/* Applies an entry that has more events than one turn may send. */
 static void begin_to_tell(struct replica_fixture *fixture)
 {
     struct replica *replica = fixture->replica;
@@ -98,7 +90,7 @@ static void begin_to_tell(struct replica_fixture *fixture)
     }
 }
 
-static void the_log_keeps_an_entry_until_all_is_told_of_it(void **state)
+static void the_log_keeps_an_entry_until_all_its_events_are_sent(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct replica *replica = fixture->replica;
@@ -110,8 +102,8 @@ static void the_log_keeps_an_entry_until_all_is_told_of_it(void **state)
     replica_fixture_turn(fixture);
 }
 
-/* Who remembers a wrong one takes the ensemble for an older copy of itself. */
-static void clients_hear_no_mark_until_all_is_told_of_an_entry(void **state)
+/* A client that remembers a wrong mark takes the ensemble for an older copy of itself. */
+static void clients_get_no_mark_until_all_events_of_an_entry_are_sent(void **state)
 {
     struct replica_fixture *fixture = *state;
 
@@ -123,7 +115,7 @@ static void clients_hear_no_mark_until_all_is_told_of_an_entry(void **state)
     assert_int_not_equal(restored_mark(fixture->replica), 0);
 }
 
-#define NAMES  900u /* of one file: each is told of a change */
+#define NAMES  900u /* of one file: a change has an event for each */
 #define CHMODS 6u
 
 /* Gives /f all its names, or changes it so often; one command. */
@@ -137,15 +129,9 @@ static void send_many(struct replica_fixture *fixture, struct client_conn *conn,
         char path[16];
     } names[NAMES];
     static Wire__Part *parts[NAMES];
-    Wire__Address file = WIRE__ADDRESS__INIT;
-    Wire__SetattrOp chmod = WIRE__SETATTR_OP__INIT;
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__Request request = WIRE__REQUEST__INIT;
 
-    file.path = wire_bytes("/f", 2);
-    chmod.at = &file;
-    chmod.set_mode = true;
+    Wire__Address *file = AT("/f");
+    Wire__SetattrOp *chmod = SETATTR_OP(.at = file, .set_mode = true);
     for (unsigned i = 0; i < NAMES; i++) {
         int len = snprintf(names[i].path, sizeof names[i].path, "/f%u", i);
         parts[i] = &names[i].part;
@@ -153,44 +139,32 @@ static void send_many(struct replica_fixture *fixture, struct client_conn *conn,
         wire__address__init(&names[i].to);
         wire__link_op__init(&names[i].link);
         names[i].to.path = wire_bytes(names[i].path, (size_t)len);
-        names[i].link.at = &file;
+        names[i].link.at = file;
         names[i].link.to = &names[i].to;
         parts[i]->body_case = links ? WIRE__PART__BODY_LINK : WIRE__PART__BODY_SETATTR;
         if (links) {
             parts[i]->link = &names[i].link;
         } else {
-            parts[i]->setattr = &chmod;
+            parts[i]->setattr = chmod;
         }
     }
-    multi.parts = parts;
-    multi.n_parts = links ? NAMES : CHMODS;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    request.call = sequence;
-    request.sequence = sequence;
-    request.body_case = WIRE__REQUEST__BODY_OP;
-    request.op = &op;
-    replica_fixture_send(fixture, conn, &request);
+    Wire__Request *request = WIRE(Request, request, .call = sequence, .sequence = sequence,
+                                  .body_case = WIRE__REQUEST__BODY_OP,
+                                  .op = REQUEST_MULTI(parts, links ? NAMES : CHMODS)->op);
+    replica_fixture_send(fixture, conn, request);
     asker_turn_once(fixture);
 }
 
-/* Else all who say that they live would do so in vain. */
-static void between_two_entries_with_much_to_tell_clients_are_heard(void **state)
+/* Otherwise the pings of clients would go unheard. */
+static void clients_are_heard_between_two_entries_with_many_events(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct replica *replica = fixture->replica;
     struct client_conn *conn = replica_fixture_attached(fixture);
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
     bool is_heard = false;
 
-    at.path = wire_bytes("/f", 2);
-    create.at = &at;
-    create.kind = WIRE__KIND__KIND_FILE;
-    op.body_case = WIRE__OP__BODY_CREATE;
-    op.create = &create;
-    replica_fixture_send_op(fixture, conn, 1, &op);
+    replica_fixture_send_op(fixture, conn, 1,
+                            REQUEST_CREATE(AT("/f"), .kind = WIRE__KIND__KIND_FILE)->op);
     send_many(fixture, conn, 2, /* links */ true);
     while (conn->answer_call != 2) {
         replica_fixture_turn(fixture);
@@ -223,26 +197,16 @@ static int32_t grow(struct replica_fixture *fixture, struct client_conn *conn, u
 {
     static Wire__Part parts[WRITES];
     static Wire__Part *pointers[WRITES];
-    Wire__Address root = WIRE__ADDRESS__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
 
-    root.ino = ROOT_INO;
-    write.at = &root;
-    write.truncate = true;
-    write.truncate_bytes = FILE_BYTES_MAX;
+    Wire__WriteOp *write =
+        WRITE_OP(.at = AT_INO(ROOT_INO), .truncate = true, .truncate_bytes = FILE_BYTES_MAX);
     for (size_t i = 0; i < writes; i++) {
         wire__part__init(&parts[i]);
         parts[i].body_case = WIRE__PART__BODY_WRITE;
-        parts[i].write = &write;
+        parts[i].write = write;
         pointers[i] = &parts[i];
     }
-    multi.parts = pointers;
-    multi.n_parts = writes;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    replica_fixture_send_op(fixture, conn, sequence, &op);
+    replica_fixture_send_op(fixture, conn, sequence, REQUEST_MULTI(pointers, writes)->op);
     return conn->answer_err;
 }
 
@@ -258,15 +222,16 @@ static void a_transaction_of_an_old_ensemble_takes_a_bounded_memory(void **state
     assert_true(fixture->last > before);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_fixture_teardown)
+#define TEST(name) \
+    cmocka_unit_test_setup_teardown(name, replica_fixture_setup_newest, replica_fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_turn_applies_one_large_transaction_at_most),
-        TEST(the_log_keeps_an_entry_until_all_is_told_of_it),
-        TEST(clients_hear_no_mark_until_all_is_told_of_an_entry),
-        TEST(between_two_entries_with_much_to_tell_clients_are_heard),
+        TEST(the_log_keeps_an_entry_until_all_its_events_are_sent),
+        TEST(clients_get_no_mark_until_all_events_of_an_entry_are_sent),
+        TEST(clients_are_heard_between_two_entries_with_many_events),
         cmocka_unit_test_setup_teardown(a_transaction_of_an_old_ensemble_takes_a_bounded_memory,
                                         setup_old, replica_fixture_teardown),
     };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Rows that were used lately; that the store never shows an old one is in test_store_model.c.
+ * Tests of the cache of recently used rows. test_store_model.c shows that the store never returns an old row.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -81,11 +81,11 @@ static void a_long_row_is_not_kept(void **state)
     assert_null(row_cache_get(cache, bytes, ROW_CACHE_ROW_BYTES + 1, &len));
 }
 
-static void a_node_with_all_data_that_lies_in_its_row_is_kept(void **state)
+static void a_node_with_the_most_data_that_fits_its_row_is_cached(void **state)
 {
     struct row_cache *cache = *state;
-    char bytes[162 + DATA_INLINE_BYTES_MAX] = {0}; /* flags and all that they say is there */
-    char key[17 + 32] = {1};                       /* with a name as most are */
+    char bytes[162 + DATA_INLINE_BYTES_MAX] = {0}; /* flags, and every field that they announce */
+    char key[17 + 32] = {1};                       /* with a name of usual length */
     size_t len;
 
     row_cache_put(cache, key, sizeof(key), bytes, sizeof(bytes));
@@ -102,7 +102,7 @@ static size_t row_of(uint32_t i, uint8_t bytes[ROW_CACHE_ROW_BYTES])
     return len;
 }
 
-/* How many of these rows are there; all that are must be right. */
+/* Counts how many of these rows are cached. Each of them must be right. */
 static size_t count_kept(struct row_cache *cache, uint32_t from, uint32_t to)
 {
     uint8_t bytes[ROW_CACHE_ROW_BYTES];
@@ -131,7 +131,7 @@ static void put_rows(struct row_cache *cache, uint32_t from, uint32_t to)
     }
 }
 
-static void it_grows_with_what_is_used_up_to_its_limit(void **state)
+static void the_cache_grows_with_use_up_to_its_limit(void **state)
 {
     struct row_cache *cache = *state;
 
@@ -178,16 +178,17 @@ static void rows_with_one_hash_take_one_place(void **state)
     assert_int_equal(len, sizeof(value));
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, make, drop)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_row_is_there_until_it_is_forgotten, make, drop),
-        cmocka_unit_test_setup_teardown(a_long_row_is_not_kept, make, drop),
-        cmocka_unit_test_setup_teardown(a_node_with_all_data_that_lies_in_its_row_is_kept, make,
-                                        drop),
-        cmocka_unit_test_setup_teardown(it_grows_with_what_is_used_up_to_its_limit, make, drop),
-        cmocka_unit_test_setup_teardown(rows_that_are_read_stay_longer, make, drop),
-        cmocka_unit_test_setup_teardown(rows_with_one_hash_take_one_place, make, drop),
+        TEST(a_row_is_there_until_it_is_forgotten),
+        TEST(a_long_row_is_not_kept),
+        TEST(a_node_with_the_most_data_that_fits_its_row_is_cached),
+        TEST(the_cache_grows_with_use_up_to_its_limit),
+        TEST(rows_that_are_read_stay_longer),
+        TEST(rows_with_one_hash_take_one_place),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -60,14 +60,10 @@ static int teardown(void **out)
 
 static enum err ask(struct state *state, uint64_t id, bool begin, bool taken, bool *out_is_ready)
 {
-    Wire__Save wanted = WIRE__SAVE__INIT;
     struct save_state now = {.is_ready = false};
     enum err err = ERR_OK;
 
-    wanted.id = id;
-    wanted.begin = begin;
-    wanted.taken = taken;
-    err = saver_ask(state->saver, &wanted, &now);
+    err = saver_ask(state->saver, WIRE(Save, save, .id = id, .begin = begin, .taken = taken), &now);
     *out_is_ready = now.is_ready;
     return err;
 }
@@ -131,7 +127,7 @@ static void who_comes_after_a_client_that_was_killed_need_not_wait(void **arg)
     saver_turn(state->saver, clock_monotonic_ms() + SILENT_MS);
     assert_int_equal(ask(state, 2, /* begin */ true, /* taken */ false, &is_ready), ERR_OK);
     uv_sem_post(&state->hold);
-    (void)uv_run(&state->loop, UV_RUN_DEFAULT); /* the end of the first one */
+    (void)uv_run(&state->loop, UV_RUN_DEFAULT); /* the end of the first client */
     while (!store_checkpoint_poll(state->fixture.store, &err)) {
         store_fixture_wait(&state->fixture);
     }
@@ -159,15 +155,14 @@ static void a_replica_that_ends_begins_no_other_snapshot(void **arg)
     assert_int_equal(ask(state, 2, /* begin */ false, /* taken */ false, &is_ready), ERR_CANCELED);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(
-            a_client_that_comes_back_too_late_leaves_the_next_one_its_snapshot, setup, teardown),
-        cmocka_unit_test_setup_teardown(who_comes_after_a_client_that_was_killed_need_not_wait,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(a_replica_that_ends_begins_no_other_snapshot, setup,
-                                        teardown),
+        TEST(a_client_that_comes_back_too_late_leaves_the_next_one_its_snapshot),
+        TEST(who_comes_after_a_client_that_was_killed_need_not_wait),
+        TEST(a_replica_that_ends_begins_no_other_snapshot),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

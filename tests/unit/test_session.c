@@ -79,7 +79,7 @@ static void after_a_stall_of_the_leader_all_deadlines_move_by_the_gap(void **sta
     sessions_free(sessions);
 }
 
-static void a_confirmed_batch_confirms_only_the_pings_it_held(void **state)
+static void a_confirmed_batch_confirms_only_its_own_pings(void **state)
 {
     (void)state;
     struct sessions *sessions = sessions_new();
@@ -124,7 +124,7 @@ static void a_batch_confirms_no_ping_of_an_earlier_attachment(void **state)
     sessions_free(sessions);
 }
 
-static void a_batch_is_confirmed_without_those_that_may_be_about_to_end(void **state)
+static void a_batch_is_confirmed_except_for_sessions_that_may_be_about_to_end(void **state)
 {
     (void)state;
     struct sessions *sessions = sessions_new();
@@ -142,7 +142,7 @@ static void a_batch_is_confirmed_without_those_that_may_be_about_to_end(void **s
         assert_int_equal(sessions_take_batch(sessions, ids, 3, &batch), 3);
         struct session_ids except = {.ids = turn == 0 ? &ids[1] : (uint64_t[]){ids[0], 77},
                                      .count = 2};
-        /* One that was not in the batch: nothing can be believed. */
+        /* The answer names a session that was not in the batch, so none of it can be trusted. */
         assert_int_equal(confirmed_but(sessions, batch, except), turn == 0 ? 1u << ids[0] : 0);
     }
     sessions_free(sessions);
@@ -212,9 +212,9 @@ int main(void)
         cmocka_unit_test(a_session_expires_when_its_timeout_has_passed_untouched),
         cmocka_unit_test(a_new_leader_gives_every_session_its_full_timeout),
         cmocka_unit_test(after_a_stall_of_the_leader_all_deadlines_move_by_the_gap),
-        cmocka_unit_test(a_confirmed_batch_confirms_only_the_pings_it_held),
+        cmocka_unit_test(a_confirmed_batch_confirms_only_its_own_pings),
         cmocka_unit_test(a_batch_confirms_no_ping_of_an_earlier_attachment),
-        cmocka_unit_test(a_batch_is_confirmed_without_those_that_may_be_about_to_end),
+        cmocka_unit_test(a_batch_is_confirmed_except_for_sessions_that_may_be_about_to_end),
         cmocka_unit_test(a_session_whose_close_was_proposed_is_not_extended),
         cmocka_unit_test(a_batch_takes_no_more_than_asked_and_leaves_the_rest_touched),
         cmocka_unit_test(each_touched_session_gets_its_turn),

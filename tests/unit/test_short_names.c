@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * server/native/short_names: what a client is told that takes only names of 255 bytes, as older mounts do.
+ * Tests of server/native/short_names: the messages to a client that takes only names of 255 bytes, as older mounts
+ * do.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,6 +16,7 @@
 #include "server/base/state.h"
 #include "server/native/native.h"
 #include "server/native/short_names.h"
+#include "tests/lib/messages.h"
 
 static uint8_t whole[600];
 static char shortened[SHORT_NAME_BYTES_MAX + 1];
@@ -68,20 +70,16 @@ static int setup(void **state)
     return 0;
 }
 
-static void an_event_is_shortened_for_those_who_need_it(void **state)
+static void an_event_is_shortened_for_clients_that_need_it(void **state)
 {
-    Wire__Event event = WIRE__EVENT__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
-
     (void)state;
-    event.name = wire_bytes("a", 1);
-    event.to_name = wire_bytes(whole, sizeof whole);
-    message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
-    message.event = &event;
-    send(NAME_BYTES_OLD, &message);
+    Wire__ToClient *message = TO_CLIENT(
+        EVENT, event,
+        WIRE(Event, event, .name = wire_bytes("a", 1), .to_name = wire_bytes(whole, sizeof whole)));
+    send(NAME_BYTES_OLD, message);
     assert_string_equal(told.name, "a");
     assert_string_equal(told.to_name, shortened);
-    send(NAME_BYTES_SHOWN, &message);
+    send(NAME_BYTES_SHOWN, message);
     assert_int_equal(strlen(told.to_name), sizeof whole);
 }
 
@@ -89,17 +87,12 @@ static void a_listing_has_the_other_names_as_they_are(void **state)
 {
     Wire__Entry entries[2] = {WIRE__ENTRY__INIT, WIRE__ENTRY__INIT};
     Wire__Entry *pointers[2] = {&entries[0], &entries[1]};
-    Wire__Answer answer = WIRE__ANSWER__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
 
     (void)state;
     entries[0].name = wire_bytes(whole, sizeof whole);
     entries[1].name = wire_bytes(whole, NAME_BYTES_OLD);
-    answer.n_entries = 2;
-    answer.entries = pointers;
-    message.body_case = WIRE__TO_CLIENT__BODY_ANSWER;
-    message.answer = &answer;
-    send(NAME_BYTES_OLD, &message);
+    send(NAME_BYTES_OLD,
+         TO_CLIENT(ANSWER, answer, WIRE(Answer, answer, .n_entries = 2, .entries = pointers)));
     assert_string_equal(told.name, shortened);
     assert_int_equal(strlen(told.to_name), NAME_BYTES_OLD);
 }
@@ -110,18 +103,14 @@ static void a_path_is_shortened_name_by_name(void **state)
     char expected[2 * sizeof whole];
     Wire__Change change = WIRE__CHANGE__INIT;
     Wire__Change *pointer = &change;
-    Wire__WatchChanges changes = WIRE__WATCH_CHANGES__INIT;
-    Wire__ToClient message = WIRE__TO_CLIENT__INIT;
     int len =
         snprintf((char *)path, sizeof path, "/dir/%.*s/f", (int)sizeof whole, (const char *)whole);
 
     (void)state;
     change.path = wire_bytes(path, (size_t)len);
-    changes.n_changes = 1;
-    changes.changes = &pointer;
-    message.body_case = WIRE__TO_CLIENT__BODY_WATCH_CHANGES;
-    message.watch_changes = &changes;
-    send(NAME_BYTES_OLD, &message);
+    send(NAME_BYTES_OLD,
+         TO_CLIENT(WATCH_CHANGES, watch_changes,
+                   WIRE(WatchChanges, watch_changes, .n_changes = 1, .changes = &pointer)));
     (void)snprintf(expected, sizeof expected, "/dir/%s/f", shortened);
     assert_string_equal(told.name, expected);
 }
@@ -129,7 +118,7 @@ static void a_path_is_shortened_name_by_name(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_event_is_shortened_for_those_who_need_it),
+        cmocka_unit_test(an_event_is_shortened_for_clients_that_need_it),
         cmocka_unit_test(a_listing_has_the_other_names_as_they_are),
         cmocka_unit_test(a_path_is_shortened_name_by_name),
     };

@@ -138,7 +138,7 @@ static void a_complete_snapshot_takes_the_place_of_the_store(void **state)
     assert_string_equal(content(fixture, "store/000007.sst"), "bytes");
 }
 
-static void one_that_was_cut_off_is_dropped(void **state)
+static void an_incomplete_snapshot_is_dropped(void **state)
 {
     const struct fixture *fixture = *state;
 
@@ -149,7 +149,7 @@ static void one_that_was_cut_off_is_dropped(void **state)
     assert_false(exists(fixture, "incoming"));
 }
 
-static void a_crash_between_the_two_renames_is_mended(void **state)
+static void a_crash_between_the_two_renames_is_repaired(void **state)
 {
     const struct fixture *fixture = *state;
     char from[200];
@@ -164,7 +164,7 @@ static void a_crash_between_the_two_renames_is_mended(void **state)
     assert_string_equal(content(fixture, "store.old/CURRENT"), "old");
 }
 
-static void installing_again_after_a_crash_behind_the_renames_changes_nothing(void **state)
+static void installing_again_after_a_crash_that_followed_the_renames_changes_nothing(void **state)
 {
     const struct fixture *fixture = *state;
 
@@ -199,7 +199,7 @@ static void a_file_of_another_size_is_not_complete(void **state)
     assert_false(exists(fixture, "incoming.complete"));
 }
 
-static void beginning_anew_takes_back_the_mark_of_the_one_before(void **state)
+static void a_new_transfer_removes_the_mark_of_the_previous_one(void **state)
 {
     const struct fixture *fixture = *state;
 
@@ -248,12 +248,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
 #define SNAPSHOT_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         SNAPSHOT_TEST(a_complete_snapshot_takes_the_place_of_the_store),
-        SNAPSHOT_TEST(one_that_was_cut_off_is_dropped),
-        SNAPSHOT_TEST(a_crash_between_the_two_renames_is_mended),
-        SNAPSHOT_TEST(installing_again_after_a_crash_behind_the_renames_changes_nothing),
+        SNAPSHOT_TEST(an_incomplete_snapshot_is_dropped),
+        SNAPSHOT_TEST(a_crash_between_the_two_renames_is_repaired),
+        SNAPSHOT_TEST(installing_again_after_a_crash_that_followed_the_renames_changes_nothing),
         SNAPSHOT_TEST(a_store_left_by_an_earlier_install_is_no_obstacle),
         SNAPSHOT_TEST(a_file_of_another_size_is_not_complete),
-        SNAPSHOT_TEST(beginning_anew_takes_back_the_mark_of_the_one_before),
+        SNAPSHOT_TEST(a_new_transfer_removes_the_mark_of_the_previous_one),
         SNAPSHOT_TEST(a_list_names_all_files_with_their_sizes),
         SNAPSHOT_TEST(names_that_could_leave_the_folder_are_refused),
     };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of server/host/snapshots with server/net/snapshot_take, real files and no connections: a snapshot
- * never takes a replica back behind what it has acknowledged meanwhile.
+ * never takes a replica back before entries that it has acknowledged meanwhile.
  */
 #include "server/host/snapshots.h"
 
@@ -24,7 +24,7 @@
 
 static struct {
     uint64_t applied;
-    uint64_t ended; /* the snapshot of which the sender was told that it has ended; 0: none */
+    uint64_t ended; /* the snapshot whose end was reported to the sender; 0: none */
     bool installed;
     bool is_complete;
     unsigned reads;
@@ -92,7 +92,7 @@ void replica_snapshot_ended(struct replica *replica, uint64_t id, uint64_t index
     (void)index;
 }
 
-/* ---- the replica that takes ---- */
+/* ---- the receiving replica ---- */
 
 static void complete(void *arg)
 {
@@ -172,36 +172,30 @@ static void offer(const struct fixture *fixture, const char *second)
     Wire__SnapshotOffer__File file[2] = {WIRE__SNAPSHOT_OFFER__FILE__INIT,
                                          WIRE__SNAPSHOT_OFFER__FILE__INIT};
     Wire__SnapshotOffer__File *files[] = {&file[0], &file[1]};
-    Wire__SnapshotOffer message = WIRE__SNAPSHOT_OFFER__INIT;
 
     file[0].name = wire_bytes("CURRENT", 7);
     file[0].bytes = 4;
     file[1].name = wire_bytes(second, strlen(second));
-    message.snapshot = SNAPSHOT;
-    message.index = INDEX;
-    message.term = 1;
-    message.n_files = 2;
-    message.files = files;
-    assert_int_equal(fixture->events.offer(fixture->events.arg, GIVER, &message), ERR_OK);
+    Wire__SnapshotOffer *message = WIRE(SnapshotOffer, snapshot_offer, .snapshot = SNAPSHOT,
+                                        .index = INDEX, .term = 1, .n_files = 2, .files = files);
+    assert_int_equal(fixture->events.offer(fixture->events.arg, GIVER, message), ERR_OK);
 }
 
 /* The sender answers the only read; then the loop runs until nothing is left to do. */
 static void give(struct fixture *fixture)
 {
-    Wire__SnapshotChunk chunk = WIRE__SNAPSHOT_CHUNK__INIT;
-
-    chunk.snapshot = SNAPSHOT;
+    Wire__SnapshotChunk *chunk = WIRE(SnapshotChunk, snapshot_chunk, .snapshot = SNAPSHOT);
     fixture->events.opened(fixture->events.arg, bulk);
     assert_int_equal(seen.reads, 1);
     assert_int_equal(
-        fixture->events.chunk(fixture->events.arg, bulk, &chunk, (const uint8_t *)"tree", 4),
+        fixture->events.chunk(fixture->events.arg, bulk, chunk, (const uint8_t *)"tree", 4),
         ERR_OK);
     (void)uv_run(&fixture->loop, UV_RUN_DEFAULT);
 }
 
 /* ---- tests ---- */
 
-static void the_log_behind_a_snapshot_stays_until_that_is_installed(void **state)
+static void the_log_after_a_snapshot_stays_until_the_snapshot_is_installed(void **state)
 {
     struct fixture *fixture = *state;
 
@@ -271,17 +265,15 @@ static void a_snapshot_that_is_given_up_leaves_nothing_to_install(void **state)
     assert_int_equal(snapshots_compactable(fixture->snapshots, 100), 100);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(the_log_behind_a_snapshot_stays_until_that_is_installed,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(a_snapshot_that_the_log_has_overtaken_is_dropped, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(the_sender_of_a_snapshot_that_is_not_needed_is_told, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(a_snapshot_that_is_given_up_leaves_nothing_to_install,
-                                        setup, teardown),
+        TEST(the_log_after_a_snapshot_stays_until_the_snapshot_is_installed),
+        TEST(a_snapshot_that_the_log_has_overtaken_is_dropped),
+        TEST(the_sender_of_a_snapshot_that_is_not_needed_is_told),
+        TEST(a_snapshot_that_is_given_up_leaves_nothing_to_install),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/net/snapshot_send with real files and without connections: what a receiver is given is
- * what was offered.
+ * Tests of server/net/snapshot_send with real files and without connections: a receiver gets exactly the files that
+ * were offered.
  */
 #include "server/net/snapshot_send.h"
 
@@ -109,12 +109,11 @@ static uint64_t draw(void *context)
 static void read_at(struct snapshot_sender *sender, uv_loop_t *loop, uint64_t offset)
 {
     struct peer_conn *conn = (struct peer_conn *)(void *)&seen; /* only compared */
-    Wire__SnapshotRead read = WIRE__SNAPSHOT_READ__INIT;
     unsigned before = seen.chunks;
 
-    read.snapshot = seen.snapshot;
-    read.offset = offset;
-    assert_int_equal(snapshot_sender_read(sender, conn, &read), ERR_OK);
+    Wire__SnapshotRead *read =
+        WIRE(SnapshotRead, snapshot_read, .snapshot = seen.snapshot, .offset = offset);
+    assert_int_equal(snapshot_sender_read(sender, conn, read), ERR_OK);
     while (seen.chunks == before) {
         (void)uv_run(loop, UV_RUN_ONCE);
     }
@@ -157,7 +156,7 @@ static void close_sender(struct snapshot_sender *sender, uv_loop_t *loop)
     assert_int_equal(rmdir(seen.data), 0);
 }
 
-static void a_file_that_grows_is_given_as_it_was_offered(void **state)
+static void a_file_that_grows_is_sent_as_it_was_offered(void **state)
 {
     uv_loop_t loop;
     struct snapshot_sender *sender = open_sender(&loop);
@@ -194,16 +193,15 @@ static void a_checkpoint_is_removed_by_the_pool_and_the_next_one_waits_for_that(
     uv_sem_t let_go;
     uv_work_t work = {.data = &let_go};
     struct snapshot_sender *sender = open_sender(&loop);
-    Wire__SnapshotEnd end = WIRE__SNAPSHOT_END__INIT;
     unsigned before = 0;
 
     (void)state;
     want(sender, &loop);
     assert_int_equal(uv_sem_init(&let_go, 0), 0);
     assert_int_equal(uv_queue_work(&loop, &work, hold_thread, on_let_go), 0);
-    end.snapshot = seen.snapshot;
-    end.installed = true;
-    assert_int_equal(snapshot_sender_end(sender, TAKER, &end), ERR_OK);
+    Wire__SnapshotEnd *end =
+        WIRE(SnapshotEnd, snapshot_end, .snapshot = seen.snapshot, .installed = true);
+    assert_int_equal(snapshot_sender_end(sender, TAKER, end), ERR_OK);
     assert_int_equal(access(seen.file, F_OK), 0); /* the only thread of the pool has other work */
     before = seen.checkpoints;
     snapshot_sender_wanted(sender, TAKER);
@@ -222,7 +220,7 @@ static void a_checkpoint_is_removed_by_the_pool_and_the_next_one_waits_for_that(
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_file_that_grows_is_given_as_it_was_offered),
+        cmocka_unit_test(a_file_that_grows_is_sent_as_it_was_offered),
         cmocka_unit_test(a_checkpoint_is_removed_by_the_pool_and_the_next_one_waits_for_that),
     };
     assert_int_equal(setenv("UV_THREADPOOL_SIZE", "1", 1), 0);

@@ -209,14 +209,14 @@ static void the_overlay_is_frozen_at_its_age_and_not_before(void **state)
     store_poll(store, 7000 + OVERLAY_FREEZE_MS - 1, 0);
     assert_int_equal(store_deadline_ms(store), 7000 + OVERLAY_FREEZE_MS);
     store_poll(store, 7000 + OVERLAY_FREEZE_MS, 0);
-    assert_true(store_deadline_ms(store) == UINT64_MAX); /* on its way */
+    assert_true(store_deadline_ms(store) == UINT64_MAX); /* being written */
     store_fixture_wait(fixture);
     store_poll(store, 7000 + OVERLAY_FREEZE_MS, 0);
     assert_true(store_deadline_ms(store) == UINT64_MAX); /* all is written */
     assert_string_equal(store_fixture_get(fixture, "k"), "w");
 }
 
-static void much_is_written_before_its_age(void **state)
+static void a_large_overlay_is_written_before_its_age(void **state)
 {
     struct store_fixture *fixture = *state;
     uint8_t *value = calloc(1, OVERLAY_FREEZE_BYTES);
@@ -226,7 +226,7 @@ static void much_is_written_before_its_age(void **state)
     assert_int_equal(store_deadline_ms(fixture->store), 1 + OVERLAY_FREEZE_MS);
     fixture->kv.put(fixture->kv.context, "l", 1, value, OVERLAY_FREEZE_BYTES / 2);
     store_poll(fixture->store, 2, 0);
-    assert_true(store_deadline_ms(fixture->store) == UINT64_MAX); /* on its way */
+    assert_true(store_deadline_ms(fixture->store) == UINT64_MAX); /* being written */
     free(value);
 }
 
@@ -260,7 +260,7 @@ static void a_full_store_says_so_until_it_is_written(void **state)
     assert_true(fixture->kv.get(fixture->kv.context, "bb", 2, &fixture->value));
 }
 
-/* Which takes several turns. */
+/* That takes several turns. */
 static void many_rows_leave_memory_and_no_old_one_is_seen(void **state)
 {
     struct store_fixture *fixture = *state;
@@ -353,7 +353,7 @@ static void close_flushes_what_was_never_frozen(void **state)
     assert_string_equal(store_fixture_get(fixture, "k"), "v");
 }
 
-static void the_disk_has_space(void **state)
+static void the_store_reports_the_space_of_its_disk(void **state)
 {
     struct store_fixture *fixture = *state;
     uint64_t total = 0;
@@ -553,13 +553,13 @@ int main(int argc, char **argv)
         STORE_TEST(large_and_empty_values_come_back_as_they_were),
         STORE_TEST(rows_set_no_deadline_before_the_first_poll),
         STORE_TEST(the_overlay_is_frozen_at_its_age_and_not_before),
-        STORE_TEST(much_is_written_before_its_age),
+        STORE_TEST(a_large_overlay_is_written_before_its_age),
         STORE_TEST(a_full_store_says_so_until_it_is_written),
         STORE_TEST(many_rows_leave_memory_and_no_old_one_is_seen),
         STORE_TEST(an_entry_larger_than_the_overlay_is_written_as_one),
         STORE_TEST(a_growing_log_asks_for_a_flush),
         STORE_TEST(close_flushes_what_was_never_frozen),
-        STORE_TEST(the_disk_has_space),
+        STORE_TEST(the_store_reports_the_space_of_its_disk),
         STORE_TEST(a_folder_in_use_is_refused),
         STORE_TEST(a_folder_that_cannot_be_written_is_refused),
         STORE_TEST(a_missing_folder_is_made),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checkpoints of the store: each holds the rows of the moment at which it was begun, whatever is
- * applied while it is made; and what is durable of the rows.
+ * Tests of checkpoints, and of which rows are durable. A checkpoint holds the rows of the moment when it began,
+ * whatever is applied meanwhile.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -104,7 +104,7 @@ static void checkpoint_holds_the_rows_of_its_moment(void **arg)
     state->seed = (unsigned)seed;
     for (unsigned round = 0; round < ROUNDS; round++) {
         enum err err = ERR_OK;
-        /* Perhaps with an overlay on its way, taken back or not, and with an empty active one. */
+        /* An overlay may be in flight, released or not, and the active one may be empty. */
         unsigned before = (unsigned)rand_r(&state->seed) % 40;
         for (unsigned i = 0; i < before; i++) {
             change(state, (unsigned)rand_r(&state->seed) % 20);
@@ -142,7 +142,7 @@ static void checkpoint_waits_behind_an_overlay_on_its_way(void **arg)
 
     change(state, 50);
     store_poll(store, 0, 0);
-    store_poll(store, OVERLAY_FREEZE_MS, 0); /* on its way */
+    store_poll(store, OVERLAY_FREEZE_MS, 0); /* being written */
     change(state, 50);
     then = store_fixture_copy(state->model);
     assert_int_equal(store_checkpoint_start(store, state->folder), ERR_OK);
@@ -189,7 +189,7 @@ static void checkpoint_that_fails_leaves_nothing(void **arg)
     char path[128];
     FILE *file = NULL;
 
-    /* What is there already is not ours to remove. */
+    /* The checkpoint must not remove a folder that was already there. */
     assert_int_equal(mkdir(state->folder, 0700), 0);
     (void)snprintf(path, sizeof(path), "%s/kept", state->folder);
     file = fopen(path, "w");

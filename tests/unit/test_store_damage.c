@@ -40,7 +40,7 @@ static void write_table(struct database *database, uint8_t first, uint8_t last)
     omap_free(map);
 }
 
-/* FILES tables side by side in one level, and a newer one with rows before and behind them. */
+/* FILES tables side by side in one level, and a newer one with rows before and after them. */
 static void write_tables(const char *folder)
 {
     struct database *database = open_at(folder);

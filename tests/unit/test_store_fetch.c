@@ -46,7 +46,7 @@ static bool is_there(struct fetch *fetch, char row)
     return fetch_row(fetch, &row, 1, /* prefix_len */ 0);
 }
 
-/* A read ends, and another begins. Returns of which row. */
+/* Ends one read, so that another begins. Returns the row of the new read. */
 static char next(void)
 {
     assert_int_equal(sem_post(&may_end), 0);
@@ -55,8 +55,8 @@ static char next(void)
     return last;
 }
 
-/* Else those who ask again and again would keep others waiting for ever. */
-static void rows_are_read_in_the_order_in_which_they_were_wanted(void **state)
+/* Otherwise clients that keep asking would starve the others. */
+static void rows_are_read_in_the_order_of_their_requests(void **state)
 {
     static const char busy[] = "abcd"; /* a row for each thread */
     struct fetch *fetch = fetch_new(/* database */ NULL, wake, NULL);
@@ -86,7 +86,7 @@ static void rows_are_read_in_the_order_in_which_they_were_wanted(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(rows_are_read_in_the_order_in_which_they_were_wanted),
+        cmocka_unit_test(rows_are_read_in_the_order_of_their_requests),
     };
 
     if (sem_init(&begun, 0, 0) != 0 || sem_init(&may_end, 0, 0) != 0 ||

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Random work on the store equals the same work on a plain ordered map, and after kill -9 the store
- * stands at the end of some entry, with all of it and nothing of the next.
+ * Random work on the store equals the same work on a plain ordered map, and after kill -9 the store is at the end of
+ * some entry, with all of it and nothing of the next.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -41,7 +41,7 @@ static unsigned seed_of_test(void)
     return (unsigned)seed;
 }
 
-/* Keys of differing length with common beginnings, and with bytes 0 and 0xff. */
+/* Keys of different lengths with common prefixes, and with bytes 0 and 0xff. */
 static size_t make_key(uint32_t index, uint8_t key[8])
 {
     static const uint8_t letters[4] = {0x00, 'a', 'b', 0xff};
@@ -258,7 +258,7 @@ static int write_until_killed(const char *folder, unsigned base)
         now_ms += 7;
         log_bytes += STORE_FLUSH_LOG_BYTES / 1000; /* most flushes: a full memtable */
         store_poll(fixture->store, now_ms, log_bytes);
-        /* Often enough that the disk keeps up; between, kills find overlays on their way. */
+        /* Often enough that the disk keeps up; in between, kills find overlays in flight. */
         if (number % 32 == 0 && store_deadline_ms(fixture->store) == UINT64_MAX) {
             store_fixture_wait(fixture);
             store_poll(fixture->store, now_ms, log_bytes);
@@ -300,7 +300,7 @@ static void run_and_kill(struct store_fixture *fixture, unsigned base, unsigned 
     (void)close(progress[0]);
 }
 
-static void after_kill_the_store_stands_at_the_end_of_an_entry(void **state)
+static void after_a_kill_the_store_is_at_the_end_of_an_entry(void **state)
 {
     skip_if_emulated();
     (void)state;
@@ -349,7 +349,7 @@ int main(int argc, char **argv)
     }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(random_work_equals_a_plain_map),
-        cmocka_unit_test(after_kill_the_store_stands_at_the_end_of_an_entry),
+        cmocka_unit_test(after_a_kill_the_store_is_at_the_end_of_an_entry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

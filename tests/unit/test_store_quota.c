@@ -3,7 +3,7 @@
  * Tests of the store on a disk whose quota is used up for a moment: the files of RocksDB get EDQUOT.
  * And on one that takes no writes for a while.
  *
- * What disk_quota.c calls behind its functions is looked up by dlsym, which stands in for here.
+ * disk_quota.c finds the functions that it wraps by dlsym, which this test replaces.
  * link: -Wl,--wrap=dlsym
  */
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: busy directories, of which it remembers what they do not have.
+ * Tests of the tree: busy directories, for which it remembers that names are absent.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define DIRS  66u /* the last two share their places with the first two */
@@ -62,7 +63,7 @@ static void step(struct tree_fixture *fixture, bool there[DIRS][NAMES], uint64_t
     }
 }
 
-static void a_busy_directory_has_the_names_that_it_has(void **state)
+static void a_busy_directory_finds_exactly_its_own_names(void **state)
 {
     struct tree_fixture *fixture = *state;
     static bool there[DIRS][NAMES];
@@ -93,8 +94,6 @@ static void fail_transaction(struct tree_fixture *fixture)
         Wire__RemoveOp remove;
     } parts[NAMES + 1];
     Wire__Part *pointers[NAMES + 1];
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
 
     for (size_t i = 0; i <= NAMES; i++) {
         bool is_removal = i < NAMES / 2;
@@ -118,14 +117,10 @@ static void fail_transaction(struct tree_fixture *fixture)
         }
         pointers[i] = &parts[i].part;
     }
-    multi.n_parts = NAMES + 1;
-    multi.parts = pointers;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_EXISTS);
+    assert_int_equal(fixture_apply(fixture, REQUEST_MULTI(pointers, NAMES + 1)->op), ERR_EXISTS);
 }
 
-static void what_a_failed_transaction_had_removed_is_there(void **state)
+static void names_that_a_failed_transaction_had_removed_are_found(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct node_attr attr;
@@ -148,9 +143,9 @@ static void what_a_failed_transaction_had_removed_is_there(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(what_a_failed_transaction_had_removed_is_there,
+        cmocka_unit_test_setup_teardown(names_that_a_failed_transaction_had_removed_are_found,
                                         fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_busy_directory_has_the_names_that_it_has, fixture_setup,
+        cmocka_unit_test_setup_teardown(a_busy_directory_finds_exactly_its_own_names, fixture_setup,
                                         fixture_teardown),
     };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: what the mode bits allow to identities that are not trusted.
+ * Tests of the tree: the access that mode bits give to untrusted identities.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 enum {
@@ -21,14 +22,10 @@ enum {
 static void make(struct tree_fixture *fixture, const char *path, enum node_kind kind, uint32_t mode,
                  uint32_t uid)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = (Wire__Kind)kind;
-    create.mode = mode;
-    create.uid = uid;
-    create.gid = uid;
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = (Wire__Kind)kind, .mode = mode, .uid = uid, .gid = uid);
     fixture_become_trusted(fixture);
-    assert_int_equal(fixture_create_with(fixture, path, &create), ERR_OK);
+    assert_int_equal(fixture_create_with(fixture, path, create), ERR_OK);
 }
 
 static void alice(struct tree_fixture *fixture)
@@ -75,23 +72,20 @@ static enum err list(struct tree_fixture *fixture, const char *path)
     return tree_children(fixture->tree, &at, &who, 0, take_none, NULL, &attr, &end);
 }
 
-static void new_node_belongs_to_its_maker_whatever_he_says(void **state)
+static void a_new_node_belongs_to_its_creator_whatever_the_request_says(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
 
     make(fixture, "/pub", NODE_DIR, 0777, 0);
     alice(fixture);
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.mode = 0644;
-    create.uid = 0;
-    create.gid = 0;
-    assert_int_equal(fixture_create_with(fixture, "/pub/f", &create), ERR_OK);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .mode = 0644, .uid = 0, .gid = 0);
+    assert_int_equal(fixture_create_with(fixture, "/pub/f", create), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/pub/f").uid, ALICE);
     assert_int_equal(fixture_attr(fixture, "/pub/f").gid, ALICE);
 }
 
-static void search_permission_is_needed_on_the_way(void **state)
+static void search_permission_is_needed_along_the_path(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct tree_address at;
@@ -108,7 +102,7 @@ static void search_permission_is_needed_on_the_way(void **state)
     assert_int_equal(fixture_lookup(fixture, "/priv/sub/f", &attr), ERR_ACCESS);
     assert_int_equal(fixture_write(fixture, "/priv/sub/f", "x"), ERR_ACCESS);
     assert_int_equal(fixture_create(fixture, "/priv/sub/g", NODE_FILE, NULL), ERR_ACCESS);
-    /* Numbers are guessed easily: they must not lead around the closed door. */
+    /* Inos are easy to guess, so they must not bypass a closed directory. */
     who = fixture_reader(fixture);
     at = (struct tree_address){.ino = fixture_attr(fixture, "/priv/sub/f").ino};
     assert_int_equal(tree_lookup(fixture->tree, &at, &who, &attr, NULL), ERR_ACCESS);
@@ -150,7 +144,7 @@ static void sticky_directory_protects_the_nodes_of_others(void **state)
     assert_int_equal(fixture_remove(fixture, "/tmp/c", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
 }
 
-static void directory_of_another_does_not_leave_its_parent(void **state)
+static void a_directory_of_another_user_cannot_be_moved_to_another_parent(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -177,7 +171,7 @@ static void data_needs_read_and_write_permission(void **state)
     assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_OK);
 }
 
-static void owner_is_judged_by_the_bits_of_the_owner_only(void **state)
+static void the_owner_is_checked_against_the_owner_bits_only(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -188,8 +182,8 @@ static void owner_is_judged_by_the_bits_of_the_owner_only(void **state)
     assert_int_equal(read_data(fixture, "/f"), ERR_OK);
 }
 
-/* Such files are made by git and by `cp -p`, and a mount writes them behind their making. */
-static void who_has_opened_his_file_in_a_mount_writes_it_whatever_its_mode(void **state)
+/* git and `cp -p` make such files, and a mount writes their content after creating them. */
+static void an_owner_with_the_file_open_in_a_mount_writes_it_whatever_its_mode(void **state)
 {
     struct tree_fixture *fixture = *state;
     const uint32_t levels[] = {FEATURE_POSIX - 1, FEATURE_POSIX};
@@ -197,7 +191,7 @@ static void who_has_opened_his_file_in_a_mount_writes_it_whatever_its_mode(void 
     for (size_t i = 0; i < 2; i++) {
         const char *path = i == 0 ? "/old" : "/new";
         Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-        write.keeps_face = true; /* what mounts write */
+        write.keeps_face = true; /* the writes of mounts */
         (void)fixture_raise(fixture, levels[i]);
         make(fixture, path, NODE_FILE, 0444, ALICE);
         alice(fixture);
@@ -245,49 +239,40 @@ static void target_of_a_symlink_may_be_read_by_all(void **state)
 static void chmod_and_chown_are_for_the_owner(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp mode = WIRE__SETATTR_OP__INIT;
-    Wire__SetattrOp uid = WIRE__SETATTR_OP__INIT;
-    Wire__SetattrOp gid = WIRE__SETATTR_OP__INIT;
     uint32_t groups[] = {STAFF};
 
     make(fixture, "/f", NODE_FILE, 0666, ALICE);
-    mode.set_mode = true;
-    mode.mode = 0600;
-    uid.set_uid = true;
-    uid.uid = BOB;
-    gid.set_gid = true;
-    gid.gid = STAFF;
+    Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 0600);
+    Wire__SetattrOp *uid = SETATTR_OP(.set_uid = true, .uid = BOB);
+    Wire__SetattrOp *gid = SETATTR_OP(.set_gid = true, .gid = STAFF);
     bob(fixture);
-    assert_int_equal(fixture_setattr(fixture, "/f", &mode), ERR_PERM);
+    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_PERM);
     alice(fixture);
-    assert_int_equal(fixture_setattr(fixture, "/f", &mode), ERR_OK);
-    assert_int_equal(fixture_setattr(fixture, "/f", &uid), ERR_PERM);
-    assert_int_equal(fixture_setattr(fixture, "/f", &gid), ERR_PERM);
+    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/f", uid), ERR_PERM);
+    assert_int_equal(fixture_setattr(fixture, "/f", gid), ERR_PERM);
     fixture->identity.groups = groups;
     fixture->identity.n_groups = 1;
-    assert_int_equal(fixture_setattr(fixture, "/f", &gid), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/f", gid), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").gid, STAFF);
     fixture->identity.groups = NULL;
     fixture->identity.n_groups = 0;
 }
 
-static void rights_that_yield_leave_what_others_have_changed(void **state)
+static void rights_that_yield_keep_the_changes_of_others(void **state)
 {
     struct tree_fixture *fixture = *state;
     Wire__SetattrOp older = WIRE__SETATTR_OP__INIT;
-    Wire__SetattrOp newer = WIRE__SETATTR_OP__INIT;
-    Wire__Rights known = WIRE__RIGHTS__INIT;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_RIGHTS), ERR_OK);
     make(fixture, "/f", NODE_FILE, 0640, 0);
-    known.mode = 0640;
+    Wire__Rights *known = WIRE(Rights, rights, .mode = 0640);
     older.set_mode = older.set_uid = older.set_gid = true;
     older.mode = 0644;
     older.uid = 7;
-    older.yields = &known;
-    newer.set_mode = true;
-    newer.mode = 04600;
-    assert_int_equal(fixture_setattr(fixture, "/f", &newer), ERR_OK);
+    older.yields = known;
+    Wire__SetattrOp *newer = SETATTR_OP(.set_mode = true, .mode = 04600);
+    assert_int_equal(fixture_setattr(fixture, "/f", newer), ERR_OK);
     older.uid = 0;
     assert_int_equal(fixture_setattr(fixture, "/f", &older), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 04600); /* The owner is no new one. */
@@ -295,7 +280,7 @@ static void rights_that_yield_leave_what_others_have_changed(void **state)
     assert_int_equal(fixture_setattr(fixture, "/f", &older), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 0600);
     assert_int_equal(fixture_attr(fixture, "/f").uid, 7);
-    known.mode = 0600;
+    known->mode = 0600;
     older.uid = 8;
     assert_int_equal(fixture_setattr(fixture, "/f", &older), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 0644);
@@ -305,18 +290,16 @@ static void rights_that_yield_leave_what_others_have_changed(void **state)
 static void setgid_is_only_set_by_members_of_the_group(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp mode = WIRE__SETATTR_OP__INIT;
 
     make(fixture, "/f", NODE_FILE, 0644, ALICE);
-    mode.set_mode = true;
-    mode.mode = 06755;
+    Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 06755);
     fixture_become(fixture, ALICE, BOB);
-    assert_int_equal(fixture_setattr(fixture, "/f", &mode), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 04755);
     alice(fixture);
-    assert_int_equal(fixture_setattr(fixture, "/f", &mode), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 06755);
-    /* Writing takes both away, asked or not. */
+    /* A write clears both bits, whether it asks for that or not. */
     assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 0755);
 }
@@ -324,43 +307,39 @@ static void setgid_is_only_set_by_members_of_the_group(void **state)
 static void writers_may_touch_but_not_set_times(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp now = WIRE__SETATTR_OP__INIT;
-    Wire__SetattrOp then = WIRE__SETATTR_OP__INIT;
 
     make(fixture, "/w", NODE_FILE, 0666, ALICE);
     make(fixture, "/r", NODE_FILE, 0644, ALICE);
-    now.set_mtime = true;
-    now.mtime_now = true;
-    then.set_mtime = true;
-    then.mtime_ns = 1;
+    Wire__SetattrOp *now = SETATTR_OP(.set_mtime = true, .mtime_now = true);
+    Wire__SetattrOp *then = SETATTR_OP(.set_mtime = true, .mtime_ns = 1);
     bob(fixture);
-    assert_int_equal(fixture_setattr(fixture, "/w", &now), ERR_OK);
-    assert_int_equal(fixture_setattr(fixture, "/w", &then), ERR_PERM);
-    assert_int_equal(fixture_setattr(fixture, "/r", &now), ERR_ACCESS);
+    assert_int_equal(fixture_setattr(fixture, "/w", now), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/w", then), ERR_PERM);
+    assert_int_equal(fixture_setattr(fixture, "/r", now), ERR_ACCESS);
     alice(fixture);
-    assert_int_equal(fixture_setattr(fixture, "/r", &then), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/r", then), ERR_OK);
 }
 
-#define test_of(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test_of(new_node_belongs_to_its_maker_whatever_he_says),
-        test_of(search_permission_is_needed_on_the_way),
-        test_of(names_change_with_write_permission_on_the_directory),
-        test_of(sticky_directory_protects_the_nodes_of_others),
-        test_of(directory_of_another_does_not_leave_its_parent),
-        test_of(data_needs_read_and_write_permission),
-        test_of(owner_is_judged_by_the_bits_of_the_owner_only),
-        test_of(who_has_opened_his_file_in_a_mount_writes_it_whatever_its_mode),
-        test_of(uid_zero_is_no_root_unless_trusted),
-        test_of(listing_needs_read_permission),
-        test_of(target_of_a_symlink_may_be_read_by_all),
-        test_of(chmod_and_chown_are_for_the_owner),
-        test_of(rights_that_yield_leave_what_others_have_changed),
-        test_of(setgid_is_only_set_by_members_of_the_group),
-        test_of(writers_may_touch_but_not_set_times),
+        TEST(a_new_node_belongs_to_its_creator_whatever_the_request_says),
+        TEST(search_permission_is_needed_along_the_path),
+        TEST(names_change_with_write_permission_on_the_directory),
+        TEST(sticky_directory_protects_the_nodes_of_others),
+        TEST(a_directory_of_another_user_cannot_be_moved_to_another_parent),
+        TEST(data_needs_read_and_write_permission),
+        TEST(the_owner_is_checked_against_the_owner_bits_only),
+        TEST(an_owner_with_the_file_open_in_a_mount_writes_it_whatever_its_mode),
+        TEST(uid_zero_is_no_root_unless_trusted),
+        TEST(listing_needs_read_permission),
+        TEST(target_of_a_symlink_may_be_read_by_all),
+        TEST(chmod_and_chown_are_for_the_owner),
+        TEST(rights_that_yield_keep_the_changes_of_others),
+        TEST(setgid_is_only_set_by_members_of_the_group),
+        TEST(writers_may_touch_but_not_set_times),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,6 +14,7 @@
 
 #include "common/parse.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define MODEL_BYTES (10u * MIB) /* more than one window of a patch */
@@ -23,7 +24,7 @@
 
 static uint64_t first_seed = 1;
 
-/* The file as one run of bytes; `len` is its length and all behind it is zero. */
+/* The file as one run of bytes. `len` is its length, and all later bytes are zero. */
 struct model {
     uint8_t *bytes;
     uint64_t len;
@@ -46,24 +47,17 @@ static enum err apply(struct tree_fixture *fixture, Wire__WriteOp *op)
 
 static void truncate_to(struct tree_fixture *fixture, uint64_t bytes)
 {
-    Wire__WriteOp op = WIRE__WRITE_OP__INIT;
-
-    op.truncate = true;
-    op.truncate_bytes = bytes;
-    assert_int_equal(apply(fixture, &op), ERR_OK);
+    assert_int_equal(apply(fixture, WRITE_OP(.truncate = true, .truncate_bytes = bytes)), ERR_OK);
 }
 
 static void write_at(struct tree_fixture *fixture, uint64_t offset, const void *data, size_t len)
 {
-    Wire__WriteOp op = WIRE__WRITE_OP__INIT;
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
 
     range.offset = offset;
     range.data = wire_bytes(data, len);
-    op.ranges = ranges;
-    op.n_ranges = 1;
-    assert_int_equal(apply(fixture, &op), ERR_OK);
+    assert_int_equal(apply(fixture, WRITE_OP(.ranges = ranges, .n_ranges = 1)), ERR_OK);
 }
 
 static void expect_at(struct tree_fixture *fixture, uint64_t offset, const void *data, size_t len)
@@ -106,7 +100,7 @@ static void data_of_the_greatest_length_is_held_and_read(void **state)
     struct tree_fixture *fixture = *state;
 
     truncate_to(fixture, FILE_BYTES_LIMIT);
-    assert_int_equal(chunk_rows(fixture), 1); /* zeros take no further ones */
+    assert_int_equal(chunk_rows(fixture), 1); /* zeros take no chunks */
     write_at(fixture, FILE_BYTES_LIMIT - 3, "end", 3);
     expect_at(fixture, FILE_BYTES_LIMIT - 4, "\0end", 4);
     assert_int_equal(chunk_rows(fixture), 2);
@@ -116,7 +110,7 @@ static void data_of_the_greatest_length_is_held_and_read(void **state)
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, ""), ERR_OK);
 }
 
-static void what_was_cut_off_does_not_come_back(void **state)
+static void truncated_data_does_not_come_back(void **state)
 {
     struct tree_fixture *fixture = *state;
     const uint64_t at = 2 * (uint64_t)DATA_CHUNK_BYTES + 10;
@@ -134,23 +128,21 @@ static void what_was_cut_off_does_not_come_back(void **state)
     expect_at(fixture, 5, "fi\0\0\0", 5);
 }
 
-/* Nobody has asked for a longer one when the field is not there. */
-static void a_patch_may_not_pass_what_its_replica_allows(void **state)
+/* Without the field, the old limit applies. */
+static void a_patch_may_not_exceed_the_limit_of_its_replica(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__WriteOp op = WIRE__WRITE_OP__INIT;
     uint64_t rows = omap_count(fixture->rows);
 
-    op.truncate = true;
-    op.truncate_bytes = (uint64_t)FILE_BYTES_MAX + 1;
-    assert_int_equal(fixture_write_with(fixture, "/f", &op), ERR_FILE_TOO_BIG);
-    op.bytes_max = 3 * (uint64_t)FILE_BYTES_MAX;
-    op.truncate_bytes = op.bytes_max + 1;
-    assert_int_equal(fixture_write_with(fixture, "/f", &op), ERR_FILE_TOO_BIG);
-    op.truncate_bytes = (uint64_t)FILE_BYTES_LIMIT + 1;
-    assert_int_equal(apply(fixture, &op), ERR_FILE_TOO_BIG);
-    op.bytes_max = (uint64_t)FILE_BYTES_LIMIT + 1;
-    assert_int_equal(fixture_write_with(fixture, "/f", &op), ERR_MALFORMED);
+    Wire__WriteOp *op = WRITE_OP(.truncate = true, .truncate_bytes = (uint64_t)FILE_BYTES_MAX + 1);
+    assert_int_equal(fixture_write_with(fixture, "/f", op), ERR_FILE_TOO_BIG);
+    op->bytes_max = 3 * (uint64_t)FILE_BYTES_MAX;
+    op->truncate_bytes = op->bytes_max + 1;
+    assert_int_equal(fixture_write_with(fixture, "/f", op), ERR_FILE_TOO_BIG);
+    op->truncate_bytes = (uint64_t)FILE_BYTES_LIMIT + 1;
+    assert_int_equal(apply(fixture, op), ERR_FILE_TOO_BIG);
+    op->bytes_max = (uint64_t)FILE_BYTES_LIMIT + 1;
+    assert_int_equal(fixture_write_with(fixture, "/f", op), ERR_MALFORMED);
     assert_int_equal(chunk_rows(fixture), 0);
     assert_true(omap_count(fixture->rows) <= rows + 4); /* saved answers */
 }
@@ -158,19 +150,17 @@ static void a_patch_may_not_pass_what_its_replica_allows(void **state)
 static void longer_data_may_be_changed_where_less_is_allowed(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__WriteOp op = WIRE__WRITE_OP__INIT;
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
 
     truncate_to(fixture, 3 * (uint64_t)MIB);
     range.offset = 3 * (uint64_t)MIB - 1;
     range.data = wire_bytes("z", 1);
-    op.ranges = ranges;
-    op.n_ranges = 1;
-    assert_int_equal(fixture_write_with(fixture, "/f", &op), ERR_OK);
+    Wire__WriteOp *op = WRITE_OP(.ranges = ranges, .n_ranges = 1);
+    assert_int_equal(fixture_write_with(fixture, "/f", op), ERR_OK);
     expect_at(fixture, range.offset, "z", 1);
     range.offset++;
-    assert_int_equal(fixture_write_with(fixture, "/f", &op), ERR_FILE_TOO_BIG);
+    assert_int_equal(fixture_write_with(fixture, "/f", op), ERR_FILE_TOO_BIG);
 }
 
 /* ---- against a flat model ---- */
@@ -300,7 +290,7 @@ static void random_run(uint64_t seed)
     fixture_free(fixture);
 }
 
-static void random_patches_are_as_in_a_flat_file_and_on_two_replicas_the_same(void **state)
+static void random_patches_match_a_flat_file_and_two_replicas_agree(void **state)
 {
     (void)state;
     for (uint64_t seed = first_seed; seed < first_seed + RANDOM_RUNS; seed++) {
@@ -309,17 +299,17 @@ static void random_patches_are_as_in_a_flat_file_and_on_two_replicas_the_same(vo
     }
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        test(a_part_is_read_across_chunks),
-        test(data_of_the_greatest_length_is_held_and_read),
-        test(what_was_cut_off_does_not_come_back),
-        test(a_patch_may_not_pass_what_its_replica_allows),
-        test(longer_data_may_be_changed_where_less_is_allowed),
-        cmocka_unit_test(random_patches_are_as_in_a_flat_file_and_on_two_replicas_the_same),
+        TEST(a_part_is_read_across_chunks),
+        TEST(data_of_the_greatest_length_is_held_and_read),
+        TEST(truncated_data_does_not_come_back),
+        TEST(a_patch_may_not_exceed_the_limit_of_its_replica),
+        TEST(longer_data_may_be_changed_where_less_is_allowed),
+        cmocka_unit_test(random_patches_match_a_flat_file_and_two_replicas_agree),
     };
     if (argc > 1 && parse_u64(argv[1], 1, UINT32_MAX, &first_seed) != ERR_OK) {
         (void)fprintf(stderr, "usage: %s [SEED]\n", argv[0]);

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define PATH  "/zookeeper/config"
@@ -17,28 +18,17 @@
 #define OTHER "server.2=h:1:0:participant\n"
 #define EPOCH ((uint64_t)1 << 32)
 
-static int setup(void **state)
-{
-    int failed = fixture_setup(state);
-
-    return failed != 0 ? failed : (int)fixture_raise(*state, FEATURE_ZOOKEEPER);
-}
-
 /* As the leader does it. */
 static enum err configure(struct tree_fixture *fixture, const char *members)
 {
-    Wire__Command command = WIRE__COMMAND__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__ConfigOp body = WIRE__CONFIG_OP__INIT;
-
-    body.members = wire_bytes(members, strlen(members));
-    op.body_case = WIRE__OP__BODY_CONFIG;
-    op.config = &body;
-    command.op = &op;
-    return fixture_apply_command(fixture, &command);
+    Wire__Command *command =
+        WIRE(Command, command,
+             .op = OP(CONFIG, config,
+                      WIRE(ConfigOp, config_op, .members = wire_bytes(members, strlen(members)))));
+    return fixture_apply_command(fixture, command);
 }
 
-/* The first session of a ZooKeeper client makes the node; the one of before goes on. */
+/* The first session of a ZooKeeper client makes the node; the earlier session stays in use. */
 static void make_node(struct tree_fixture *fixture)
 {
     struct tree_fixture before = *fixture;
@@ -49,7 +39,7 @@ static void make_node(struct tree_fixture *fixture)
     fixture->sequence = before.sequence;
 }
 
-/* All who ask are told these members and this version. */
+/* Checks that every reader gets these members and this version. */
 static void expect_config(struct tree_fixture *fixture, const char *members, uint64_t version)
 {
     struct buffer text = {0};
@@ -67,7 +57,7 @@ static void expect_config(struct tree_fixture *fixture, const char *members, uin
     buffer_done(&wanted);
 }
 
-static void without_a_leaders_word_there_is_an_empty_node(void **state)
+static void the_node_is_empty_until_a_leader_writes_it(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct buffer text = {0};
@@ -102,7 +92,7 @@ static void a_node_that_comes_later_has_the_members(void **state)
     expect_config(fixture, ONE, entry);
 }
 
-static void a_change_is_one_of_the_node(void **state)
+static void a_change_of_members_is_a_change_of_the_node(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct node_attr before;
@@ -138,23 +128,18 @@ static void the_same_members_again_change_nothing(void **state)
 static void a_version_is_a_zxid_as_it_is_shown(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__ZxidOp raise = WIRE__ZXID_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     uint64_t entry = 0;
 
     make_node(fixture);
     assert_int_equal(configure(fixture, ONE), ERR_OK);
     entry = tree_applied_index(fixture->tree);
-    raise.above = EPOCH;
-    op.body_case = WIRE__OP__BODY_ZXID;
-    op.zxid = &raise;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_OK);
+    assert_int_equal(fixture_apply(fixture, REQUEST_ZXID(EPOCH)->op), ERR_OK);
     expect_config(fixture, ONE, entry); /* as it was told */
     assert_int_equal(configure(fixture, OTHER), ERR_OK);
     expect_config(fixture, OTHER, 2 * EPOCH + 1);
 }
 
-static void what_a_mount_has_removed_or_replaced_is_left_alone(void **state)
+static void a_node_that_a_mount_has_removed_or_replaced_is_left_alone(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -167,30 +152,25 @@ static void what_a_mount_has_removed_or_replaced_is_left_alone(void **state)
     assert_int_equal(fixture_attr(fixture, PATH).data_bytes, 2);
 }
 
-static void no_quota_keeps_it_old(void **state)
+static void no_quota_blocks_an_update_of_the_node(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__QuotaOp quota = WIRE__QUOTA_OP__INIT;
 
     make_node(fixture);
-    quota.set_bytes = true;
-    quota.bytes_max = 1;
-    assert_int_equal(fixture_quota(fixture, "/zookeeper", &quota), ERR_OK);
+    Wire__QuotaOp *quota = QUOTA_OP(.set_bytes = true, .bytes_max = 1);
+    assert_int_equal(fixture_quota(fixture, "/zookeeper", quota), ERR_OK);
     assert_int_equal(configure(fixture, ONE), ERR_OK);
     expect_config(fixture, ONE, tree_applied_index(fixture->tree));
 }
 
-static void only_the_ensemble_itself_may_say_it(void **state)
+static void only_the_ensemble_itself_may_set_the_members(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__ConfigOp body = WIRE__CONFIG_OP__INIT;
     struct buffer long_text = {0};
 
-    body.members = wire_bytes(ONE, strlen(ONE));
-    op.body_case = WIRE__OP__BODY_CONFIG;
-    op.config = &body;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_MALFORMED);
+    Wire__Op *op =
+        OP(CONFIG, config, WIRE(ConfigOp, config_op, .members = wire_bytes(ONE, strlen(ONE))));
+    assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
     assert_int_equal(configure(fixture, ""), ERR_MALFORMED);
     for (size_t i = 0; i < CONFIG_BYTES_MAX + 1u; i++) {
         assert_int_equal(buffer_append_u8(&long_text, 'x'), ERR_OK);
@@ -200,23 +180,19 @@ static void only_the_ensemble_itself_may_say_it(void **state)
     buffer_done(&long_text);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_zookeeper, fixture_teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(without_a_leaders_word_there_is_an_empty_node, setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_node_that_comes_later_has_the_members, setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_change_is_one_of_the_node, setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(the_same_members_again_change_nothing, setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_version_is_a_zxid_as_it_is_shown, setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(what_a_mount_has_removed_or_replaced_is_left_alone, setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(no_quota_keeps_it_old, setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(only_the_ensemble_itself_may_say_it, setup,
-                                        fixture_teardown),
+        TEST(the_node_is_empty_until_a_leader_writes_it),
+        TEST(a_node_that_comes_later_has_the_members),
+        TEST(a_change_of_members_is_a_change_of_the_node),
+        TEST(the_same_members_again_change_nothing),
+        TEST(a_version_is_a_zxid_as_it_is_shown),
+        TEST(a_node_that_a_mount_has_removed_or_replaced_is_left_alone),
+        TEST(no_quota_blocks_an_update_of_the_node),
+        TEST(only_the_ensemble_itself_may_set_the_members),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

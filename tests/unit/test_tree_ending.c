@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: a session that owns thousands of nodes ends by entries of bounded size, and what
- * others see of it meanwhile.
+ * Tests of the tree: a session that owns thousands of nodes ends by entries of bounded size, and how others see it
+ * meanwhile.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,6 +14,7 @@
 
 #include "common/version.h"
 #include "tests/lib/kv_memory.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define NODES     (2u * ENDING_NODES_MAX + 100u)
@@ -28,11 +29,8 @@ static int setup(void **state)
 
 static enum err create(struct tree_fixture *fixture, const char *path, bool is_ephemeral)
 {
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
-
-    op.kind = WIRE__KIND__KIND_PLAIN;
-    op.ephemeral = is_ephemeral;
-    return fixture_create_with(fixture, path, &op);
+    return fixture_create_with(
+        fixture, path, CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .ephemeral = is_ephemeral));
 }
 
 /* The session of the fixture makes ephemeral nodes /0, /1, ... */
@@ -46,7 +44,7 @@ static void own_many(struct tree_fixture *fixture, unsigned count)
     }
 }
 
-/* The entries that are left of the end of that session; the leader writes them. */
+/* Applies the remaining entries that end that session, as the leader writes them. */
 static unsigned finish(struct tree_fixture *fixture, uint64_t session)
 {
     struct tree_session ending;
@@ -89,7 +87,7 @@ static void no_entry_removes_more_than_its_part(void **state)
     end_by_parts(fixture);
 }
 
-/* ---- where an entry begins to look ---- */
+/* ---- the start of each entry's scan ---- */
 
 static struct kv below;
 static uint64_t looked_from;
@@ -107,8 +105,8 @@ static void noted_scan(void *context, const void *from, size_t from_len, size_t 
     below.scan(context, from, from_len, prefix_len, each, arg);
 }
 
-/* In the store removed rows are in the way for a while, and there may be a million. */
-static void each_entry_looks_on_where_the_one_before_ended(void **state)
+/* Tombstones slow down scans of the store for a while, and there may be a million. */
+static void each_entry_continues_the_scan_where_the_previous_one_ended(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct tree_session ending;
@@ -130,7 +128,7 @@ static void each_entry_looks_on_where_the_one_before_ended(void **state)
     }
 }
 
-static void few_nodes_go_at_once(void **state)
+static void a_few_nodes_are_removed_in_one_entry(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct tree_session ending;
@@ -143,7 +141,7 @@ static void few_nodes_go_at_once(void **state)
 }
 
 /* A client whose session has expired comes back and makes its nodes again. */
-static void what_is_left_of_a_session_is_in_nobodys_way(void **state)
+static void the_remaining_nodes_of_an_ended_session_block_no_create(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t others = tree_node_count(fixture->tree);
@@ -163,19 +161,14 @@ static void what_is_left_of_a_session_is_in_nobodys_way(void **state)
 
 static enum err lock(struct tree_fixture *fixture)
 {
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-
-    lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK;
-    lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
-    lock.end = UINT64_MAX;
-    lock.wait = true;
-    op.body_case = WIRE__OP__BODY_LOCK;
-    op.lock = &lock;
-    return fixture_apply(fixture, &op);
+    Wire__Op *op =
+        OP(LOCK, lock,
+           LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
+                   .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .end = UINT64_MAX, .wait = true));
+    return fixture_apply(fixture, op);
 }
 
-static void its_locks_are_given_when_its_nodes_are_gone(void **state)
+static void the_locks_of_a_session_are_passed_on_when_its_nodes_are_gone(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -199,10 +192,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(no_entry_removes_more_than_its_part),
-        TEST(each_entry_looks_on_where_the_one_before_ended),
-        TEST(few_nodes_go_at_once),
-        TEST(what_is_left_of_a_session_is_in_nobodys_way),
-        TEST(its_locks_are_given_when_its_nodes_are_gone),
+        TEST(each_entry_continues_the_scan_where_the_previous_one_ended),
+        TEST(a_few_nodes_are_removed_in_one_entry),
+        TEST(the_remaining_nodes_of_an_ended_session_block_no_create),
+        TEST(the_locks_of_a_session_are_passed_on_when_its_nodes_are_gone),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

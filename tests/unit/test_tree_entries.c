@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: entries of any kind and any bytes, the digest, what is kept beside the nodes.
+ * Tests of the tree: entries of any kind and any bytes, the digest, the state that is stored beside the nodes.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "common/limits.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define MUTATIONS 20000u
@@ -18,7 +19,6 @@
 static size_t make_seeds(struct tree_fixture *fixture, struct buffer *seeds, size_t max)
 {
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__SetattrOp set = WIRE__SETATTR_OP__INIT;
     size_t count = 0;
 
 #define SEED(apply)                                                                               \
@@ -32,15 +32,13 @@ static size_t make_seeds(struct tree_fixture *fixture, struct buffer *seeds, siz
     create.kind = WIRE__KIND__KIND_PLAIN;
     create.ephemeral = true;
     create.sequential = true;
-    set.set_mode = true;
-    set.mode = 0600;
-    set.set_mtime = true;
-    set.mtime_ns = 77;
     SEED(fixture_create(fixture, "/a", NODE_DIR, "data"));
     SEED(fixture_create_with(fixture, "/a/s", &create));
     SEED(fixture_create(fixture, "/f", NODE_FILE, NULL));
     SEED(fixture_write(fixture, "/f", "text"));
-    SEED(fixture_setattr(fixture, "/f", &set));
+    SEED(fixture_setattr(
+        fixture, "/f",
+        SETATTR_OP(.set_mode = true, .mode = 0600, .set_mtime = true, .mtime_ns = 77)));
     SEED(fixture_rename(fixture, "/f", "/a/f", FIXTURE_RENAME));
     SEED(fixture_remove(fixture, "/a/f", WIRE__REMOVE_WHAT__REMOVE_ANY));
     SEED(fixture_attach(fixture, fixture->session, 1, 5));
@@ -67,7 +65,7 @@ static void mutate(uint64_t *random, const struct buffer *seed, struct buffer *o
     }
 }
 
-static void any_bytes_are_a_result_and_the_same_on_every_replica(void **state)
+static void any_bytes_give_a_result_that_is_the_same_on_every_replica(void **state)
 {
     struct tree_fixture *first = *state;
     struct tree_fixture *second = fixture_new();
@@ -133,7 +131,6 @@ static void values_out_of_bounds_are_malformed(void **state)
 {
     struct tree_fixture *fixture = *state;
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__SetattrOp set = WIRE__SETATTR_OP__INIT;
     uint32_t groups[GROUPS_MAX + 1] = {0};
     uint8_t holder[HOLDER_BYTES_MAX + 1] = {0};
 
@@ -147,9 +144,8 @@ static void values_out_of_bounds_are_malformed(void **state)
     assert_int_equal(fixture_create_with(fixture, "/a", &create), ERR_MALFORMED);
     create.holder = wire_bytes(holder, sizeof(holder) - 1);
     assert_int_equal(fixture_create_with(fixture, NULL, &create), ERR_MALFORMED); /* no address */
-    set.set_mode = true;
-    set.mode = 010000;
-    assert_int_equal(fixture_setattr(fixture, "/", &set), ERR_MALFORMED);
+    Wire__SetattrOp *set = SETATTR_OP(.set_mode = true, .mode = 010000);
+    assert_int_equal(fixture_setattr(fixture, "/", set), ERR_MALFORMED);
     fixture->identity.groups = groups;
     fixture->identity.n_groups = GROUPS_MAX + 1;
     assert_int_equal(fixture_create_with(fixture, "/a", &create), ERR_MALFORMED);
@@ -157,24 +153,14 @@ static void values_out_of_bounds_are_malformed(void **state)
     assert_int_equal(fixture_create_with(fixture, "/a", &create), ERR_OK);
 }
 
-static void command_without_identity_is_nobodys(void **state)
+static void a_command_without_an_identity_runs_as_nobody(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Command command = WIRE__COMMAND__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
 
-    at.path = wire_bytes("/a", 2);
-    create.at = &at;
-    create.kind = WIRE__KIND__KIND_FILE;
-    op.body_case = WIRE__OP__BODY_CREATE;
-    op.create = &create;
-    command.session = fixture->session;
-    command.epoch = fixture->epoch;
-    command.sequence = 1;
-    command.op = &op;
-    assert_int_equal(fixture_apply_command(fixture, &command), ERR_MALFORMED);
+    Wire__Command *command =
+        WIRE(Command, command, .session = fixture->session, .epoch = fixture->epoch, .sequence = 1,
+             .op = REQUEST_CREATE(AT("/a"), .kind = WIRE__KIND__KIND_FILE)->op);
+    assert_int_equal(fixture_apply_command(fixture, command), ERR_MALFORMED);
 }
 
 static void entry_without_a_command_moves_index_term_and_time(void **state)
@@ -240,20 +226,20 @@ static void members_are_kept_beside_the_tree(void **state)
     buffer_done(&members);
 }
 
-#define test_of(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test_of(any_bytes_are_a_result_and_the_same_on_every_replica),
-        test_of(malformed_entry_only_moves_the_applied_index),
-        test_of(unknown_field_in_an_entry_is_malformed),
-        test_of(values_out_of_bounds_are_malformed),
-        test_of(command_without_identity_is_nobodys),
-        test_of(entry_without_a_command_moves_index_term_and_time),
-        test_of(time_never_goes_back),
-        test_of(digest_tells_different_histories_apart),
-        test_of(members_are_kept_beside_the_tree),
+        TEST(any_bytes_give_a_result_that_is_the_same_on_every_replica),
+        TEST(malformed_entry_only_moves_the_applied_index),
+        TEST(unknown_field_in_an_entry_is_malformed),
+        TEST(values_out_of_bounds_are_malformed),
+        TEST(a_command_without_an_identity_runs_as_nobody),
+        TEST(entry_without_a_command_moves_index_term_and_time),
+        TEST(time_never_goes_back),
+        TEST(digest_tells_different_histories_apart),
+        TEST(members_are_kept_beside_the_tree),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

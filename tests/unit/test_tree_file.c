@@ -11,6 +11,7 @@
 
 #include "common/limits.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 static struct tree_identity trusted = {.trusted = true};
@@ -26,37 +27,31 @@ static struct tree_fixture *with_file(void **state)
 static void patch_is_applied_in_the_order_of_its_fields(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
     Wire__Range ranges[2] = {WIRE__RANGE__INIT, WIRE__RANGE__INIT};
     Wire__Range *pointers[2] = {&ranges[0], &ranges[1]};
 
-    write.truncate = true;
-    write.truncate_bytes = 4;
     ranges[0].offset = 2;
     ranges[0].data = wire_bytes("abcd", 4);
     ranges[1].offset = 3;
     ranges[1].data = wire_bytes("XY", 2);
-    write.ranges = pointers;
-    write.n_ranges = 2;
-    write.append = wire_bytes("end", 3);
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
+    Wire__WriteOp *write = WRITE_OP(.truncate = true, .truncate_bytes = 4, .ranges = pointers,
+                                    .n_ranges = 2, .append = wire_bytes("end", 3));
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
     fixture_expect_data(fixture, "/f", "01aXYdend");
 }
 
 static void truncate_shortens_and_lengthens(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
     struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
     struct buffer data = {0};
     struct node_attr attr;
 
-    write.truncate = true;
-    write.truncate_bytes = 3;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
+    Wire__WriteOp *write = WRITE_OP(.truncate = true, .truncate_bytes = 3);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
     fixture_expect_data(fixture, "/f", "012");
-    write.truncate_bytes = 5;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
+    write->truncate_bytes = 5;
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
     assert_int_equal(tree_read(fixture->tree, &at, &trusted, 0, 100, &attr, &data), ERR_OK);
     assert_int_equal(data.len, 5);
     assert_memory_equal(data.data, "012\0\0", 5);
@@ -66,20 +61,17 @@ static void truncate_shortens_and_lengthens(void **state)
 static void hole_is_filled_with_zeros(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
     struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
     struct buffer data = {0};
     struct node_attr attr;
 
-    /* What was there before a truncate must not come back in the hole. */
-    write.truncate = true;
+    /* Data from before a truncate must not come back in the hole. */
     range.offset = 8;
     range.data = wire_bytes("z", 1);
-    write.ranges = ranges;
-    write.n_ranges = 1;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
+    Wire__WriteOp *write = WRITE_OP(.truncate = true, .ranges = ranges, .n_ranges = 1);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
     assert_int_equal(tree_read(fixture->tree, &at, &trusted, 0, 100, &attr, &data), ERR_OK);
     assert_int_equal(data.len, 9);
     assert_memory_equal(data.data, "\0\0\0\0\0\0\0\0z", 9);
@@ -110,14 +102,10 @@ static void each_patch_is_one_version(void **state)
 static void times_in_a_patch_win_over_the_clock(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
 
-    write.append = wire_bytes("x", 1);
-    write.set_mtime = true;
-    write.mtime_ns = 123;
-    write.set_atime = true;
-    write.atime_ns = -5;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
+    Wire__WriteOp *write = WRITE_OP(.append = wire_bytes("x", 1), .set_mtime = true,
+                                    .mtime_ns = 123, .set_atime = true, .atime_ns = -5);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mtime_ns, 123);
     assert_int_equal(fixture_attr(fixture, "/f").atime_ns, -5);
 }
@@ -125,43 +113,38 @@ static void times_in_a_patch_win_over_the_clock(void **state)
 static void patch_for_another_version_is_refused(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
 
-    write.if_version = true;
-    write.version = 1;
-    write.truncate = true;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_BAD_VERSION);
+    Wire__WriteOp *write = WRITE_OP(.if_version = true, .version = 1, .truncate = true);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_BAD_VERSION);
     fixture_expect_data(fixture, "/f", "0123456789");
-    write.version = 0;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
+    write->version = 0;
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
     fixture_expect_data(fixture, "/f", "");
 }
 
 static void patch_beyond_the_limit_changes_nothing(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
 
     range.data = wire_bytes("z", 1);
-    write.ranges = ranges;
-    write.n_ranges = 1;
+    Wire__WriteOp *write = WRITE_OP(.ranges = ranges, .n_ranges = 1);
     range.offset = FILE_BYTES_MAX;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_FILE_TOO_BIG);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_FILE_TOO_BIG);
     range.offset = UINT64_MAX;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_FILE_TOO_BIG);
-    write.n_ranges = 0;
-    write.truncate = true;
-    write.truncate_bytes = (uint64_t)FILE_BYTES_MAX + 1;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_FILE_TOO_BIG);
-    write.truncate_bytes = FILE_BYTES_MAX;
-    write.append = wire_bytes("z", 1);
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_FILE_TOO_BIG);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_FILE_TOO_BIG);
+    write->n_ranges = 0;
+    write->truncate = true;
+    write->truncate_bytes = (uint64_t)FILE_BYTES_MAX + 1;
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_FILE_TOO_BIG);
+    write->truncate_bytes = FILE_BYTES_MAX;
+    write->append = wire_bytes("z", 1);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_FILE_TOO_BIG);
     fixture_expect_data(fixture, "/f", "0123456789");
     assert_int_equal(fixture_attr(fixture, "/f").version, 0);
-    write.append = wire_bytes(NULL, 0);
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
+    write->append = wire_bytes(NULL, 0);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").data_bytes, FILE_BYTES_MAX);
 }
 
@@ -238,18 +221,15 @@ static void read_gives_the_asked_part(void **state)
 
 /* ---- attributes ---- */
 
-static void setattr_sets_what_is_named_and_nothing_else(void **state)
+static void setattr_sets_the_named_attributes_and_no_others(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__SetattrOp set = WIRE__SETATTR_OP__INIT;
     struct node_attr before = fixture_attr(fixture, "/f");
     struct node_attr after;
 
-    set.set_mode = true;
-    set.mode = 0600;
-    set.uid = 99;
+    Wire__SetattrOp *set = SETATTR_OP(.set_mode = true, .mode = 0600, .uid = 99);
     fixture->now_ns = 4242;
-    assert_int_equal(fixture_setattr(fixture, "/f", &set), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/f", set), ERR_OK);
     after = fixture_attr(fixture, "/f");
     assert_int_equal(after.mode, 0600);
     assert_int_equal(after.uid, 0);
@@ -266,10 +246,9 @@ static void setattr_sets_what_is_named_and_nothing_else(void **state)
 static void setattr_of_nothing_changes_nothing(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__SetattrOp set = WIRE__SETATTR_OP__INIT;
     struct node_attr before = fixture_attr(fixture, "/f");
 
-    assert_int_equal(fixture_setattr(fixture, "/f", &set), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/f", SETATTR_OP()), ERR_OK);
     assert_true(fixture->result.has_attr);
     assert_int_equal(fixture->result.change_count, 0);
     assert_int_equal(fixture_attr(fixture, "/f").azxid, before.azxid);
@@ -278,15 +257,12 @@ static void setattr_of_nothing_changes_nothing(void **state)
 static void times_are_set_to_a_value_or_to_now(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__SetattrOp set = WIRE__SETATTR_OP__INIT;
     struct node_attr attr;
 
-    set.set_atime = true;
-    set.atime_ns = 11;
-    set.set_mtime = true;
-    set.mtime_now = true;
+    Wire__SetattrOp *set =
+        SETATTR_OP(.set_atime = true, .atime_ns = 11, .set_mtime = true, .mtime_now = true);
     fixture->now_ns = 4242;
-    assert_int_equal(fixture_setattr(fixture, "/f", &set), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/f", set), ERR_OK);
     attr = fixture_attr(fixture, "/f");
     assert_int_equal(attr.atime_ns, 11);
     assert_int_equal(attr.mtime_ns, 4242);
@@ -296,21 +272,19 @@ static void times_are_set_to_a_value_or_to_now(void **state)
 static void mtime_of_a_directory_is_that_of_its_children(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp set = WIRE__SETATTR_OP__INIT;
 
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, "data"), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/p", NODE_PLAIN, "data"), ERR_OK);
-    set.set_mtime = true;
-    set.mtime_ns = 55;
-    assert_int_equal(fixture_setattr(fixture, "/d", &set), ERR_OK);
+    Wire__SetattrOp *set = SETATTR_OP(.set_mtime = true, .mtime_ns = 55);
+    assert_int_equal(fixture_setattr(fixture, "/d", set), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/d").children_mtime_ns, 55);
     assert_true(fixture_attr(fixture, "/d").mtime_ns != 55);
-    assert_int_equal(fixture_setattr(fixture, "/p", &set), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/p", set), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/p").mtime_ns, 55);
     assert_true(fixture_attr(fixture, "/p").children_mtime_ns != 55);
 }
 
-static void data_that_comes_or_goes_moves_the_time_of_its_directory(void **state)
+static void adding_or_removing_the_data_of_a_directory_changes_its_time(void **state)
 {
     struct tree_fixture *fixture = *state;
     int64_t empty = 0;
@@ -331,38 +305,31 @@ static void data_that_comes_or_goes_moves_the_time_of_its_directory(void **state
 static void writing_clears_set_id_bits_when_asked(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__SetattrOp set = WIRE__SETATTR_OP__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
 
-    set.set_mode = true;
-    set.mode = 06755;
-    assert_int_equal(fixture_setattr(fixture, "/f", &set), ERR_OK);
+    Wire__SetattrOp *set = SETATTR_OP(.set_mode = true, .mode = 06755);
+    assert_int_equal(fixture_setattr(fixture, "/f", set), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/f", "by root"), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 06755);
-    write.kill_suid_sgid = true;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
+    Wire__WriteOp *write = WRITE_OP(.kill_suid_sgid = true);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 0755);
-    set.mode = 06745;
-    assert_int_equal(fixture_setattr(fixture, "/f", &set), ERR_OK);
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
+    set->mode = 06745;
+    assert_int_equal(fixture_setattr(fixture, "/f", set), ERR_OK);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 02745);
 }
 
 static void chown_clears_set_id_bits_of_files(void **state)
 {
     struct tree_fixture *fixture = with_file(state);
-    Wire__SetattrOp mode = WIRE__SETATTR_OP__INIT;
-    Wire__SetattrOp owner = WIRE__SETATTR_OP__INIT;
 
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
-    mode.set_mode = true;
-    mode.mode = 06755;
-    owner.set_uid = true;
-    owner.uid = 3;
-    assert_int_equal(fixture_setattr(fixture, "/f", &mode), ERR_OK);
-    assert_int_equal(fixture_setattr(fixture, "/d", &mode), ERR_OK);
-    assert_int_equal(fixture_setattr(fixture, "/f", &owner), ERR_OK);
-    assert_int_equal(fixture_setattr(fixture, "/d", &owner), ERR_OK);
+    Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 06755);
+    Wire__SetattrOp *owner = SETATTR_OP(.set_uid = true, .uid = 3);
+    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/d", mode), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/f", owner), ERR_OK);
+    assert_int_equal(fixture_setattr(fixture, "/d", owner), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 0755);
     assert_int_equal(fixture_attr(fixture, "/f").uid, 3);
     assert_int_equal(fixture_attr(fixture, "/d").mode, 06755);
@@ -371,15 +338,10 @@ static void chown_clears_set_id_bits_of_files(void **state)
 /* A patch with the data of another file, as copy_file_range(2) makes it. */
 static enum err write_from(struct tree_fixture *fixture, const char *path, const char *from)
 {
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-    Wire__Address source = WIRE__ADDRESS__INIT;
-
-    source.path = wire_bytes(from, strlen(from));
-    write.truncate = true;
-    write.from = &source;
-    write.append = wire_bytes("+", 1);
-    write.bytes_max = FILE_BYTES_LIMIT;
-    return fixture_write_with(fixture, path, &write);
+    return fixture_write_with(fixture, path,
+                              WRITE_OP(.truncate = true, .from = AT(from),
+                                       .append = wire_bytes("+", 1),
+                                       .bytes_max = FILE_BYTES_LIMIT));
 }
 
 static struct tree_fixture *with_posix(void **state)
@@ -410,20 +372,17 @@ static void large_data_is_copied_whole(void **state)
         BYTES = 9 * DATA_CHUNK_BYTES + 5
     }; /* more than a window */
     struct tree_fixture *fixture = with_posix(state);
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
     struct tree_address at = {.path = (const uint8_t *)"/to", .path_len = 3};
     struct buffer data = {0};
     struct node_attr attr;
 
-    write.bytes_max = FILE_BYTES_LIMIT;
-    write.ranges = ranges;
-    write.n_ranges = 1;
+    Wire__WriteOp *write = WRITE_OP(.bytes_max = FILE_BYTES_LIMIT, .ranges = ranges, .n_ranges = 1);
     for (uint64_t offset = 0; offset < BYTES; offset += DATA_CHUNK_BYTES / 2) {
         range.offset = offset;
         range.data = wire_bytes(&offset, offset + sizeof(offset) <= BYTES ? sizeof(offset) : 5);
-        assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
+        assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
     }
     assert_int_equal(fixture_create(fixture, "/to", NODE_FILE, ""), ERR_OK);
     assert_int_equal(write_from(fixture, "/to", "/f"), ERR_OK);
@@ -436,17 +395,15 @@ static void large_data_is_copied_whole(void **state)
     buffer_done(&data);
 }
 
-static void only_who_may_read_a_file_may_copy_it(void **state)
+static void copying_a_file_needs_read_permission(void **state)
 {
     struct tree_fixture *fixture = with_posix(state);
-    Wire__SetattrOp mode = WIRE__SETATTR_OP__INIT;
 
-    mode.set_mode = true;
-    mode.mode = 0600;
-    assert_int_equal(fixture_setattr(fixture, "/f", &mode), ERR_OK);
+    Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 0600);
+    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/to", NODE_FILE, ""), ERR_OK);
-    mode.mode = 0666;
-    assert_int_equal(fixture_setattr(fixture, "/to", &mode), ERR_OK);
+    mode->mode = 0666;
+    assert_int_equal(fixture_setattr(fixture, "/to", mode), ERR_OK);
     fixture_become(fixture, 1000, 1000);
     assert_int_equal(write_from(fixture, "/to", "/f"), ERR_ACCESS);
     assert_int_equal(write_from(fixture, "/to", "/"), ERR_OK); /* it has no data */
@@ -457,31 +414,23 @@ static void only_who_may_read_a_file_may_copy_it(void **state)
 static enum err create_whole(struct tree_fixture *fixture, const char *path, const char *text,
                              const char *xattr)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__WriteOp content = WIRE__WRITE_OP__INIT;
     Wire__Address nowhere = WIRE__ADDRESS__INIT;
     Wire__XattrOp user = WIRE__XATTR_OP__INIT;
     Wire__XattrOp *xattrs[] = {&user};
 
-    content.at = &nowhere;
-    content.truncate = true;
-    content.append = wire_bytes(text, strlen(text));
-    content.set_mtime = true;
-    content.mtime_ns = 77;
+    Wire__WriteOp *content =
+        WRITE_OP(.at = &nowhere, .truncate = true, .append = wire_bytes(text, strlen(text)),
+                 .set_mtime = true, .mtime_ns = 77);
     user.at = &nowhere;
     user.name = wire_bytes(xattr, strlen(xattr));
     user.value = wire_bytes("v", 1);
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.mode = 0444;
-    create.uid = 1000;
-    create.gid = 1000;
-    create.content = &content;
-    create.xattrs = xattrs;
-    create.n_xattrs = 1;
-    return fixture_create_with(fixture, path, &create);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .mode = 0444, .uid = 1000, .gid = 1000,
+                  .content = content, .xattrs = xattrs, .n_xattrs = 1);
+    return fixture_create_with(fixture, path, create);
 }
 
-static void file_gets_its_first_name_with_all_that_it_has(void **state)
+static void a_file_gets_its_first_name_together_with_content_and_attributes(void **state)
 {
     struct tree_fixture *fixture = with_posix(state);
     struct node_attr attr;
@@ -500,23 +449,17 @@ static void file_gets_its_first_name_with_all_that_it_has(void **state)
 static void staged_parts_can_be_the_first_content(void **state)
 {
     struct tree_fixture *fixture = with_posix(state);
-    Wire__StageOp part = WIRE__STAGE_OP__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__WriteOp content = WIRE__WRITE_OP__INIT;
-    Wire__Address nowhere = WIRE__ADDRESS__INIT;
 
-    part.append = wire_bytes("first ", 6);
-    assert_int_equal(fixture_stage(fixture, 7, 0, &part), ERR_OK);
-    part.append = wire_bytes("second", 6);
-    assert_int_equal(fixture_stage(fixture, 7, 1, &part), ERR_OK);
-    content.at = &nowhere;
-    content.stage = 7;
-    content.stage_parts = 2;
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.content = &content;
-    assert_int_equal(fixture_create_with(fixture, "/staged", &create), ERR_OK);
+    Wire__StageOp *part = STAGE_OP(.append = wire_bytes("first ", 6));
+    assert_int_equal(fixture_stage(fixture, 7, 0, part), ERR_OK);
+    part->append = wire_bytes("second", 6);
+    assert_int_equal(fixture_stage(fixture, 7, 1, part), ERR_OK);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .content = WRITE_OP(.at = WIRE(Address, address, ),
+                                                                     .stage = 7, .stage_parts = 2));
+    assert_int_equal(fixture_create_with(fixture, "/staged", create), ERR_OK);
     fixture_expect_data(fixture, "/staged", "first second");
-    assert_int_equal(fixture_create_with(fixture, "/again", &create), ERR_STAGE_LOST);
+    assert_int_equal(fixture_create_with(fixture, "/again", create), ERR_STAGE_LOST);
 }
 
 static void file_that_cannot_be_made_whole_is_not_made(void **state)
@@ -531,40 +474,40 @@ static void file_that_cannot_be_made_whole_is_not_made(void **state)
     assert_int_equal(tree_lookup(fixture->tree, &at, &trusted, &attr, NULL), ERR_NO_NODE);
     assert_int_equal(create_whole(fixture, "/f", "text", "user.a"), ERR_EXISTS);
     fixture_expect_data(fixture, "/f", "0123456789");
-    /* Who may not write to his file later may do so before it has a name. */
+    /* An owner may write the first content even if the mode forbids later writes. */
     fixture_become(fixture, 1000, 1000);
     assert_int_equal(fixture_create(fixture, "/mine", NODE_DIR, ""), ERR_ACCESS);
 }
 
-#define test_of(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test_of(file_gets_its_first_name_with_all_that_it_has),
-        test_of(staged_parts_can_be_the_first_content),
-        test_of(file_that_cannot_be_made_whole_is_not_made),
-        test_of(data_of_another_file_is_part_of_a_patch),
-        test_of(large_data_is_copied_whole),
-        test_of(only_who_may_read_a_file_may_copy_it),
-        test_of(patch_is_applied_in_the_order_of_its_fields),
-        test_of(truncate_shortens_and_lengthens),
-        test_of(hole_is_filled_with_zeros),
-        test_of(each_patch_is_one_version),
-        test_of(times_in_a_patch_win_over_the_clock),
-        test_of(patch_for_another_version_is_refused),
-        test_of(patch_beyond_the_limit_changes_nothing),
-        test_of(data_moves_between_the_row_and_a_row_of_its_own),
-        test_of(append_goes_on_from_large_data),
-        test_of(only_nodes_with_data_are_written),
-        test_of(read_gives_the_asked_part),
-        test_of(setattr_sets_what_is_named_and_nothing_else),
-        test_of(setattr_of_nothing_changes_nothing),
-        test_of(times_are_set_to_a_value_or_to_now),
-        test_of(mtime_of_a_directory_is_that_of_its_children),
-        test_of(data_that_comes_or_goes_moves_the_time_of_its_directory),
-        test_of(writing_clears_set_id_bits_when_asked),
-        test_of(chown_clears_set_id_bits_of_files),
+        TEST(a_file_gets_its_first_name_together_with_content_and_attributes),
+        TEST(staged_parts_can_be_the_first_content),
+        TEST(file_that_cannot_be_made_whole_is_not_made),
+        TEST(data_of_another_file_is_part_of_a_patch),
+        TEST(large_data_is_copied_whole),
+        TEST(copying_a_file_needs_read_permission),
+        TEST(patch_is_applied_in_the_order_of_its_fields),
+        TEST(truncate_shortens_and_lengthens),
+        TEST(hole_is_filled_with_zeros),
+        TEST(each_patch_is_one_version),
+        TEST(times_in_a_patch_win_over_the_clock),
+        TEST(patch_for_another_version_is_refused),
+        TEST(patch_beyond_the_limit_changes_nothing),
+        TEST(data_moves_between_the_row_and_a_row_of_its_own),
+        TEST(append_goes_on_from_large_data),
+        TEST(only_nodes_with_data_are_written),
+        TEST(read_gives_the_asked_part),
+        TEST(setattr_sets_the_named_attributes_and_no_others),
+        TEST(setattr_of_nothing_changes_nothing),
+        TEST(times_are_set_to_a_value_or_to_now),
+        TEST(mtime_of_a_directory_is_that_of_its_children),
+        TEST(adding_or_removing_the_data_of_a_directory_changes_its_time),
+        TEST(writing_clears_set_id_bits_when_asked),
+        TEST(chown_clears_set_id_bits_of_files),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: what modes keep from ZooKeeper clients, and since when. tests/clients/modes.py compares
+ * Tests of the tree: how modes restrict ZooKeeper clients, and from which level on. tests/clients/modes.py compares
  * all modes with a mount.
  */
 #include <setjmp.h>
@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 /* An ACL of one line: "anyone" of scheme world. */
@@ -37,23 +38,15 @@ static void become_mount(struct tree_fixture *fixture)
 static enum err create_of_mode(struct tree_fixture *fixture, const char *path, enum node_kind kind,
                                uint32_t mode)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = (Wire__Kind)kind;
-    create.mode = mode;
-    return fixture_create_with(fixture, path, &create);
+    return fixture_create_with(fixture, path, CREATE_OP(.kind = (Wire__Kind)kind, .mode = mode));
 }
 
 static enum err set_acl(struct tree_fixture *fixture, const char *path, const void *acl, size_t len)
 {
-    Wire__SetattrOp op = WIRE__SETATTR_OP__INIT;
-
-    op.set_acl = true;
-    op.acl = wire_bytes(acl, len);
-    return fixture_setattr(fixture, path, &op);
+    return fixture_setattr(fixture, path, SETATTR_OP(.set_acl = true, .acl = wire_bytes(acl, len)));
 }
 
-/* An upgrade changes what holds for nodes that are there, in the entry that all replicas apply. */
+/* An upgrade changes the rules for existing nodes, in one entry that all replicas apply. */
 static void modes_bind_clients_from_their_level_on(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -115,15 +108,13 @@ static void an_open_acl_differs_from_none_where_a_mode_binds(void **state)
 static void a_plain_node_without_an_acl_is_bound_by_the_mode_that_it_was_made_with(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_GUARDS), ERR_OK);
     assert_int_equal(create_of_mode(fixture, "/own", NODE_PLAIN, 0600), ERR_OK);
     assert_int_equal(fixture->result.attr.mode, 0600);
-    create.kind = WIRE__KIND__KIND_PLAIN;
-    create.mode = 0600;
-    create.acl = wire_bytes(open_acl, sizeof open_acl - 1);
-    assert_int_equal(fixture_create_with(fixture, "/imported", &create), ERR_OK);
+    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .mode = 0600,
+                                       .acl = wire_bytes(open_acl, sizeof open_acl - 1));
+    assert_int_equal(fixture_create_with(fixture, "/imported", create), ERR_OK);
     assert_int_equal(set_acl(fixture, "/own", read_acl, sizeof read_acl - 1), ERR_OK);
     assert_int_equal(set_acl(fixture, "/own", NULL, 0), ERR_OK);
     fixture_reopen(fixture);
@@ -133,7 +124,7 @@ static void a_plain_node_without_an_acl_is_bound_by_the_mode_that_it_was_made_wi
     assert_int_equal(create_of_mode(fixture, "/imported/x", NODE_PLAIN, 0644), ERR_OK);
 }
 
-/* A mount lets everybody who may read such a directory enter it; so does a connection without one. */
+/* A mount lets every user enter such a directory who may read it. A direct connection does the same. */
 static void users_enter_the_directories_of_clients_that_they_may_read(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -150,8 +141,8 @@ static void users_enter_the_directories_of_clients_that_they_may_read(void **sta
     assert_int_equal(tree_lookup(fixture->tree, &at, &user, &attr, NULL), ERR_ACCESS);
 }
 
-/* An application that was kept out is told by whom. */
-static void the_tree_tells_whose_mode_refused(void **state)
+/* An application that is refused learns which node refused it. */
+static void the_tree_reports_which_node_refused_by_its_mode(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
@@ -171,7 +162,7 @@ static void the_tree_tells_whose_mode_refused(void **state)
     assert_false(tree_refused_by_mode(fixture->tree, &refused_by));
 }
 
-/* So they can close it, as in ZooKeeper, but not take what its mode keeps from them. */
+/* Clients can close the root, as in ZooKeeper, but cannot gain rights that its mode denies. */
 static void clients_set_an_acl_on_the_root_which_frees_them_of_no_mode(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -190,7 +181,7 @@ static void clients_set_an_acl_on_the_root_which_frees_them_of_no_mode(void **st
     assert_int_equal(create_of_mode(fixture, "/q", NODE_PLAIN, 0644), ERR_ACCESS);
     assert_int_equal(set_acl(fixture, "/", open_acl, sizeof open_acl - 1), ERR_ACCESS);
     assert_int_equal(fixture_write(fixture, "/p", "x"), ERR_OK);
-    /* One that a mount has set does, also when a client changes it. */
+    /* An ACL that a mount has set does override the mode, also after a client changes it. */
     become_mount(fixture);
     assert_int_equal(set_acl(fixture, "/", open_acl, sizeof open_acl - 1), ERR_OK);
     become_client(fixture);
@@ -198,18 +189,18 @@ static void clients_set_an_acl_on_the_root_which_frees_them_of_no_mode(void **st
     assert_int_equal(fixture_remove(fixture, "/f", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(modes_bind_clients_from_their_level_on),
-        test(freedom_of_modes_needs_its_level),
-        test(an_open_acl_differs_from_none_where_a_mode_binds),
-        test(a_plain_node_without_an_acl_is_bound_by_the_mode_that_it_was_made_with),
-        test(users_enter_the_directories_of_clients_that_they_may_read),
-        test(the_tree_tells_whose_mode_refused),
-        test(clients_set_an_acl_on_the_root_which_frees_them_of_no_mode),
+        TEST(modes_bind_clients_from_their_level_on),
+        TEST(freedom_of_modes_needs_its_level),
+        TEST(an_open_acl_differs_from_none_where_a_mode_binds),
+        TEST(a_plain_node_without_an_acl_is_bound_by_the_mode_that_it_was_made_with),
+        TEST(users_enter_the_directories_of_clients_that_they_may_read),
+        TEST(the_tree_reports_which_node_refused_by_its_mode),
+        TEST(clients_set_an_acl_on_the_root_which_frees_them_of_no_mode),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define ANYONE    "\5world\0\6anyone"
@@ -34,13 +35,10 @@ static void become_mount(struct tree_fixture *fixture)
 static enum err make(struct tree_fixture *fixture, const char *path, enum node_kind kind,
                      const char *data, const uint8_t *acl, size_t acl_len)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = (Wire__Kind)kind;
-    create.mode = 0644;
-    create.data = wire_bytes(data, strlen(data));
-    create.acl = wire_bytes(acl, acl_len);
-    return fixture_create_with(fixture, path, &create);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = (Wire__Kind)kind, .mode = 0644, .data = wire_bytes(data, strlen(data)),
+                  .acl = wire_bytes(acl, acl_len));
+    return fixture_create_with(fixture, path, create);
 }
 
 /* /p of a client with this ACL, and /new of a mount. */
@@ -66,7 +64,7 @@ static enum err write_as_client(struct tree_fixture *fixture, const char *path)
     return err;
 }
 
-static void a_file_that_replaces_an_applications_node_is_the_applications(void **state)
+static void a_file_that_replaces_the_node_of_an_application_belongs_to_the_application(void **state)
 {
     struct tree_fixture *fixture = with_nodes(state, NULL, 0);
     uint32_t version = fixture_attr(fixture, "/p").version;
@@ -80,7 +78,7 @@ static void a_file_that_replaces_an_applications_node_is_the_applications(void *
     assert_int_equal(make(fixture, "/p/child", NODE_PLAIN, "", NULL, 0), ERR_OK);
 }
 
-static void its_acl_stays_and_opens_it_to_no_user_of_a_mount(void **state)
+static void the_inherited_acl_opens_the_file_to_no_user_of_a_mount(void **state)
 {
     struct tree_fixture *fixture = with_nodes(state, closed_acl, sizeof closed_acl - 1);
 
@@ -91,7 +89,7 @@ static void its_acl_stays_and_opens_it_to_no_user_of_a_mount(void **state)
     assert_int_equal(write_as_client(fixture, "/p"), ERR_ACCESS);
 }
 
-static void the_acl_of_a_mounts_file_stays_too_and_its_mode_is_free(void **state)
+static void the_acl_of_a_file_from_a_mount_stays_too_and_its_mode_is_free(void **state)
 {
     struct tree_fixture *fixture = with_nodes(state, NULL, 0);
 
@@ -114,7 +112,7 @@ static void other_files_that_are_replaced_leave_nothing(void **state)
     assert_int_equal(write_as_client(fixture, "/f"), ERR_OK);
 }
 
-static void a_new_file_under_the_name_of_a_backup_is_the_applications(void **state)
+static void a_new_file_under_the_name_of_a_backup_belongs_to_the_application(void **state)
 {
     struct tree_fixture *fixture = with_nodes(state, read_acl, sizeof read_acl - 1);
 
@@ -185,19 +183,19 @@ static void below_its_level_nothing_is_inherited(void **state)
     assert_false(has_left_rows(fixture));
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(a_file_that_replaces_an_applications_node_is_the_applications),
-        test(its_acl_stays_and_opens_it_to_no_user_of_a_mount),
-        test(the_acl_of_a_mounts_file_stays_too_and_its_mode_is_free),
-        test(other_files_that_are_replaced_leave_nothing),
-        test(a_new_file_under_the_name_of_a_backup_is_the_applications),
-        test(a_name_that_was_left_long_ago_or_by_a_removed_node_is_free),
-        test(nothing_is_kept_of_a_node_that_is_gone),
-        test(below_its_level_nothing_is_inherited),
+        TEST(a_file_that_replaces_the_node_of_an_application_belongs_to_the_application),
+        TEST(the_inherited_acl_opens_the_file_to_no_user_of_a_mount),
+        TEST(the_acl_of_a_file_from_a_mount_stays_too_and_its_mode_is_free),
+        TEST(other_files_that_are_replaced_leave_nothing),
+        TEST(a_new_file_under_the_name_of_a_backup_belongs_to_the_application),
+        TEST(a_name_that_was_left_long_ago_or_by_a_removed_node_is_free),
+        TEST(nothing_is_kept_of_a_node_that_is_gone),
+        TEST(below_its_level_nothing_is_inherited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,17 +13,13 @@
 #include "common/version.h"
 #include "server/tree/tree_node.h"
 #include "tests/lib/kv_memory.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 static enum err raise_in_session(struct tree_fixture *fixture, uint32_t level)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__FeatureLevelOp raise = WIRE__FEATURE_LEVEL_OP__INIT;
-
-    raise.level = level;
-    op.body_case = WIRE__OP__BODY_FEATURE_LEVEL;
-    op.feature_level = &raise;
-    return fixture_apply(fixture, &op);
+    return fixture_apply(fixture, OP(FEATURE_LEVEL, feature_level,
+                                     WIRE(FeatureLevelOp, feature_level_op, .level = level)));
 }
 
 /* Opens the tree with the state row as a program of that time wrote it: `len` bytes of this format. */
@@ -95,7 +91,7 @@ static void a_raise_to_no_level_is_malformed(void **state)
     assert_int_equal(tree_feature_level(fixture->tree), FEATURE_BASE);
 }
 
-/* It comes from the leader; no client can write one into the log. */
+/* Only the leader writes this entry; no client can. */
 static void a_raise_in_the_name_of_a_session_is_malformed(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -122,7 +118,7 @@ static void state_rows_of_older_programs_are_read(void **state)
     assert_int_equal(fixture_create(fixture, "/a", NODE_PLAIN, "x"), ERR_OK);
 }
 
-/* ---- what is new with a level ---- */
+/* ---- features that are new with a level ---- */
 
 /* Applies the operation below the level: nothing but the applied index may change. Then above. */
 static void expect_only_from(uint32_t level, struct tree_fixture *fixture, Wire__Op *op)
@@ -140,159 +136,83 @@ static void expect_only_from(uint32_t level, struct tree_fixture *fixture, Wire_
 
 static void a_stage_needs_its_level(void **state)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__StageOp stage = WIRE__STAGE_OP__INIT;
-
-    stage.stage = 1;
-    stage.append = wire_bytes("x", 1);
-    op.body_case = WIRE__OP__BODY_STAGE;
-    op.stage = &stage;
-    expect_only_from(FEATURE_FILES, *state, &op);
+    expect_only_from(FEATURE_FILES, *state, REQUEST_STAGE(1, .append = wire_bytes("x", 1))->op);
 }
 
 static void an_attribute_needs_its_level(void **state)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__XattrOp xattr = WIRE__XATTR_OP__INIT;
-    Wire__Address root = WIRE__ADDRESS__INIT;
-
-    xattr.at = &root;
-    xattr.name = wire_bytes("user.a", 6);
-    op.body_case = WIRE__OP__BODY_XATTR;
-    op.xattr = &xattr;
-    expect_only_from(FEATURE_FILES, *state, &op);
+    expect_only_from(FEATURE_FILES, *state,
+                     REQUEST_XATTR(WIRE(Address, address, ), .name = wire_bytes("user.a", 6))->op);
 }
 
 static void the_time_of_data_needs_its_level(void **state)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__SetattrOp setattr = WIRE__SETATTR_OP__INIT;
-    Wire__Address root = WIRE__ADDRESS__INIT;
-
-    setattr.at = &root;
-    setattr.set_mtime = true;
-    setattr.of_data = true;
-    op.body_case = WIRE__OP__BODY_SETATTR;
-    op.setattr = &setattr;
-    expect_only_from(FEATURE_FILES, *state, &op);
+    expect_only_from(
+        FEATURE_FILES, *state,
+        REQUEST_SETATTR(WIRE(Address, address, ), .set_mtime = true, .of_data = true)->op);
 }
 
 static void a_longer_file_needs_its_level(void **state)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-    Wire__Address root = WIRE__ADDRESS__INIT;
-
-    write.at = &root;
-    write.append = wire_bytes("x", 1);
-    write.bytes_max = FILE_BYTES_LIMIT;
-    op.body_case = WIRE__OP__BODY_WRITE;
-    op.write = &write;
-    expect_only_from(FEATURE_FILES, *state, &op);
+    expect_only_from(FEATURE_FILES, *state,
+                     REQUEST_WRITE(WIRE(Address, address, ), .append = wire_bytes("x", 1),
+                                   .bytes_max = FILE_BYTES_LIMIT)
+                         ->op);
 }
 
 static void a_lifetime_needs_its_level(void **state)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__SetattrOp setattr = WIRE__SETATTR_OP__INIT;
-    Wire__Address root = WIRE__ADDRESS__INIT;
-
-    setattr.at = &root;
-    setattr.set_lifetime = true;
-    setattr.lifetime = WIRE__LIFETIME__LIFETIME_PARENT;
-    op.body_case = WIRE__OP__BODY_SETATTR;
-    op.setattr = &setattr;
-    expect_only_from(FEATURE_ZOOKEEPER, *state, &op);
+    expect_only_from(FEATURE_ZOOKEEPER, *state,
+                     REQUEST_SETATTR(WIRE(Address, address, ), .set_lifetime = true,
+                                     .lifetime = WIRE__LIFETIME__LIFETIME_PARENT)
+                         ->op);
 }
 
 static void an_owned_removal_needs_its_level(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
 
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.ephemeral = true;
-    assert_int_equal(fixture_create_with(fixture, "/e", &create), ERR_OK);
-    at.ino = fixture->result.ino;
-    remove.at = &at;
-    remove.owned = true;
-    op.body_case = WIRE__OP__BODY_REMOVE;
-    op.remove = &remove;
-    expect_only_from(FEATURE_ZOOKEEPER, fixture, &op);
+    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .ephemeral = true);
+    assert_int_equal(fixture_create_with(fixture, "/e", create), ERR_OK);
+    expect_only_from(FEATURE_ZOOKEEPER, fixture,
+                     REQUEST_REMOVE(AT_INO(fixture->result.ino), .owned = true)->op);
 }
 
 static void a_semaphore_needs_its_level(void **state)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
-
-    lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS;
-    lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
-    lock.end = 2;
-    op.body_case = WIRE__OP__BODY_LOCK;
-    op.lock = &lock;
-    expect_only_from(FEATURE_ZOOKEEPER, *state, &op);
+    Wire__Op *op = OP(LOCK, lock,
+                      LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS,
+                              .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .end = 2));
+    expect_only_from(FEATURE_ZOOKEEPER, *state, op);
 }
 
-/* What is new in an operation is new in one of a transaction, too. */
+/* A new feature of an operation is also new in a part of a transaction. */
 static void a_container_in_a_transaction_needs_its_level(void **state)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
     Wire__Part part = WIRE__PART__INIT;
     Wire__Part *parts[] = {&part};
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
 
-    at.path = wire_bytes("/c", 2);
-    create.at = &at;
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.container = true;
     part.body_case = WIRE__PART__BODY_CREATE;
-    part.create = &create;
-    multi.parts = parts;
-    multi.n_parts = 1;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    expect_only_from(FEATURE_ZOOKEEPER, *state, &op);
+    part.create = CREATE_OP(.at = AT("/c"), .kind = WIRE__KIND__KIND_DIR, .container = true);
+    expect_only_from(FEATURE_ZOOKEEPER, *state, REQUEST_MULTI(parts, 1)->op);
 }
 
 /* Replicas that do not know the field cannot read the entry at all, and keep no answer. */
-static void what_a_umask_has_taken_needs_its_level(void **state)
+static void the_bits_that_a_umask_has_removed_need_their_level(void **state)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    at.path = wire_bytes("/a", 2);
-    create.at = &at;
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.umasked = 022;
-    op.body_case = WIRE__OP__BODY_CREATE;
-    op.create = &create;
-    expect_only_from(FEATURE_POSIX, *state, &op);
+    expect_only_from(FEATURE_POSIX, *state,
+                     REQUEST_CREATE(AT("/a"), .kind = WIRE__KIND__KIND_DIR, .umasked = 022)->op);
 }
 
 static void rights_that_yield_need_their_level(void **state)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__SetattrOp setattr = WIRE__SETATTR_OP__INIT;
-    Wire__Address root = WIRE__ADDRESS__INIT;
-    Wire__Rights known = WIRE__RIGHTS__INIT;
-
-    setattr.at = &root;
-    setattr.set_mode = true;
-    setattr.mode = 0700;
-    setattr.yields = &known;
-    op.body_case = WIRE__OP__BODY_SETATTR;
-    op.setattr = &setattr;
-    expect_only_from(FEATURE_RIGHTS, *state, &op);
+    expect_only_from(FEATURE_RIGHTS, *state,
+                     REQUEST_SETATTR(WIRE(Address, address, ), .set_mode = true, .mode = 0700,
+                                     .yields = WIRE(Rights, rights, ))
+                         ->op);
 }
 
-static void to_enforce_limits_needs_its_level(void **state)
+static void enforcing_limits_needs_its_level(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -302,8 +222,9 @@ static void to_enforce_limits_needs_its_level(void **state)
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, ""), ERR_OK);
 }
 
-/* To an older replica a field is unknown whatever its value is; unpacked, it cannot be seen. */
-static void a_new_field_with_the_value_of_none_needs_the_level_too(void **state)
+/* An older replica rejects an unknown field whatever its value. After unpacking, a field with value 0 cannot be
+ * seen. */
+static void a_new_field_with_the_value_zero_needs_the_level_too(void **state)
 {
     struct tree_fixture *fixture = *state;
     /* session, epoch and sequence 1, a trusted identity, and a write of nothing to the root with
@@ -321,44 +242,43 @@ static void a_new_field_with_the_value_of_none_needs_the_level_too(void **state)
 }
 
 /* A length that is too great must be refused as an older replica does it, with a saved answer. */
-static void without_the_level_the_old_limit_of_data_stands(void **state)
+static void without_the_level_the_old_limit_of_data_applies(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
 
-    write.truncate = true;
-    write.truncate_bytes = (uint64_t)FILE_BYTES_MAX + 1;
-    assert_int_equal(fixture_write_with(fixture, "/", &write), ERR_FILE_TOO_BIG);
+    Wire__WriteOp *write =
+        WRITE_OP(.truncate = true, .truncate_bytes = (uint64_t)FILE_BYTES_MAX + 1);
+    assert_int_equal(fixture_write_with(fixture, "/", write), ERR_FILE_TOO_BIG);
     fixture->sequence--;
-    assert_int_equal(fixture_write_with(fixture, "/", &write), ERR_FILE_TOO_BIG);
+    assert_int_equal(fixture_write_with(fixture, "/", write), ERR_FILE_TOO_BIG);
     assert_true(fixture->result.replayed);
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(an_empty_tree_has_the_first_level),
-        test(an_entry_raises_the_level_and_it_stays),
-        test(the_level_never_falls),
-        test(the_digest_covers_the_level),
-        test(a_raise_to_no_level_is_malformed),
-        test(a_raise_in_the_name_of_a_session_is_malformed),
-        test(state_rows_of_older_programs_are_read),
-        test(a_stage_needs_its_level),
-        test(an_attribute_needs_its_level),
-        test(the_time_of_data_needs_its_level),
-        test(a_longer_file_needs_its_level),
-        test(a_lifetime_needs_its_level),
-        test(an_owned_removal_needs_its_level),
-        test(a_semaphore_needs_its_level),
-        test(a_container_in_a_transaction_needs_its_level),
-        test(what_a_umask_has_taken_needs_its_level),
-        test(rights_that_yield_need_their_level),
-        test(to_enforce_limits_needs_its_level),
-        test(a_new_field_with_the_value_of_none_needs_the_level_too),
-        test(without_the_level_the_old_limit_of_data_stands),
+        TEST(an_empty_tree_has_the_first_level),
+        TEST(an_entry_raises_the_level_and_it_stays),
+        TEST(the_level_never_falls),
+        TEST(the_digest_covers_the_level),
+        TEST(a_raise_to_no_level_is_malformed),
+        TEST(a_raise_in_the_name_of_a_session_is_malformed),
+        TEST(state_rows_of_older_programs_are_read),
+        TEST(a_stage_needs_its_level),
+        TEST(an_attribute_needs_its_level),
+        TEST(the_time_of_data_needs_its_level),
+        TEST(a_longer_file_needs_its_level),
+        TEST(a_lifetime_needs_its_level),
+        TEST(an_owned_removal_needs_its_level),
+        TEST(a_semaphore_needs_its_level),
+        TEST(a_container_in_a_transaction_needs_its_level),
+        TEST(the_bits_that_a_umask_has_removed_need_their_level),
+        TEST(rights_that_yield_need_their_level),
+        TEST(enforcing_limits_needs_its_level),
+        TEST(a_new_field_with_the_value_zero_needs_the_level_too),
+        TEST(without_the_level_the_old_limit_of_data_applies),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

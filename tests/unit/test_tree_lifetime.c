@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: lifetimes of directories, nodes that go with a session.
+ * Tests of the tree: lifetimes of directories, nodes that end with a session.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -12,58 +12,22 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
-
-static int setup(void **state)
-{
-    (void)fixture_setup(state);
-    return fixture_raise(*state, FEATURE_ZOOKEEPER) == ERR_OK ? 0 : -1;
-}
 
 static enum err create(struct tree_fixture *fixture, const char *path, enum node_kind kind)
 {
     return fixture_create(fixture, path, kind, NULL);
 }
 
-static enum err create_ephemeral(struct tree_fixture *fixture, const char *path,
-                                 enum node_kind kind)
-{
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = (Wire__Kind)kind;
-    create.mode = 0755;
-    create.ephemeral = true;
-    return fixture_create_with(fixture, path, &create);
-}
-
 static enum err set_lifetime(struct tree_fixture *fixture, const char *path, Wire__Lifetime life)
 {
-    Wire__SetattrOp setattr = WIRE__SETATTR_OP__INIT;
-
-    setattr.set_lifetime = true;
-    setattr.lifetime = life;
-    return fixture_setattr(fixture, path, &setattr);
+    return fixture_setattr(fixture, path, SETATTR_OP(.set_lifetime = true, .lifetime = life));
 }
 
 static enum err remove_owned(struct tree_fixture *fixture, uint64_t ino)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    at.ino = ino;
-    remove.at = &at;
-    remove.owned = true;
-    op.body_case = WIRE__OP__BODY_REMOVE;
-    op.remove = &remove;
-    return fixture_apply(fixture, &op);
-}
-
-static bool is_there(struct tree_fixture *fixture, const char *path)
-{
-    struct node_attr attr;
-
-    return fixture_lookup(fixture, path, &attr) == ERR_OK;
+    return fixture_apply(fixture, REQUEST_REMOVE(AT_INO(ino), .owned = true)->op);
 }
 
 static uint64_t count(struct tree_fixture *fixture)
@@ -92,7 +56,7 @@ static void a_lifetime_is_set_and_stays(void **state)
     assert_int_equal(fixture_attr(fixture, "/d").lifetime, LIFE_PERSISTENT);
 }
 
-static void only_what_may_have_children_has_a_policy(void **state)
+static void only_nodes_that_may_have_children_have_a_policy(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -104,22 +68,19 @@ static void only_what_may_have_children_has_a_policy(void **state)
     assert_int_equal(fixture_attr(fixture, "/").lifetime, LIFE_FD);
 }
 
-static void the_owner_sets_it_as_he_may_chmod(void **state)
+static void setting_a_lifetime_needs_the_right_to_chmod(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
 
-    op.kind = WIRE__KIND__KIND_DIR;
-    op.mode = 0777;
-    op.uid = 7;
-    assert_int_equal(fixture_create_with(fixture, "/d", &op), ERR_OK);
+    Wire__CreateOp *op = CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0777, .uid = 7);
+    assert_int_equal(fixture_create_with(fixture, "/d", op), ERR_OK);
     fixture_become(fixture, 8, 8);
     assert_int_equal(set_lifetime(fixture, "/d", WIRE__LIFETIME__LIFETIME_FD), ERR_PERM);
     fixture_become(fixture, 7, 7);
     assert_int_equal(set_lifetime(fixture, "/d", WIRE__LIFETIME__LIFETIME_FD), ERR_OK);
 }
 
-static void directories_inherit_it(void **state)
+static void directories_inherit_the_lifetime(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -128,8 +89,8 @@ static void directories_inherit_it(void **state)
     assert_int_equal(create(fixture, "/d/d", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/d/p", NODE_PLAIN), ERR_OK);
     assert_int_equal(create(fixture, "/d/f", NODE_FILE), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/d/e", NODE_FILE), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/d/ed", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/d/e", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/d/ed", NODE_DIR), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/d/d").lifetime, LIFE_PARENT);
     assert_int_equal(fixture_attr(fixture, "/d/p").lifetime, LIFE_PARENT);
     assert_int_equal(fixture_attr(fixture, "/d/f").lifetime, LIFE_PERSISTENT);
@@ -142,17 +103,13 @@ static void directories_inherit_it(void **state)
 static void lifetime_attributes_data_and_session_lie_side_by_side(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
-    Wire__XattrOp xattr = WIRE__XATTR_OP__INIT;
 
-    assert_int_equal(create_ephemeral(fixture, "/e", NODE_DIR), ERR_OK);
-    op.kind = WIRE__KIND__KIND_PLAIN;
-    op.mode = 0755;
-    op.data = wire_bytes("data", 4);
-    op.holder = wire_bytes("holder", 6);
-    assert_int_equal(fixture_create_with(fixture, "/p", &op), ERR_OK);
-    xattr.name = wire_bytes("user.a", 6);
-    xattr.value = wire_bytes("b", 1);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_DIR), ERR_OK);
+    Wire__CreateOp *op =
+        CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .mode = 0755, .data = wire_bytes("data", 4),
+                  .holder = wire_bytes("holder", 6));
+    assert_int_equal(fixture_create_with(fixture, "/p", op), ERR_OK);
+    Wire__XattrOp *xattr = XATTR_OP(.name = wire_bytes("user.a", 6), .value = wire_bytes("b", 1));
     for (unsigned i = 0; i < 2; i++) {
         bool away = i == 1;
         Wire__Lifetime life =
@@ -161,9 +118,9 @@ static void lifetime_attributes_data_and_session_lie_side_by_side(void **state)
         fixture_expect_data(fixture, "/p", "data");
         assert_int_equal(fixture_rename(fixture, "/p", "/e/p", FIXTURE_RENAME), ERR_OK);
         fixture_expect_data(fixture, "/e/p", "data");
-        xattr.remove = away;
-        xattr.value.len = away ? 0 : 1;
-        assert_int_equal(fixture_xattr(fixture, "/e/p", &xattr), ERR_OK);
+        xattr->remove = away;
+        xattr->value.len = away ? 0 : 1;
+        assert_int_equal(fixture_xattr(fixture, "/e/p", xattr), ERR_OK);
         fixture_expect_data(fixture, "/e/p", "data");
         assert_int_equal(fixture_attr(fixture, "/e/p").within, fixture->session);
         assert_int_equal(fixture_attr(fixture, "/e/p").lifetime, life);
@@ -176,24 +133,24 @@ static void lifetime_attributes_data_and_session_lie_side_by_side(void **state)
 
 /* ---- ephemeral directories ---- */
 
-static void what_is_made_in_an_ephemeral_directory_goes_with_it(void **state)
+static void nodes_made_in_an_ephemeral_directory_end_with_it(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t first = fixture->session;
 
-    assert_int_equal(create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/lock/e", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock/e", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/lock/e").owner, 0);
     assert_int_equal(fixture_attr(fixture, "/lock/e").within, first);
     assert_int_equal(fixture_attr(fixture, "/lock/e").lifetime, LIFE_PERSISTENT);
     fixture_open(fixture, 2);
     assert_int_equal(create(fixture, "/lock/d", NODE_DIR), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/lock/d/f", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock/d/f", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/lock/d/f").within, first);
     assert_int_equal(count(fixture), 0);
     assert_int_equal(tree_session_ephemerals(fixture->tree, first), 4);
     assert_int_equal(fixture_close(fixture, fixture->session, 1), ERR_OK);
-    assert_true(is_there(fixture, "/lock/d/f"));
+    assert_true(fixture_exists(fixture, "/lock/d/f"));
     assert_int_equal(fixture_close(fixture, first, 1), ERR_OK);
     assert_int_equal(fixture->result.change_count, 4);
     assert_int_equal(tree_node_count(fixture->tree), 1);
@@ -203,13 +160,13 @@ static void an_ephemeral_node_of_zookeeper_has_no_children(void **state)
 {
     struct tree_fixture *fixture = *state;
 
-    assert_int_equal(create_ephemeral(fixture, "/p", NODE_PLAIN), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/p", NODE_PLAIN), ERR_OK);
     assert_int_equal(create(fixture, "/p/a", NODE_PLAIN), ERR_EPHEMERAL_CHILDREN);
     assert_int_equal(create(fixture, "/a", NODE_PLAIN), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/a", "/p/a", FIXTURE_RENAME), ERR_EPHEMERAL_CHILDREN);
     /* Below an ephemeral directory it is a node as any other. */
-    assert_int_equal(create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/d/p", NODE_PLAIN), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/d/p", NODE_PLAIN), ERR_OK);
     assert_int_equal(create(fixture, "/d/p/a", NODE_PLAIN), ERR_OK);
 }
 
@@ -218,13 +175,13 @@ static void a_renamed_node_keeps_its_owner(void **state)
     struct tree_fixture *fixture = *state;
 
     assert_int_equal(create(fixture, "/svc", NODE_DIR), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/e", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/e/f", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/e", "/svc/e", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/svc/e").owner, fixture->session);
     assert_int_equal(fixture_attr(fixture, "/svc/e/f").within, fixture->session);
     /* Into another directory of the same session too. */
-    assert_int_equal(create_ephemeral(fixture, "/e2", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/e2", NODE_DIR), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/svc/e", "/e2/e", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/e2/e").owner, fixture->session);
     assert_int_equal(count(fixture), 3);
@@ -232,14 +189,14 @@ static void a_renamed_node_keeps_its_owner(void **state)
     assert_int_equal(tree_node_count(fixture->tree), 2);
 }
 
-static void a_rename_changes_with_whom_a_single_node_goes(void **state)
+static void a_rename_changes_the_session_that_a_single_node_ends_with(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t first = fixture->session;
 
-    assert_int_equal(create_ephemeral(fixture, "/a", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/a", NODE_DIR), ERR_OK);
     fixture_open(fixture, 2);
-    assert_int_equal(create_ephemeral(fixture, "/b", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/b", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/f", "/a/f", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(tree_session_ephemerals(fixture->tree, first), 2);
@@ -254,11 +211,11 @@ static void a_rename_changes_with_whom_a_single_node_goes(void **state)
     assert_int_equal(count(fixture), 2);
 }
 
-static void a_directory_in_use_does_not_change_with_whom_it_goes(void **state)
+static void a_directory_in_use_cannot_move_to_another_session(void **state)
 {
     struct tree_fixture *fixture = *state;
 
-    assert_int_equal(create_ephemeral(fixture, "/a", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/a", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/a/d", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/a/d/f", NODE_FILE), ERR_OK);
     assert_int_equal(create(fixture, "/d", NODE_DIR), ERR_OK);
@@ -269,26 +226,26 @@ static void a_directory_in_use_does_not_change_with_whom_it_goes(void **state)
     assert_int_equal(err_errno(ERR_CROSS_EPHEMERAL), EXDEV);
     assert_int_equal(fixture_rename(fixture, "/a/d", "/a/e", FIXTURE_RENAME), ERR_OK);
     fixture_open(fixture, 2);
-    assert_int_equal(create_ephemeral(fixture, "/b", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/b", NODE_DIR), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/b", "/a/b", FIXTURE_RENAME), ERR_CROSS_EPHEMERAL);
     assert_int_equal(fixture_rename(fixture, "/b", "/d/b", FIXTURE_RENAME), ERR_OK);
 }
 
 /* ---- the limit ---- */
 
-static void a_session_has_a_bound_of_nodes_that_go_with_it(void **state)
+static void a_session_has_a_limit_of_nodes_that_end_with_it(void **state)
 {
     struct tree_fixture *fixture = *state;
     char path[32];
 
-    assert_int_equal(create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
     for (unsigned i = 2; i <= EPHEMERALS_PER_SESSION_MAX; i++) {
         (void)snprintf(path, sizeof(path), i % 2 == 0 ? "/d/%u" : "/%u", i);
-        assert_int_equal(create_ephemeral(fixture, path, NODE_FILE), ERR_OK);
+        assert_int_equal(fixture_create_ephemeral(fixture, path, NODE_FILE), ERR_OK);
     }
     assert_int_equal(count(fixture), EPHEMERALS_PER_SESSION_MAX);
-    assert_int_equal(create_ephemeral(fixture, "/e", NODE_FILE), ERR_EPHEMERALS_FULL);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_FILE), ERR_EPHEMERALS_FULL);
     assert_int_equal(create(fixture, "/d/e", NODE_FILE), ERR_EPHEMERALS_FULL);
     assert_int_equal(fixture_rename(fixture, "/f", "/d/f", FIXTURE_RENAME), ERR_EPHEMERALS_FULL);
     assert_int_equal(create(fixture, "/e", NODE_FILE), ERR_OK);
@@ -306,7 +263,7 @@ static void an_owner_removes_its_directory_with_all_below(void **state)
     struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
 
-    assert_int_equal(create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
     ino = fixture->result.ino;
     assert_int_equal(create(fixture, "/lock/d", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/lock/d/f", NODE_FILE), ERR_OK);
@@ -321,13 +278,13 @@ static void an_owner_removes_its_directory_with_all_below(void **state)
     assert_int_equal(remove_owned(fixture, ino), ERR_NO_NODE);
 }
 
-static void nobody_else_removes_it_so(void **state)
+static void only_the_owner_may_make_an_owned_removal(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t lock = 0;
     uint64_t below = 0;
 
-    assert_int_equal(create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
     lock = fixture->result.ino;
     assert_int_equal(create(fixture, "/lock/f", NODE_FILE), ERR_OK);
     below = fixture->result.ino;
@@ -335,37 +292,31 @@ static void nobody_else_removes_it_so(void **state)
     assert_int_equal(remove_owned(fixture, ROOT_INO), ERR_NO_NODE);
     fixture_open(fixture, 2);
     assert_int_equal(remove_owned(fixture, lock), ERR_NO_NODE);
-    assert_true(is_there(fixture, "/lock/f"));
+    assert_true(fixture_exists(fixture, "/lock/f"));
 }
 
 static void an_owned_removal_names_nothing_but_the_ino(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
     Wire__Address at = WIRE__ADDRESS__INIT;
 
-    assert_int_equal(create_ephemeral(fixture, "/e", NODE_FILE), ERR_OK);
-    remove.at = &at;
-    remove.owned = true;
-    op.body_case = WIRE__OP__BODY_REMOVE;
-    op.remove = &remove;
+    assert_int_equal(fixture_create_ephemeral(fixture, "/e", NODE_FILE), ERR_OK);
+    Wire__RemoveOp *remove = REMOVE_OP(.at = &at, .owned = true);
+    Wire__Op *op = OP(REMOVE, remove, remove);
     at.path = wire_bytes("/e", 2);
-    assert_int_equal(fixture_apply(fixture, &op), ERR_MALFORMED);
+    assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
     at.path = wire_bytes("", 0);
     at.name = wire_bytes("e", 1);
-    assert_int_equal(fixture_apply(fixture, &op), ERR_MALFORMED);
+    assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
     at.name = wire_bytes("", 0);
-    remove.if_version = true;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_MALFORMED);
-    assert_true(is_there(fixture, "/e"));
+    remove->if_version = true;
+    assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
+    assert_true(fixture_exists(fixture, "/e"));
 }
 
-static void a_removal_tells_what_is_gone_also_when_asked_again(void **state)
+static void a_removal_reports_the_removed_node_also_when_it_is_repeated(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CancelOp cancel = WIRE__CANCEL_OP__INIT;
     uint64_t ino = 0;
 
     assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
@@ -378,10 +329,7 @@ static void a_removal_tells_what_is_gone_also_when_asked_again(void **state)
     assert_int_equal(fixture_remove(fixture, "/f", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
     assert_true(fixture->result.replayed && fixture->result.removed);
     assert_int_equal(fixture->result.ino, ino);
-    cancel.sequence = fixture->sequence;
-    op.body_case = WIRE__OP__BODY_CANCEL;
-    op.cancel = &cancel;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_OK);
+    assert_int_equal(fixture_apply(fixture, REQUEST_CANCEL(fixture->sequence)->op), ERR_OK);
     assert_true(fixture->result.removed);
     assert_int_equal(fixture->result.ino, ino);
     assert_int_equal(fixture_remove(fixture, "/f", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_NO_NODE);
@@ -390,16 +338,16 @@ static void a_removal_tells_what_is_gone_also_when_asked_again(void **state)
 
 /* ---- the level ---- */
 
-static void what_was_made_below_the_level_is_counted_when_it_comes(void **state)
+static void nodes_made_below_the_level_are_counted_when_it_is_raised(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t first = fixture->session;
 
-    assert_int_equal(create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/lock/d", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/lock/d/f", NODE_FILE), ERR_OK);
     fixture_open(fixture, 2);
-    assert_int_equal(create_ephemeral(fixture, "/lock/d/other", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock/d/other", NODE_DIR), ERR_OK);
     assert_int_equal(create(fixture, "/lock/d/other/f", NODE_FILE), ERR_OK);
     assert_int_equal(create(fixture, "/f", NODE_FILE), ERR_OK);
     assert_int_equal(count(fixture), 0);
@@ -415,28 +363,28 @@ static void what_was_made_below_the_level_is_counted_when_it_comes(void **state)
     assert_int_equal(tree_node_count(fixture->tree), 2);
 }
 
-#define test(name)          cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name)          cmocka_unit_test_setup_teardown(name, fixture_setup_zookeeper, fixture_teardown)
 #define test_at_first(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(a_lifetime_is_set_and_stays),
-        test(only_what_may_have_children_has_a_policy),
-        test(the_owner_sets_it_as_he_may_chmod),
-        test(directories_inherit_it),
-        test(lifetime_attributes_data_and_session_lie_side_by_side),
-        test(what_is_made_in_an_ephemeral_directory_goes_with_it),
-        test(an_ephemeral_node_of_zookeeper_has_no_children),
-        test(a_renamed_node_keeps_its_owner),
-        test(a_rename_changes_with_whom_a_single_node_goes),
-        test(a_directory_in_use_does_not_change_with_whom_it_goes),
-        test(a_session_has_a_bound_of_nodes_that_go_with_it),
-        test(an_owner_removes_its_directory_with_all_below),
-        test(nobody_else_removes_it_so),
-        test(an_owned_removal_names_nothing_but_the_ino),
-        test(a_removal_tells_what_is_gone_also_when_asked_again),
-        test_at_first(what_was_made_below_the_level_is_counted_when_it_comes),
+        TEST(a_lifetime_is_set_and_stays),
+        TEST(only_nodes_that_may_have_children_have_a_policy),
+        TEST(setting_a_lifetime_needs_the_right_to_chmod),
+        TEST(directories_inherit_the_lifetime),
+        TEST(lifetime_attributes_data_and_session_lie_side_by_side),
+        TEST(nodes_made_in_an_ephemeral_directory_end_with_it),
+        TEST(an_ephemeral_node_of_zookeeper_has_no_children),
+        TEST(a_renamed_node_keeps_its_owner),
+        TEST(a_rename_changes_the_session_that_a_single_node_ends_with),
+        TEST(a_directory_in_use_cannot_move_to_another_session),
+        TEST(a_session_has_a_limit_of_nodes_that_end_with_it),
+        TEST(an_owner_removes_its_directory_with_all_below),
+        TEST(only_the_owner_may_make_an_owned_removal),
+        TEST(an_owned_removal_names_nothing_but_the_ino),
+        TEST(a_removal_reports_the_removed_node_also_when_it_is_repeated),
+        test_at_first(nodes_made_below_the_level_are_counted_when_it_is_raised),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -12,6 +12,7 @@
 
 #include "common/limits.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 static int setup(void **state)
@@ -45,7 +46,6 @@ static size_t rows_of(const struct tree_fixture *fixture, char first)
 static void names_share_data_and_attributes(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp chmod = WIRE__SETATTR_OP__INIT;
 
     make(fixture, "/dir", NODE_DIR);
     make(fixture, "/a", NODE_FILE);
@@ -59,9 +59,8 @@ static void names_share_data_and_attributes(void **state)
 
     assert_int_equal(fixture_write(fixture, "/dir/b", "other"), ERR_OK);
     fixture_expect_data(fixture, "/a", "other");
-    chmod.set_mode = true;
-    chmod.mode = 0600;
-    assert_int_equal(fixture_setattr(fixture, "/a", &chmod), ERR_OK);
+    Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0600);
+    assert_int_equal(fixture_setattr(fixture, "/a", chmod), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/dir/b").mode, 0600);
     fixture_reopen(fixture);
     assert_int_equal(fixture_attr(fixture, "/dir/b").mode, 0600);
@@ -114,7 +113,7 @@ static void a_file_with_one_name_has_the_rows_that_it_always_had(void **state)
     buffer_done(&before);
 }
 
-static void a_name_goes_alone_and_the_last_one_with_the_file(void **state)
+static void removing_a_name_keeps_the_file_until_its_last_name(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
@@ -144,7 +143,7 @@ static void a_name_goes_alone_and_the_last_one_with_the_file(void **state)
     assert_int_equal(tree_node_count(fixture->tree), nodes - 1);
 }
 
-static void a_change_is_told_at_every_name(void **state)
+static void a_change_is_reported_under_every_name(void **state)
 {
     struct tree_fixture *fixture = *state;
     const struct tree_change *changes = NULL;
@@ -204,7 +203,7 @@ static void names_move_and_are_replaced_like_others(void **state)
     fixture_expect_data(fixture, "/other", "text");
 }
 
-static void what_cannot_be_linked_is_refused(void **state)
+static void impossible_links_are_refused(void **state)
 {
     struct tree_fixture *fixture = *state;
     char name[32];
@@ -244,36 +243,33 @@ static void links_wait_for_their_level(void **state)
     fixture_free(fixture);
 }
 
-static void others_link_only_what_they_may_write(void **state)
+static void other_users_link_only_files_that_they_may_write(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp chmod = WIRE__SETATTR_OP__INIT;
 
-    chmod.set_mode = true;
-    chmod.mode = 0777;
-    assert_int_equal(fixture_setattr(fixture, "/", &chmod), ERR_OK);
+    Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0777);
+    assert_int_equal(fixture_setattr(fixture, "/", chmod), ERR_OK);
     make(fixture, "/a", NODE_FILE);
     make(fixture, "/shut", NODE_DIR);
     fixture_become(fixture, 7, 7);
     assert_int_equal(fixture_link(fixture, "/a", "/b"), ERR_PERM);
     assert_int_equal(fixture_link(fixture, "/a", "/shut/b"), ERR_ACCESS);
     fixture_become_trusted(fixture);
-    chmod.mode = 0666;
-    assert_int_equal(fixture_setattr(fixture, "/a", &chmod), ERR_OK);
+    chmod->mode = 0666;
+    assert_int_equal(fixture_setattr(fixture, "/a", chmod), ERR_OK);
     fixture_become(fixture, 7, 7);
     link_to(fixture, "/a", "/b");
     fixture_become_trusted(fixture);
-    chmod.mode = 04666;
-    assert_int_equal(fixture_setattr(fixture, "/a", &chmod), ERR_OK);
+    chmod->mode = 04666;
+    assert_int_equal(fixture_setattr(fixture, "/a", chmod), ERR_OK);
     fixture_become(fixture, 7, 7);
     assert_int_equal(fixture_link(fixture, "/a", "/c"), ERR_PERM);
     fixture_become_trusted(fixture);
 }
 
-static void one_open_way_is_enough_to_reach_a_file_by_its_number(void **state)
+static void one_accessible_path_is_enough_to_reach_a_file_by_its_number(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp chmod = WIRE__SETATTR_OP__INIT;
     struct tree_address at = {0};
     struct tree_identity who;
     struct node_attr attr;
@@ -281,9 +277,8 @@ static void one_open_way_is_enough_to_reach_a_file_by_its_number(void **state)
     make(fixture, "/shut", NODE_DIR);
     make(fixture, "/open", NODE_DIR);
     make(fixture, "/shut/a", NODE_FILE);
-    chmod.set_mode = true;
-    chmod.mode = 0700;
-    assert_int_equal(fixture_setattr(fixture, "/shut", &chmod), ERR_OK);
+    Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0700);
+    assert_int_equal(fixture_setattr(fixture, "/shut", chmod), ERR_OK);
     at.ino = fixture_attr(fixture, "/shut/a").ino;
     fixture_become(fixture, 7, 7);
     who = fixture_reader(fixture);
@@ -329,11 +324,8 @@ static void a_plain_node_becomes_a_file(void **state)
 
 static void set_quota(struct tree_fixture *fixture, const char *path, uint64_t bytes, enum err err)
 {
-    Wire__QuotaOp op = WIRE__QUOTA_OP__INIT;
-
-    op.set_bytes = true;
-    op.bytes_max = bytes;
-    assert_int_equal(fixture_quota(fixture, path, &op), err);
+    Wire__QuotaOp *op = QUOTA_OP(.set_bytes = true, .bytes_max = bytes);
+    assert_int_equal(fixture_quota(fixture, path, op), err);
 }
 
 static void quotas_count_a_file_once(void **state)
@@ -365,34 +357,23 @@ static void quotas_count_a_file_once(void **state)
     assert_int_equal(quota.bytes, 10);
 }
 
-static enum err create_owned(struct tree_fixture *fixture, const char *path, enum node_kind kind)
-{
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = (Wire__Kind)kind;
-    create.mode = 0755;
-    create.ephemeral = true;
-    return fixture_create_with(fixture, path, &create);
-}
-
-static void no_name_outlives_what_it_names(void **state)
+static void no_name_outlives_its_file(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp setattr = WIRE__SETATTR_OP__INIT;
     uint64_t session = fixture->session;
 
     make(fixture, "/stays", NODE_FILE);
     make(fixture, "/locks", NODE_DIR);
-    setattr.set_lifetime = true;
-    setattr.lifetime = WIRE__LIFETIME__LIFETIME_SESSION;
-    assert_int_equal(fixture_setattr(fixture, "/locks", &setattr), ERR_OK);
-    assert_int_equal(create_owned(fixture, "/locks/tmp", NODE_FILE), ERR_OK);
+    Wire__SetattrOp *setattr =
+        SETATTR_OP(.set_lifetime = true, .lifetime = WIRE__LIFETIME__LIFETIME_SESSION);
+    assert_int_equal(fixture_setattr(fixture, "/locks", setattr), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/locks/tmp", NODE_FILE), ERR_OK);
     link_to(fixture, "/locks/tmp", "/locks/lock");
     assert_int_equal(tree_session_ephemerals(fixture->tree, session), 2);
     assert_int_equal(fixture_link(fixture, "/locks/tmp", "/lock"), ERR_CROSS_EPHEMERAL);
     assert_int_equal(fixture_link(fixture, "/stays", "/locks/other"), ERR_CROSS_EPHEMERAL);
 
-    assert_int_equal(create_owned(fixture, "/dir", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/dir", NODE_DIR), ERR_OK);
     make(fixture, "/dir/a", NODE_FILE);
     link_to(fixture, "/dir/a", "/dir/b");
     assert_int_equal(fixture_link(fixture, "/dir/a", "/c"), ERR_CROSS_EPHEMERAL);
@@ -409,38 +390,27 @@ static void no_name_outlives_what_it_names(void **state)
 static void an_ephemeral_directory_takes_only_its_names_along(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
     Wire__Address at = WIRE__ADDRESS__INIT;
 
-    assert_int_equal(create_owned(fixture, "/one", NODE_DIR), ERR_OK);
-    assert_int_equal(create_owned(fixture, "/two", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/one", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/two", NODE_DIR), ERR_OK);
     make(fixture, "/one/a", NODE_FILE);
     link_to(fixture, "/one/a", "/one/b");
     link_to(fixture, "/one/a", "/two/a");
     at.ino = fixture_attr(fixture, "/one").ino;
-    remove.at = &at;
-    remove.owned = true;
-    op.body_case = WIRE__OP__BODY_REMOVE;
-    op.remove = &remove;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_OK);
+    Wire__RemoveOp *remove = REMOVE_OP(.at = &at, .owned = true);
+    assert_int_equal(fixture_apply(fixture, OP(REMOVE, remove, remove)), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/two/a").links, 1);
     fixture_expect_data(fixture, "/two/a", "text");
 }
 
 static enum err cancel(struct tree_fixture *fixture, uint64_t sequence)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CancelOp give_up = WIRE__CANCEL_OP__INIT;
-
-    give_up.sequence = sequence;
-    op.body_case = WIRE__OP__BODY_CANCEL;
-    op.cancel = &give_up;
-    return fixture_apply(fixture, &op);
+    return fixture_apply(fixture, REQUEST_CANCEL(sequence)->op);
 }
 
-/* Else a lock would stay whose maker was told that he does not have it. */
-static void a_link_that_is_given_up_goes_again(void **state)
+/* Otherwise a lock file would stay although its creator was told that the link failed. */
+static void a_cancelled_link_is_removed_again(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct node_attr attr;
@@ -468,21 +438,12 @@ static void a_link_that_is_given_up_goes_again(void **state)
 static void a_link_that_is_sent_again_gets_the_same_answer(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__LinkOp op = WIRE__LINK_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__Address to = WIRE__ADDRESS__INIT;
 
     make(fixture, "/dir", NODE_DIR);
     make(fixture, "/tmp", NODE_FILE);
-    at.path = wire_bytes("/tmp", 4);
-    to.path = wire_bytes("/dir/lock", 9);
-    op.at = &at;
-    op.to = &to;
-    any.body_case = WIRE__OP__BODY_LINK;
-    any.link = &op;
+    Wire__Op *any = REQUEST_LINK(AT("/tmp"), .to = AT("/dir/lock"))->op;
     for (unsigned i = 0; i < 2; i++) {
-        assert_int_equal(fixture_apply_as(fixture, fixture->sequence + 1, &any), ERR_OK);
+        assert_int_equal(fixture_apply_as(fixture, fixture->sequence + 1, any), ERR_OK);
         assert_int_equal(fixture->result.replayed, i == 1);
         assert_int_equal(fixture->result.attr.links, 2);
         assert_int_equal(fixture->result.parent_attr.ino, fixture_attr(fixture, "/dir").ino);
@@ -492,38 +453,18 @@ static void a_link_that_is_sent_again_gets_the_same_answer(void **state)
     fixture->sequence++;
 }
 
-/* As mounts name nodes: what the tree knows of the newest path stays as it is. */
+/* Addresses nodes as mounts do, so the tree's cache of the newest path is not refreshed. */
 static enum err unlink_in(struct tree_fixture *fixture, uint64_t dir, const char *name)
 {
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__RemoveOp op = WIRE__REMOVE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    at.ino = dir;
-    at.name = wire_bytes(name, strlen(name));
-    op.at = &at;
-    any.body_case = WIRE__OP__BODY_REMOVE;
-    any.remove = &op;
-    return fixture_apply(fixture, &any);
+    return fixture_apply(fixture, REQUEST_REMOVE(AT_NAME(dir, name, strlen(name)))->op);
 }
 
 static enum err link_in(struct tree_fixture *fixture, uint64_t dir, const char *name,
                         const char *new_name)
 {
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__LinkOp op = WIRE__LINK_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__Address to = WIRE__ADDRESS__INIT;
-
-    at.ino = dir;
-    at.name = wire_bytes(name, strlen(name));
-    to.ino = dir;
-    to.name = wire_bytes(new_name, strlen(new_name));
-    op.at = &at;
-    op.to = &to;
-    any.body_case = WIRE__OP__BODY_LINK;
-    any.link = &op;
-    return fixture_apply(fixture, &any);
+    return fixture_apply(fixture, REQUEST_LINK(AT_NAME(dir, name, strlen(name)),
+                                               .to = AT_NAME(dir, new_name, strlen(new_name)))
+                                      ->op);
 }
 
 static void a_path_through_a_plain_node_ends_where_that_became_a_file(void **state)
@@ -547,18 +488,18 @@ int main(void)
         TEST(names_share_data_and_attributes),
         TEST(data_of_any_length_stays_with_the_file),
         TEST(a_file_with_one_name_has_the_rows_that_it_always_had),
-        TEST(a_name_goes_alone_and_the_last_one_with_the_file),
-        TEST(a_change_is_told_at_every_name),
+        TEST(removing_a_name_keeps_the_file_until_its_last_name),
+        TEST(a_change_is_reported_under_every_name),
         TEST(names_move_and_are_replaced_like_others),
-        TEST(what_cannot_be_linked_is_refused),
+        TEST(impossible_links_are_refused),
         cmocka_unit_test(links_wait_for_their_level),
-        TEST(others_link_only_what_they_may_write),
-        TEST(one_open_way_is_enough_to_reach_a_file_by_its_number),
+        TEST(other_users_link_only_files_that_they_may_write),
+        TEST(one_accessible_path_is_enough_to_reach_a_file_by_its_number),
         TEST(a_plain_node_becomes_a_file),
         TEST(quotas_count_a_file_once),
-        TEST(no_name_outlives_what_it_names),
+        TEST(no_name_outlives_its_file),
         TEST(an_ephemeral_directory_takes_only_its_names_along),
-        TEST(a_link_that_is_given_up_goes_again),
+        TEST(a_cancelled_link_is_removed_again),
         TEST(a_link_that_is_sent_again_gets_the_same_answer),
         TEST(a_path_through_a_plain_node_ends_where_that_became_a_file),
     };

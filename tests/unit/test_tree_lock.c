@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: locks, those that wait for them, and what the end of a session does to both.
+ * Tests of the tree: locks, their waiters, and the effect of a session's end on both.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define SESSIONS 3u
@@ -37,54 +38,37 @@ static struct party party_at(void **state, uint32_t level)
 
 static enum err apply_lock(struct party *party, unsigned who, Wire__LockOp *lock)
 {
-    Wire__Op op = WIRE__OP__INIT;
-
     party->fixture->session = party->session[who];
     party->fixture->epoch = 1;
-    op.body_case = WIRE__OP__BODY_LOCK;
-    op.lock = lock;
-    return fixture_apply_as(party->fixture, ++party->sequence, &op);
+    return fixture_apply_as(party->fixture, ++party->sequence, OP(LOCK, lock, lock));
 }
 
 /* An flock of the root by owner 1 of a session. */
 static enum err flock(struct party *party, unsigned who, enum lock_type type, bool wait)
 {
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
-
-    lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK;
-    lock.owner = 1;
-    lock.type = (Wire__LockType)type;
-    lock.end = UINT64_MAX;
-    lock.wait = wait;
-    lock.pid = 40 + who;
-    return apply_lock(party, who, &lock);
+    Wire__LockOp *lock =
+        LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK, .owner = 1,
+                .type = (Wire__LockType)type, .end = UINT64_MAX, .wait = wait, .pid = 40 + who);
+    return apply_lock(party, who, lock);
 }
 
 static enum err range(struct party *party, unsigned who, uint64_t owner, enum lock_type type,
                       uint64_t start, uint64_t end, bool wait)
 {
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
-
-    lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE;
-    lock.owner = owner;
-    lock.type = (Wire__LockType)type;
-    lock.start = start;
-    lock.end = end;
-    lock.wait = wait;
-    return apply_lock(party, who, &lock);
+    Wire__LockOp *lock =
+        LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, .owner = owner,
+                .type = (Wire__LockType)type, .start = start, .end = end, .wait = wait);
+    return apply_lock(party, who, lock);
 }
 
 /* A slot of the root, of so many. */
 static enum err slot(struct party *party, unsigned who, uint64_t owner, uint64_t slots, bool wait)
 {
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
-
-    lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS;
-    lock.owner = owner;
-    lock.type = slots != 0 ? WIRE__LOCK_TYPE__LOCK_TYPE_WRITE : WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
-    lock.end = slots;
-    lock.wait = wait;
-    return apply_lock(party, who, &lock);
+    Wire__LockOp *lock = LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS, .owner = owner,
+                                 .type = slots != 0 ? WIRE__LOCK_TYPE__LOCK_TYPE_WRITE
+                                                    : WIRE__LOCK_TYPE__LOCK_TYPE_NONE,
+                                 .end = slots, .wait = wait);
+    return apply_lock(party, who, lock);
 }
 
 static uint64_t waiting_slot(struct party *party, unsigned who, uint64_t owner, uint64_t slots)
@@ -96,11 +80,7 @@ static uint64_t waiting_slot(struct party *party, unsigned who, uint64_t owner, 
 
 static enum err cancel(struct party *party, unsigned who, enum lock_space space, uint64_t ticket)
 {
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
-
-    lock.space = (Wire__LockSpace)space;
-    lock.cancel = ticket;
-    return apply_lock(party, who, &lock);
+    return apply_lock(party, who, LOCK_OP(.space = (Wire__LockSpace)space, .cancel = ticket));
 }
 
 /* The ticket of a lock that has to be waited for. */
@@ -123,7 +103,7 @@ static void expect_grants(const struct party *party, const uint64_t *tickets, si
     }
 }
 
-/* Whether another owner than one that holds nothing could have this lock. */
+/* True if an owner that holds nothing could get this lock. */
 static bool is_free(struct party *party, enum lock_space space, enum lock_type type, uint64_t start,
                     uint64_t end)
 {
@@ -147,7 +127,7 @@ static void readers_share_and_a_writer_is_alone(void **state)
     assert_int_equal(flock(&party, 0, LOCK_READ, false), ERR_LOCKED);
 }
 
-static void flocks_and_ranges_do_not_meet(void **state)
+static void flocks_and_ranges_do_not_conflict(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
 
@@ -155,7 +135,7 @@ static void flocks_and_ranges_do_not_meet(void **state)
     assert_int_equal(range(&party, 1, 1, LOCK_WRITE, 0, UINT64_MAX, false), ERR_OK);
 }
 
-static void those_that_wait_are_served_in_order(void **state)
+static void waiters_are_served_in_order(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     uint64_t readers[2];
@@ -163,7 +143,7 @@ static void those_that_wait_are_served_in_order(void **state)
 
     assert_int_equal(flock(&party, 0, LOCK_WRITE, false), ERR_OK);
     readers[0] = waiting(&party, 1, LOCK_READ);
-    assert_int_equal(range(&party, 1, 1, LOCK_WRITE, 0, 0, false), ERR_OK); /* not in the way */
+    assert_int_equal(range(&party, 1, 1, LOCK_WRITE, 0, 0, false), ERR_OK); /* no conflict */
     readers[1] = waiting(&party, 2, LOCK_READ);
     assert_int_equal(flock(&party, 0, LOCK_NONE, false), ERR_OK);
     expect_grants(&party, readers, 2);
@@ -180,7 +160,7 @@ static void those_that_wait_are_served_in_order(void **state)
     assert_int_equal(tree_lock_fence(party.fixture->tree, 0), party.fixture->result.zxid);
 }
 
-static void who_holds_a_lock_is_not_put_behind_those_that_wait_for_it(void **state)
+static void the_holder_of_a_lock_is_not_queued_behind_its_waiters(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
 
@@ -191,7 +171,7 @@ static void who_holds_a_lock_is_not_put_behind_those_that_wait_for_it(void **sta
     assert_false(is_free(&party, LOCK_RANGE, LOCK_READ, 0, 0));
 }
 
-static void an_flock_that_cannot_be_turned_is_lost(void **state)
+static void an_flock_that_cannot_be_converted_is_lost(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
 
@@ -205,7 +185,7 @@ static void an_flock_that_cannot_be_turned_is_lost(void **state)
     assert_true(is_free(&party, LOCK_FLOCK, LOCK_READ, 0, UINT64_MAX));
 }
 
-static void ranges_are_parted_and_joined(void **state)
+static void ranges_are_split_and_joined(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     struct tree_lock wanted = {.type = LOCK_READ, .start = 0, .end = UINT64_MAX};
@@ -227,7 +207,7 @@ static void ranges_are_parted_and_joined(void **state)
     assert_true(is_free(&party, LOCK_RANGE, LOCK_WRITE, 0, UINT64_MAX));
 }
 
-static void those_that_would_wait_for_each_other_are_told(void **state)
+static void a_wait_that_would_deadlock_is_refused(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
 
@@ -241,7 +221,7 @@ static void those_that_would_wait_for_each_other_are_told(void **state)
     assert_true(party.fixture->result.queued);
 }
 
-static void who_gives_up_no_longer_waits(void **state)
+static void a_cancelled_request_no_longer_waits(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     uint64_t writer = 0;
@@ -259,7 +239,7 @@ static void who_gives_up_no_longer_waits(void **state)
     assert_false(is_free(&party, LOCK_FLOCK, LOCK_WRITE, 0, UINT64_MAX));
 }
 
-static void an_answer_that_is_given_again_says_whether_it_still_waits(void **state)
+static void a_repeated_answer_says_whether_the_request_still_waits(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     uint64_t ticket = 0;
@@ -278,7 +258,7 @@ static void an_answer_that_is_given_again_says_whether_it_still_waits(void **sta
     assert_false(party.fixture->result.queued);
 }
 
-static void the_end_of_a_session_gives_its_locks_on(void **state)
+static void the_end_of_a_session_passes_its_locks_on(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     uint64_t ticket = 0;
@@ -298,7 +278,7 @@ static void the_end_of_a_session_gives_its_locks_on(void **state)
     assert_true(is_free(&party, LOCK_FLOCK, LOCK_WRITE, 0, UINT64_MAX));
 }
 
-static void a_stranger_locks_what_it_may_read(void **state)
+static void an_untrusted_client_locks_only_nodes_that_it_may_read(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     Wire__LockOp lock = WIRE__LOCK_OP__INIT;
@@ -310,10 +290,8 @@ static void a_stranger_locks_what_it_may_read(void **state)
     lock.ino = fixture_attr(party.fixture, "/file").ino;
     lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE;
     lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_READ;
-    Wire__SetattrOp mode = WIRE__SETATTR_OP__INIT;
-    mode.set_mode = true;
-    mode.mode = 0600;
-    assert_int_equal(fixture_setattr(party.fixture, "/file", &mode), ERR_OK);
+    Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 0600);
+    assert_int_equal(fixture_setattr(party.fixture, "/file", mode), ERR_OK);
     fixture_become(party.fixture, 1000, 1000);
     assert_int_equal(apply_lock(&party, 1, &lock), ERR_ACCESS);
     fixture_become_trusted(party.fixture);
@@ -338,21 +316,15 @@ static void malformed_locks_are_refused(void **state)
     assert_int_equal(apply_lock(&party, 0, &lock), ERR_MALFORMED);
 }
 
-/* ---- whose caller gave up ---- */
+/* ---- requests whose caller gave up ---- */
 
 static enum err take_back(struct party *party, unsigned who, uint64_t sequence)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CancelOp cancel = WIRE__CANCEL_OP__INIT;
-
     party->fixture->session = party->session[who];
-    cancel.sequence = sequence;
-    op.body_case = WIRE__OP__BODY_CANCEL;
-    op.cancel = &cancel;
-    return fixture_apply_as(party->fixture, ++party->sequence, &op);
+    return fixture_apply_as(party->fixture, ++party->sequence, REQUEST_CANCEL(sequence)->op);
 }
 
-static void a_lock_whose_request_is_canceled_is_nobodys(void **state)
+static void a_lock_whose_request_is_cancelled_is_released(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     uint64_t asked = 0;
@@ -409,7 +381,7 @@ static void a_lock_that_its_owner_had_or_has_again_survives_a_cancel(void **stat
     assert_false(is_free(&party, LOCK_RANGE, LOCK_WRITE, 0, 9));
 }
 
-/* ---- against a model: what each owner has of each byte ---- */
+/* ---- against a model of each owner's lock on each byte ---- */
 
 #define OWNERS 6u /* two of each session */
 #define BYTES  12u
@@ -440,8 +412,7 @@ static bool model_holds(const struct model *model, unsigned owner)
     return false;
 }
 
-/* Whether `owner` is in the way of the wait: by what it holds, or by waiting as one of the first
- * `before`. */
+/* True if `owner` blocks the wait, either by a lock that it holds or as one of the first `before` waiters. */
 static bool model_blocks(const struct model *model, unsigned owner, const struct model_wait *wait,
                          size_t before)
 {
@@ -483,7 +454,7 @@ static void model_take(struct model *model, const struct model_wait *wait)
     }
 }
 
-/* Checks the grants of the newest entry, and does them. */
+/* Checks the grants of the newest entry, and applies them to the model. */
 static void model_grant(struct model *model, const struct tree_result *result)
 {
     size_t granted = 0;
@@ -505,7 +476,7 @@ static void model_grant(struct model *model, const struct tree_result *result)
     assert_int_equal(granted, result->grant_count);
 }
 
-/* Whether `from` waits for `to`, over whatever others. */
+/* True if `from` waits for `to`, directly or through other owners. */
 static bool model_waits_for(const struct model *model, unsigned from, unsigned to)
 {
     bool reached[OWNERS] = {false};
@@ -606,7 +577,7 @@ static void random_locks_are_as_the_model_says(void **state)
 
 /* ---- semaphores ---- */
 
-static void so_many_owners_hold_a_semaphore_as_they_say(void **state)
+static void a_semaphore_has_as_many_holders_as_they_ask_for(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     struct tree_lock wanted = {.type = LOCK_WRITE, .end = 2};
@@ -621,7 +592,7 @@ static void so_many_owners_hold_a_semaphore_as_they_say(void **state)
     assert_int_equal(slot(&party, 0, 2, 2, false), ERR_LOCKED);
     assert_int_equal(slot(&party, 2, 1, 2, false), ERR_LOCKED);
     assert_int_equal(slot(&party, 2, 1, 3, false), ERR_OK);
-    /* Locks of the other spaces are not in the way. */
+    /* Locks of the other spaces do not conflict. */
     assert_int_equal(flock(&party, 2, LOCK_WRITE, false), ERR_OK);
     assert_int_equal(slot(&party, 0, 1, 0, false), ERR_OK);
     assert_int_equal(slot(&party, 0, 2, 2, false), ERR_LOCKED);
@@ -629,7 +600,7 @@ static void so_many_owners_hold_a_semaphore_as_they_say(void **state)
     assert_int_equal(slot(&party, 0, 2, 2, false), ERR_OK);
 }
 
-static void who_has_a_slot_has_it_when_asking_again(void **state)
+static void the_holder_of_a_slot_keeps_it_when_asking_again(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     uint64_t fence = 0;
@@ -644,7 +615,7 @@ static void who_has_a_slot_has_it_when_asking_again(void **state)
     assert_int_equal(slot(&party, 0, 1, 0, false), ERR_OK);
 }
 
-static void slots_are_given_in_the_order_of_asking(void **state)
+static void slots_are_granted_in_the_order_of_the_requests(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     uint64_t tickets[3];
@@ -663,7 +634,7 @@ static void slots_are_given_in_the_order_of_asking(void **state)
     expect_grants(&party, tickets + 2, 1);
 }
 
-static void a_slot_waited_for_is_canceled_and_asked_after(void **state)
+static void a_wait_for_a_slot_can_be_cancelled_and_queried(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     uint64_t tickets[2];
@@ -680,7 +651,7 @@ static void a_slot_waited_for_is_canceled_and_asked_after(void **state)
     assert_int_equal(cancel(&party, 2, LOCK_SLOTS, tickets[1]), ERR_OK); /* it has it */
 }
 
-static void slots_go_with_their_session(void **state)
+static void slots_are_released_with_their_session(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     uint64_t ticket = 0;
@@ -696,28 +667,25 @@ static void slots_go_with_their_session(void **state)
 static void a_slot_is_taken_whole_and_by_writers_only(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
 
-    lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS;
-    lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_READ;
-    lock.end = 1;
-    assert_int_equal(apply_lock(&party, 0, &lock), ERR_MALFORMED);
-    lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
-    lock.end = 0;
-    assert_int_equal(apply_lock(&party, 0, &lock), ERR_MALFORMED);
-    lock.start = 1;
-    lock.end = 1;
-    assert_int_equal(apply_lock(&party, 0, &lock), ERR_MALFORMED);
-    lock.start = 0;
-    lock.end = UINT64_MAX;
-    assert_int_equal(apply_lock(&party, 0, &lock), ERR_OK);
+    Wire__LockOp *lock = LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS,
+                                 .type = WIRE__LOCK_TYPE__LOCK_TYPE_READ, .end = 1);
+    assert_int_equal(apply_lock(&party, 0, lock), ERR_MALFORMED);
+    lock->type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
+    lock->end = 0;
+    assert_int_equal(apply_lock(&party, 0, lock), ERR_MALFORMED);
+    lock->start = 1;
+    lock->end = 1;
+    assert_int_equal(apply_lock(&party, 0, lock), ERR_MALFORMED);
+    lock->start = 0;
+    lock->end = UINT64_MAX;
+    assert_int_equal(apply_lock(&party, 0, lock), ERR_OK);
 }
 
 /* quorumfs(8), ENOLCK. */
-static void a_session_has_so_many_locks_and_no_more(void **state)
+static void a_session_has_a_limit_of_locks(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
     char path[32];
 
     for (unsigned i = 0; i <= LOCKS_PER_SESSION_MAX; i++) {
@@ -725,28 +693,26 @@ static void a_session_has_so_many_locks_and_no_more(void **state)
         assert_int_equal(fixture_create(party.fixture, path, NODE_FILE, ""), ERR_OK);
     }
     party.sequence = party.fixture->sequence;
-    lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK;
-    lock.owner = 1;
-    lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
-    lock.end = UINT64_MAX;
-    for (lock.ino = 1; lock.ino <= LOCKS_PER_SESSION_MAX; lock.ino++) {
-        assert_int_equal(apply_lock(&party, 0, &lock), ERR_OK);
+    Wire__LockOp *lock = LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK, .owner = 1,
+                                 .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .end = UINT64_MAX);
+    for (lock->ino = 1; lock->ino <= LOCKS_PER_SESSION_MAX; lock->ino++) {
+        assert_int_equal(apply_lock(&party, 0, lock), ERR_OK);
     }
-    assert_int_equal(apply_lock(&party, 0, &lock), ERR_LOCKS_FULL);
-    lock.wait = true;
-    assert_int_equal(apply_lock(&party, 0, &lock), ERR_LOCKS_FULL);
-    assert_int_equal(apply_lock(&party, 1, &lock), ERR_OK);
-    lock.ino = 1;
-    lock.wait = false;
-    lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
-    assert_int_equal(apply_lock(&party, 0, &lock), ERR_OK);
-    lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
-    assert_int_equal(apply_lock(&party, 0, &lock), ERR_OK);
+    assert_int_equal(apply_lock(&party, 0, lock), ERR_LOCKS_FULL);
+    lock->wait = true;
+    assert_int_equal(apply_lock(&party, 0, lock), ERR_LOCKS_FULL);
+    assert_int_equal(apply_lock(&party, 1, lock), ERR_OK);
+    lock->ino = 1;
+    lock->wait = false;
+    lock->type = WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
+    assert_int_equal(apply_lock(&party, 0, lock), ERR_OK);
+    lock->type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
+    assert_int_equal(apply_lock(&party, 0, lock), ERR_OK);
     assert_int_equal(err_errno(ERR_LOCKS_FULL), ENOLCK);
 }
 
 /* Their rows are of the format of that time. */
-static void locks_from_before_a_level_are_given_on_behind_it(void **state)
+static void locks_from_before_a_level_are_passed_on_after_it(void **state)
 {
     struct party party = party_at(state, FEATURE_FILES);
     uint64_t tickets[2];
@@ -768,29 +734,29 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(readers_share_and_a_writer_is_alone),
-        TEST(flocks_and_ranges_do_not_meet),
-        TEST(those_that_wait_are_served_in_order),
-        TEST(who_holds_a_lock_is_not_put_behind_those_that_wait_for_it),
-        TEST(an_flock_that_cannot_be_turned_is_lost),
-        TEST(ranges_are_parted_and_joined),
-        TEST(those_that_would_wait_for_each_other_are_told),
-        TEST(who_gives_up_no_longer_waits),
-        TEST(an_answer_that_is_given_again_says_whether_it_still_waits),
-        TEST(the_end_of_a_session_gives_its_locks_on),
-        TEST(a_stranger_locks_what_it_may_read),
+        TEST(flocks_and_ranges_do_not_conflict),
+        TEST(waiters_are_served_in_order),
+        TEST(the_holder_of_a_lock_is_not_queued_behind_its_waiters),
+        TEST(an_flock_that_cannot_be_converted_is_lost),
+        TEST(ranges_are_split_and_joined),
+        TEST(a_wait_that_would_deadlock_is_refused),
+        TEST(a_cancelled_request_no_longer_waits),
+        TEST(a_repeated_answer_says_whether_the_request_still_waits),
+        TEST(the_end_of_a_session_passes_its_locks_on),
+        TEST(an_untrusted_client_locks_only_nodes_that_it_may_read),
         TEST(malformed_locks_are_refused),
-        TEST(a_lock_whose_request_is_canceled_is_nobodys),
+        TEST(a_lock_whose_request_is_cancelled_is_released),
         TEST(a_wait_whose_request_is_canceled_ends_also_when_it_was_granted),
         TEST(a_lock_that_its_owner_had_or_has_again_survives_a_cancel),
         TEST(random_locks_are_as_the_model_says),
-        TEST(so_many_owners_hold_a_semaphore_as_they_say),
-        TEST(who_has_a_slot_has_it_when_asking_again),
-        TEST(slots_are_given_in_the_order_of_asking),
-        TEST(a_slot_waited_for_is_canceled_and_asked_after),
-        TEST(slots_go_with_their_session),
+        TEST(a_semaphore_has_as_many_holders_as_they_ask_for),
+        TEST(the_holder_of_a_slot_keeps_it_when_asking_again),
+        TEST(slots_are_granted_in_the_order_of_the_requests),
+        TEST(a_wait_for_a_slot_can_be_cancelled_and_queried),
+        TEST(slots_are_released_with_their_session),
         TEST(a_slot_is_taken_whole_and_by_writers_only),
-        TEST(a_session_has_so_many_locks_and_no_more),
-        TEST(locks_from_before_a_level_are_given_on_behind_it),
+        TEST(a_session_has_a_limit_of_locks),
+        TEST(locks_from_before_a_level_are_passed_on_after_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

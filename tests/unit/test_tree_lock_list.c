@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: the list of all who hold a node and who wait for it, and how many locks there are.
+ * Tests of the tree: the list of a node's lock holders and waiters, and the number of locks.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define SESSIONS 3u
@@ -17,20 +18,13 @@
 static enum err take(struct tree_fixture *fixture, uint64_t session, enum lock_space space,
                      enum lock_type type)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
-
-    lock.space = (Wire__LockSpace)space;
-    lock.owner = 1;
-    lock.type = (Wire__LockType)type;
-    lock.end = UINT64_MAX;
-    lock.wait = type != LOCK_NONE;
-    lock.pid = (uint32_t)(1000 + session);
-    op.body_case = WIRE__OP__BODY_LOCK;
-    op.lock = &lock;
+    Wire__Op *op = OP(LOCK, lock,
+                      LOCK_OP(.space = (Wire__LockSpace)space, .owner = 1,
+                              .type = (Wire__LockType)type, .end = UINT64_MAX,
+                              .wait = type != LOCK_NONE, .pid = (uint32_t)(1000 + session)));
     fixture->session = session;
     fixture->epoch = 1;
-    return fixture_apply_as(fixture, ++fixture->sequence, &op);
+    return fixture_apply_as(fixture, ++fixture->sequence, op);
 }
 
 struct list {
@@ -53,7 +47,7 @@ static bool add(void *arg, enum lock_space space, bool waits, const struct tree_
     return true;
 }
 
-static void who_has_a_node_and_who_waits_is_listed_with_the_time(void **state)
+static void holders_and_waiters_of_a_node_are_listed_with_their_times(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct list list = {.count = 0};
@@ -82,7 +76,7 @@ static void who_has_a_node_and_who_waits_is_listed_with_the_time(void **state)
     }
     assert_int_equal(list.of[SESSIONS].space, LOCK_RANGE);
 
-    /* Who gets it has it from then on. */
+    /* A granted waiter is listed with the time of its grant. */
     int64_t given_ns = fixture->now_ns;
     assert_int_equal(take(fixture, session[0], LOCK_FLOCK, LOCK_NONE), ERR_OK);
     list.count = 0;
@@ -97,7 +91,7 @@ static void who_has_a_node_and_who_waits_is_listed_with_the_time(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(who_has_a_node_and_who_waits_is_listed_with_the_time,
+        cmocka_unit_test_setup_teardown(holders_and_waiters_of_a_node_are_listed_with_their_times,
                                         fixture_setup, fixture_teardown),
     };
 

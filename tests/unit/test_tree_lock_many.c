@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: what thousands of locks on one node cost. Not in time, which depends on the machine,
- * but in rows that are read for one entry.
+ * Tests of the tree: the cost of thousands of locks on one node. They count the rows that one entry reads, not time,
+ * which depends on the machine.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,13 +12,14 @@
 #include "common/limits.h"
 #include "common/version.h"
 #include "tests/lib/kv_memory.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define WAITS     2000u
-#define READERS   10000u /* of an flock: nobody's waiting costs the next one more */
+#define READERS   10000u /* of an flock: a waiter does not make the next one cost more */
 #define ROWS_EACH 16u    /* that may be read for each lock of the node */
 
-/* ---- a kv that counts what is read ---- */
+/* ---- a kv that counts the rows that are read ---- */
 
 static struct kv below;
 static uint64_t rows_read;
@@ -54,7 +55,7 @@ static bool counted_get(void *context, const void *key, size_t key_len, struct b
     return below.get(context, key, key_len, out);
 }
 
-/* The holder and those that wait have a session each. */
+/* The holder and each waiter have their own session. */
 static int setup(void **state)
 {
     struct tree_fixture *fixture = fixture_new();
@@ -77,21 +78,13 @@ static int setup(void **state)
 static enum err lock(struct tree_fixture *fixture, Wire__LockSpace space, uint64_t owner,
                      Wire__LockType type, uint64_t start, uint64_t end)
 {
-    Wire__LockOp lock = WIRE__LOCK_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-
-    lock.space = space;
-    lock.owner = owner;
-    lock.type = type;
-    lock.start = start;
-    lock.end = end;
-    lock.wait = type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
-    op.body_case = WIRE__OP__BODY_LOCK;
-    op.lock = &lock;
-    return fixture_apply(fixture, &op);
+    Wire__Op *op = OP(LOCK, lock,
+                      LOCK_OP(.space = space, .owner = owner, .type = type, .start = start,
+                              .end = end, .wait = type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE));
+    return fixture_apply(fixture, op);
 }
 
-/* All wait for what a session has that ends. */
+/* All waiters wait for the locks of a session that ends. */
 static void expect_granted_at_once(struct tree_fixture *fixture, Wire__LockSpace space,
                                    uint64_t waits, uint64_t holders, uint64_t end)
 {
@@ -135,7 +128,7 @@ static void slots_are_given_at_once(void **state)
     expect_granted_at_once(*state, WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS, slots, slots, slots);
 }
 
-/* One entry holds up the loop of every replica. What the session has is not given to itself meanwhile. */
+/* One entry holds up the loop of every replica. Meanwhile the ending session must not be granted its own locks. */
 static void a_session_with_many_locks_ends_by_several_entries(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -196,8 +189,8 @@ static void writers_of_a_byte_each_get_them_at_once(void **state)
     assert_in_range(rows_read, WAITS, WAITS * ROWS_EACH);
 }
 
-/* Many read a byte each and wait for one that somebody else has. Who wants all bytes waits for all of them,
- * and for whom they wait. */
+/* Many owners read-lock one byte each and wait for a byte of another owner. A request for all bytes waits for all of
+ * them, and for the owner that they wait for. */
 static void a_search_for_a_deadlock_reads_each_lock_once(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -220,7 +213,7 @@ static void a_search_for_a_deadlock_reads_each_lock_once(void **state)
     assert_int_equal(lock(fixture, space, 0, WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, 0, UINT64_MAX),
                      ERR_OK);
     assert_true(fixture->result.queued);
-    /* What each has, what it waits for, and where that is. */
+    /* The lock that each holds, the lock that it waits for, and that lock's place. */
     assert_in_range(rows_read, owners, owners * 3 + ROWS_EACH);
     assert_int_equal(lock(fixture, space, owners + 1, WIRE__LOCK_TYPE__LOCK_TYPE_READ, 0, 0),
                      ERR_DEADLOCK);

@@ -13,6 +13,7 @@
 
 #include "common/limits.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 #include "tests/lib/tree_model.h"
 
@@ -22,7 +23,7 @@
 #define PATH_TEXT    (2u * DEPTH_MAX + 1u)
 #define COMPARE_EACH 50u
 
-/* One run: the tree, the model, and what was applied. */
+/* One run: the tree, the model, and the applied entries. */
 struct run {
     uint64_t random;
     struct tree_fixture *fixture;
@@ -38,7 +39,7 @@ static uint64_t below(struct run *run, uint64_t limit)
     return fixture_random(&run->random) % limit;
 }
 
-/* "/a", "/c/b", ...: few names, so that they meet. */
+/* "/a", "/c/b", ...: few names, so that they collide. */
 static void random_path(struct run *run, char path[static PATH_TEXT])
 {
     size_t depth = 1 + below(run, DEPTH_MAX);
@@ -50,7 +51,7 @@ static void random_path(struct run *run, char path[static PATH_TEXT])
     path[2 * depth] = '\0';
 }
 
-/* Mostly short, sometimes longer than what fits into a node's row. */
+/* Mostly short, sometimes too long for a node's row. */
 static size_t random_bytes(struct run *run, uint8_t bytes[static MODEL_BYTES])
 {
     size_t len = below(run, 4) == 0 ? below(run, MODEL_BYTES) : below(run, 20);
@@ -63,19 +64,17 @@ static enum err step_create(struct run *run, enum err *out_expected)
 {
     static const enum node_kind kinds[] = {NODE_PLAIN, NODE_PLAIN, NODE_FILE,
                                            NODE_DIR,   NODE_DIR,   NODE_SYMLINK};
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
     enum node_kind kind = kinds[below(run, sizeof(kinds) / sizeof(kinds[0]))];
     uint8_t bytes[MODEL_BYTES];
     size_t len = below(run, 2) == 0 ? 0 : random_bytes(run, bytes);
     char path[PATH_TEXT];
 
     random_path(run, path);
-    op.kind = (Wire__Kind)kind;
-    op.mode = 0755;
-    op.data = wire_bytes(bytes, len);
-    op.ephemeral = below(run, 6) == 0;
-    *out_expected = model_create(&run->model, path, kind, op.ephemeral, &op.data);
-    return fixture_create_with(run->fixture, path, &op);
+    Wire__CreateOp *op =
+        CREATE_OP(.kind = (Wire__Kind)kind, .mode = 0755, .data = wire_bytes(bytes, len));
+    op->ephemeral = below(run, 6) == 0;
+    *out_expected = model_create(&run->model, path, kind, op->ephemeral, &op->data);
+    return fixture_create_with(run->fixture, path, op);
 }
 
 static enum err step_write(struct run *run, enum err *out_expected)
@@ -137,7 +136,7 @@ static enum err step_link(struct run *run, enum err *out_expected)
     return fixture_link(run->fixture, path, to);
 }
 
-/* Mostly so wide that things go on. */
+/* Mostly generous enough for operations to succeed. */
 static enum err step_quota(struct run *run, enum err *out_expected)
 {
     Wire__QuotaOp op = WIRE__QUOTA_OP__INIT;
@@ -154,8 +153,8 @@ static enum err step_quota(struct run *run, enum err *out_expected)
     return fixture_quota(run->fixture, path, &op);
 }
 
-/* Every node of the model is in the tree, as it is. (That the tree has no others is told by the
- * counts of children.) */
+/* Checks that every node of the model is in the tree, unchanged. The counts of children show that the tree has no
+ * other nodes. */
 static void compare(struct run *run)
 {
     struct model *model = &run->model;
@@ -279,7 +278,7 @@ static void run_seed(uint64_t seed)
     fixture_free(run.fixture);
 }
 
-static void tree_does_what_a_naive_model_does_and_does_it_again(void **state)
+static void the_tree_agrees_with_a_naive_model_and_with_a_replay(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
@@ -291,7 +290,7 @@ static void tree_does_what_a_naive_model_does_and_does_it_again(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(tree_does_what_a_naive_model_does_and_does_it_again),
+        cmocka_unit_test(the_tree_agrees_with_a_naive_model_and_with_a_replay),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,6 +14,7 @@
 #include "common/limits.h"
 #include "common/parse.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define PARTS_MAX   8u
@@ -165,14 +166,8 @@ static void add_check(struct multi *multi, const char *path, bool if_version, ui
 
 static enum err apply_as(struct tree_fixture *fixture, struct multi *multi, uint64_t sequence)
 {
-    Wire__MultiOp body = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-
-    body.parts = multi->pointers;
-    body.n_parts = multi->count;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &body;
-    return sequence == 0 ? fixture_apply(fixture, &op) : fixture_apply_as(fixture, sequence, &op);
+    Wire__Op *op = REQUEST_MULTI(multi->pointers, multi->count)->op;
+    return sequence == 0 ? fixture_apply(fixture, op) : fixture_apply_as(fixture, sequence, op);
 }
 
 static enum err apply(struct tree_fixture *fixture, struct multi *multi)
@@ -217,7 +212,7 @@ static void all_parts_are_one_change(void **state)
     assert_int_equal(fixture_attr(fixture, "/d").children, 2);
 }
 
-static void one_part_that_fails_takes_all_back(void **state)
+static void one_failing_part_undoes_all_parts(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct multi multi = {0};
@@ -248,7 +243,7 @@ static void one_part_that_fails_takes_all_back(void **state)
     assert_memory_equal(fixture->result.parts[0].name.bytes, "n-0000000000", 12);
 }
 
-static void an_ephemeral_that_was_taken_back_is_not_remembered(void **state)
+static void an_ephemeral_that_was_undone_is_not_remembered(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct multi multi = {0};
@@ -291,7 +286,7 @@ static void expect_removed(const struct tree_fixture *fixture, size_t part, uint
     assert_int_equal(fixture->result.parts[part].ino, ino);
 }
 
-static void a_part_that_removes_says_what_is_gone(void **state)
+static void a_part_that_removes_reports_the_removed_node(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct multi one = {0};
@@ -326,11 +321,9 @@ static void a_part_that_removes_a_whole_directory_sees_the_parts_before_it(void 
     struct tree_fixture *fixture = *state;
     struct multi multi = {0};
     uint64_t nodes = tree_node_count(fixture->tree);
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
 
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.ephemeral = true;
-    assert_int_equal(fixture_create_with(fixture, "/e", &create), ERR_OK);
+    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .ephemeral = true);
+    assert_int_equal(fixture_create_with(fixture, "/e", create), ERR_OK);
     uint64_t ino = fixture->result.ino;
     assert_int_equal(fixture_create(fixture, "/e/gone", NODE_FILE, "1"), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/e/old", NODE_FILE, "2"), ERR_OK);
@@ -363,16 +356,10 @@ static void the_answer_of_one_that_failed_is_kept_too(void **state)
 
 static enum err cancel(struct tree_fixture *fixture, uint64_t sequence)
 {
-    Wire__CancelOp body = WIRE__CANCEL_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-
-    body.sequence = sequence;
-    op.body_case = WIRE__OP__BODY_CANCEL;
-    op.cancel = &body;
-    return fixture_apply(fixture, &op);
+    return fixture_apply(fixture, REQUEST_CANCEL(sequence)->op);
 }
 
-static void a_cancel_takes_back_one_create_and_nothing_else(void **state)
+static void a_cancel_undoes_one_create_and_nothing_else(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct multi one = {0};
@@ -391,7 +378,7 @@ static void a_cancel_takes_back_one_create_and_nothing_else(void **state)
     fixture_expect_data(fixture, "/d/x", "text");
 }
 
-static void what_is_no_multi_is_malformed(void **state)
+static void an_invalid_multi_is_malformed(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct multi none = {0};
@@ -413,7 +400,7 @@ static void what_is_no_multi_is_malformed(void **state)
     assert_int_equal(apply(fixture, &longer), ERR_OK);
 }
 
-static void old_replicas_do_not_know_it(void **state)
+static void a_multi_needs_its_level(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct multi multi = {0};
@@ -422,7 +409,7 @@ static void old_replicas_do_not_know_it(void **state)
     assert_int_equal(apply(fixture, &multi), ERR_MALFORMED);
 }
 
-static void everybody_may_do_only_what_he_may(void **state)
+static void each_part_is_checked_against_the_rights_of_the_caller(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct multi multi = {0};
@@ -575,19 +562,16 @@ static void a_transaction_writes_no_more_than_memory_has_room_for(void **state)
     static const char *const paths[] = {"/d/1", "/d/2", "/d/3", "/d/4", "/d/5"};
     struct tree_fixture *fixture = *state;
     struct multi multi = {0};
-    Wire__Address big = WIRE__ADDRESS__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
-    write.truncate = true;
-    write.truncate_bytes = FILE_BYTES_LIMIT;
-    write.bytes_max = FILE_BYTES_LIMIT;
-    assert_int_equal(fixture_write_with(fixture, "/f", &write), ERR_OK);
-    big.path = wire_bytes("/f", 2);
+    Wire__WriteOp *write = WRITE_OP(.truncate = true, .truncate_bytes = FILE_BYTES_LIMIT,
+                                    .bytes_max = FILE_BYTES_LIMIT);
+    assert_int_equal(fixture_write_with(fixture, "/f", write), ERR_OK);
+    Wire__Address *big = AT("/f");
     for (size_t i = 0; i < 5; i++) {
         assert_int_equal(fixture_create(fixture, paths[i], NODE_FILE, ""), ERR_OK);
         Wire__WriteOp *copy = add_write(&multi, paths[i], "");
-        copy->from = &big;
+        copy->from = big;
         copy->bytes_max = FILE_BYTES_LIMIT;
     }
     assert_int_equal(apply(fixture, &multi), ERR_LIMIT);
@@ -623,23 +607,22 @@ static void a_link_is_a_part_too(void **state)
 
 int main(int argc, char **argv)
 {
-#define test_of(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        test_of(all_parts_are_one_change),
-        test_of(a_link_is_a_part_too),
-        test_of(one_part_that_fails_takes_all_back),
-        test_of(an_ephemeral_that_was_taken_back_is_not_remembered),
-        test_of(the_answer_is_kept_whole),
-        test_of(a_part_that_removes_says_what_is_gone),
-        test_of(a_part_that_removes_a_whole_directory_sees_the_parts_before_it),
-        test_of(the_answer_of_one_that_failed_is_kept_too),
-        test_of(a_cancel_takes_back_one_create_and_nothing_else),
-        test_of(what_is_no_multi_is_malformed),
-        cmocka_unit_test_setup_teardown(old_replicas_do_not_know_it, fixture_setup,
-                                        fixture_teardown),
-        test_of(everybody_may_do_only_what_he_may),
-        test_of(a_transaction_writes_no_more_than_memory_has_room_for),
-        test_of(random_multis_do_all_or_nothing),
+        TEST(all_parts_are_one_change),
+        TEST(a_link_is_a_part_too),
+        TEST(one_failing_part_undoes_all_parts),
+        TEST(an_ephemeral_that_was_undone_is_not_remembered),
+        TEST(the_answer_is_kept_whole),
+        TEST(a_part_that_removes_reports_the_removed_node),
+        TEST(a_part_that_removes_a_whole_directory_sees_the_parts_before_it),
+        TEST(the_answer_of_one_that_failed_is_kept_too),
+        TEST(a_cancel_undoes_one_create_and_nothing_else),
+        TEST(an_invalid_multi_is_malformed),
+        cmocka_unit_test_setup_teardown(a_multi_needs_its_level, fixture_setup, fixture_teardown),
+        TEST(each_part_is_checked_against_the_rights_of_the_caller),
+        TEST(a_transaction_writes_no_more_than_memory_has_room_for),
+        TEST(random_multis_do_all_or_nothing),
     };
 
     if (argc > 1 && parse_u64(argv[1], 1, UINT64_MAX, &first_seed) != ERR_OK) {

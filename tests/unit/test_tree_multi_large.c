@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 static int setup(void **state)
@@ -54,14 +55,11 @@ static void stage_parts(struct tree_fixture *fixture, Wire__MultiOp *op)
     op->stage_parts = STAGE_PARTS;
     op->part_count = (uint32_t)op->n_parts;
     for (uint32_t i = 0; i < STAGE_PARTS; i++) {
-        Wire__MultiOp some = WIRE__MULTI_OP__INIT;
-        Wire__StageOp stage = WIRE__STAGE_OP__INIT;
         struct buffer packed = {0};
-        some.parts = op->parts;
-        some.n_parts = each;
-        assert_int_equal(wire_pack(&some.base, &packed), ERR_OK);
-        stage.append = wire_bytes(packed.data, packed.len);
-        assert_int_equal(fixture_stage(fixture, STAGE, i, &stage), ERR_OK);
+        Wire__MultiOp *some = WIRE(MultiOp, multi_op, .parts = op->parts, .n_parts = each);
+        assert_int_equal(wire_pack(&some->base, &packed), ERR_OK);
+        Wire__StageOp *stage = STAGE_OP(.append = wire_bytes(packed.data, packed.len));
+        assert_int_equal(fixture_stage(fixture, STAGE, i, stage), ERR_OK);
         buffer_done(&packed);
         op->parts += each;
         op->n_parts -= each;
@@ -78,11 +76,6 @@ static enum err create_many(struct tree_fixture *fixture, const char *last, bool
         Wire__CreateOp create;
     } nodes[MANY];
     Wire__Part *parts[MANY + 1];
-    Wire__Part part = WIRE__PART__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
-    Wire__MultiOp body = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
 
     for (unsigned i = 0; i < MANY; i++) {
         int len = snprintf(nodes[i].path, sizeof(nodes[i].path), "/d/%u", i);
@@ -96,22 +89,16 @@ static enum err create_many(struct tree_fixture *fixture, const char *last, bool
         nodes[i].part.create = &nodes[i].create;
         parts[i] = &nodes[i].part;
     }
-    at.path = wire_bytes(last, strlen(last));
-    remove.at = &at;
-    part.body_case = WIRE__PART__BODY_REMOVE;
-    part.remove = &remove;
-    parts[MANY] = &part;
-    body.parts = parts;
-    body.n_parts = MANY + 1;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &body;
+    parts[MANY] = PART(REMOVE, remove, REMOVE_OP(.at = AT(last)));
+    Wire__MultiOp *body = WIRE(MultiOp, multi_op, .parts = parts, .n_parts = MANY + 1);
+    Wire__Op *op = OP(MULTI, multi, body);
     if (is_staged) {
-        stage_parts(fixture, &body);
+        stage_parts(fixture, body);
     }
     turns = 0;
     nodes_before = tree_node_count(fixture->tree);
     fixture->between_turns = expect_nothing_yet;
-    enum err err = fixture_apply(fixture, &op);
+    enum err err = fixture_apply(fixture, op);
     fixture->between_turns = NULL;
     assert_in_range(turns, 2, 3);
     return err;
@@ -136,7 +123,6 @@ static void a_large_transaction_takes_several_turns_and_is_seen_when_it_is_done(
 static void a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__StageOp again = WIRE__STAGE_OP__INIT;
     struct node_attr attr;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_LARGE), ERR_OK);
@@ -154,72 +140,55 @@ static void a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage(vo
         assert_int_equal(attr.ino, fixture->result.parts[i].ino);
     }
     /* The stage goes with each. */
-    again.append = wire_bytes("x", 1);
-    assert_int_equal(fixture_stage(fixture, STAGE, 0, &again), ERR_OK);
+    Wire__StageOp *again = STAGE_OP(.append = wire_bytes("x", 1));
+    assert_int_equal(fixture_stage(fixture, STAGE, 0, again), ERR_OK);
 }
 
 static void a_stage_that_has_no_parts_of_a_transaction_is_malformed(void **state)
 {
     static const char *const bytes[] = {"x", "\x10\x07\x18\x01" /* another stage */, "\x0a\x00"};
     struct tree_fixture *fixture = *state;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
     Wire__Part part = WIRE__PART__INIT;
     Wire__Part *parts[] = {&part};
-    Wire__MultiOp body = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_LARGE), ERR_OK);
-    at.path = wire_bytes("/f", 2);
-    remove.at = &at;
     part.body_case = WIRE__PART__BODY_REMOVE;
-    part.remove = &remove;
-    body.parts = parts;
-    body.n_parts = 1;
-    body.stage = STAGE;
-    body.stage_parts = 1;
-    body.part_count = 2;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &body;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_STAGE_LOST);
+    part.remove = REMOVE_OP(.at = AT("/f"));
+    Wire__Op *op = OP(MULTI, multi,
+                      WIRE(MultiOp, multi_op, .parts = parts, .n_parts = 1, .stage = STAGE,
+                           .stage_parts = 1, .part_count = 2));
+    assert_int_equal(fixture_apply(fixture, op), ERR_STAGE_LOST);
     for (size_t i = 0; i < sizeof(bytes) / sizeof(bytes[0]); i++) {
-        Wire__StageOp stage = WIRE__STAGE_OP__INIT;
-        stage.append = wire_bytes(bytes[i], i == 0 ? 1 : i == 1 ? 4 : 2);
-        assert_int_equal(fixture_stage(fixture, STAGE, 0, &stage), ERR_OK);
-        assert_int_equal(fixture_apply(fixture, &op), ERR_MALFORMED);
+        Wire__StageOp *stage = STAGE_OP(.append = wire_bytes(bytes[i], i == 0   ? 1
+                                                                       : i == 1 ? 4
+                                                                                : 2));
+        assert_int_equal(fixture_stage(fixture, STAGE, 0, stage), ERR_OK);
+        assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
         fixture_expect_data(fixture, "/f", "old");
     }
 }
 
-static void what_there_is_of_a_stage_goes_with_its_transaction_in_any_case(void **state)
+static void a_stage_is_dropped_with_its_transaction_in_any_case(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
     Wire__Part part = WIRE__PART__INIT;
     Wire__Part *parts[] = {&part, &part};
-    Wire__MultiOp staged = WIRE__MULTI_OP__INIT;
     Wire__MultiOp body = WIRE__MULTI_OP__INIT;
     Wire__StageOp stage = WIRE__STAGE_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     struct buffer packed = {0};
 
     assert_int_equal(fixture_raise(fixture, FEATURE_LARGE), ERR_OK);
-    at.path = wire_bytes("/f", 2);
-    remove.at = &at;
     part.body_case = WIRE__PART__BODY_REMOVE;
-    part.remove = &remove;
-    staged.parts = parts;
-    staged.n_parts = 2;
-    assert_int_equal(wire_pack(&staged.base, &packed), ERR_OK);
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &body;
+    part.remove = REMOVE_OP(.at = AT("/f"));
+    Wire__MultiOp *staged = WIRE(MultiOp, multi_op, .parts = parts, .n_parts = 2);
+    assert_int_equal(wire_pack(&staged->base, &packed), ERR_OK);
+    Wire__Op *op = OP(MULTI, multi, &body);
     body.stage = STAGE;
     for (body.stage_parts = 2; body.stage_parts > 0; body.stage_parts--) {
         body.part_count = body.stage_parts; /* but there are two changes in a part */
         stage.append = wire_bytes(packed.data, packed.len);
         assert_int_equal(fixture_stage(fixture, STAGE, 0, &stage), ERR_OK);
-        assert_int_equal(fixture_apply(fixture, &op),
+        assert_int_equal(fixture_apply(fixture, op),
                          body.stage_parts == 2 ? ERR_STAGE_LOST : ERR_MALFORMED);
         fixture_expect_data(fixture, "/f", "old");
     }
@@ -229,12 +198,12 @@ static void what_there_is_of_a_stage_goes_with_its_transaction_in_any_case(void 
 
 int main(void)
 {
-#define test_of(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        test_of(a_large_transaction_takes_several_turns_and_is_seen_when_it_is_done),
-        test_of(a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage),
-        test_of(a_stage_that_has_no_parts_of_a_transaction_is_malformed),
-        test_of(what_there_is_of_a_stage_goes_with_its_transaction_in_any_case),
+        TEST(a_large_transaction_takes_several_turns_and_is_seen_when_it_is_done),
+        TEST(a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage),
+        TEST(a_stage_that_has_no_parts_of_a_transaction_is_malformed),
+        TEST(a_stage_is_dropped_with_its_transaction_in_any_case),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

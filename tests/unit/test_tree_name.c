@@ -13,6 +13,7 @@
 #include "common/acl.h"
 #include "common/limits.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 static int setup(void **state)
@@ -75,14 +76,11 @@ static void names_fill_a_path_from_their_level_on(void **state)
 static void a_sequence_number_counts_as_part_of_the_name(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
 
-    op.kind = WIRE__KIND__KIND_PLAIN;
-    op.sequential = true;
-    assert_int_equal(fixture_create_with(fixture, long_path(NAME_BYTES_MAX - 9, 'a'), &op),
+    Wire__CreateOp *op = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .sequential = true);
+    assert_int_equal(fixture_create_with(fixture, long_path(NAME_BYTES_MAX - 9, 'a'), op),
                      ERR_NAME_TOO_LONG);
-    assert_int_equal(fixture_create_with(fixture, long_path(NAME_BYTES_MAX - 10, 'a'), &op),
-                     ERR_OK);
+    assert_int_equal(fixture_create_with(fixture, long_path(NAME_BYTES_MAX - 10, 'a'), op), ERR_OK);
     assert_memory_equal(fixture->result.name.bytes + NAME_BYTES_MAX - 11, "a0000000000", 11);
 }
 
@@ -128,7 +126,7 @@ static void a_short_name_keeps_characters_whole_and_means_one_node(void **state)
     assert_true(strlen(shown + 1) <= SHORT_NAME_BYTES_MAX);
     assert_int_equal((strlen(shown + 1) - 17) % 3, 0);
     fixture_expect_data(fixture, shown, "euro");
-    /* The same hash behind another beginning is none. */
+    /* The same hash after another prefix is not a short name. */
     char other[SHORT_NAME_BYTES_MAX + 2];
     struct node_attr attr;
     memcpy(other, shown, strlen(shown) + 1);

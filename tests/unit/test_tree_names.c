@@ -12,6 +12,8 @@
 
 #include "tests/lib/tree_fixture.h"
 
+#include "tests/lib/messages.h"
+
 static struct tree_identity trusted = {.trusted = true};
 
 static void empty_tree_has_a_root_directory(void **state)
@@ -29,17 +31,13 @@ static void empty_tree_has_a_root_directory(void **state)
 static void create_sets_all_attributes(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     struct node_attr attr;
 
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.mode = 0640;
-    create.uid = 7;
-    create.gid = 8;
-    create.data = wire_bytes("abc", 3);
-    create.holder = wire_bytes("host 1 sh", 9);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .mode = 0640, .uid = 7, .gid = 8,
+                  .data = wire_bytes("abc", 3), .holder = wire_bytes("host 1 sh", 9));
     fixture->now_ns = 5000;
-    assert_int_equal(fixture_create_with(fixture, "/f", &create), ERR_OK);
+    assert_int_equal(fixture_create_with(fixture, "/f", create), ERR_OK);
     attr = fixture_attr(fixture, "/f");
     assert_int_equal(attr.kind, NODE_FILE);
     assert_int_equal(attr.mode, 0640);
@@ -61,7 +59,7 @@ static void create_sets_all_attributes(void **state)
     fixture_expect_data(fixture, "/f", "abc");
 }
 
-static void create_tells_its_node_its_parent_and_its_change(void **state)
+static void create_reports_its_node_its_parent_and_its_change(void **state)
 {
     struct tree_fixture *fixture = *state;
     const struct tree_result *result = &fixture->result;
@@ -100,7 +98,7 @@ static void inos_are_never_used_again(void **state)
     assert_true(fixture->result.ino > first);
 }
 
-static void create_of_a_name_that_is_there_exists(void **state)
+static void creating_an_existing_name_fails(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -166,23 +164,21 @@ static void symlinks_need_a_target_and_devices_take_no_data(void **state)
 static void sequential_names_count_the_creates_of_the_parent(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
 
-    create.kind = WIRE__KIND__KIND_PLAIN;
-    create.sequential = true;
+    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .sequential = true);
     assert_int_equal(fixture_create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
-    assert_int_equal(fixture_create_with(fixture, "/q/job-", &create), ERR_OK);
+    assert_int_equal(fixture_create_with(fixture, "/q/job-", create), ERR_OK);
     assert_int_equal(fixture->result.name.len, 14);
     assert_memory_equal(fixture->result.name.bytes, "job-0000000000", 14);
     assert_int_equal(fixture_remove(fixture, "/q/job-0000000000", WIRE__REMOVE_WHAT__REMOVE_ANY),
                      ERR_OK);
-    assert_int_equal(fixture_create_with(fixture, "/q/job-", &create), ERR_OK);
+    assert_int_equal(fixture_create_with(fixture, "/q/job-", create), ERR_OK);
     assert_memory_equal(fixture->result.name.bytes, "job-0000000001", 14);
-    assert_int_equal(fixture_create_with(fixture, "/q/", &create), ERR_OK);
+    assert_int_equal(fixture_create_with(fixture, "/q/", create), ERR_OK);
     assert_int_equal(fixture->result.name.len, 10);
     assert_memory_equal(fixture->result.name.bytes, "0000000002", 10);
     fixture_expect_path(fixture, fixture->result.ino, "/q/0000000002");
-    assert_int_equal(fixture_create_with(fixture, "/", &create), ERR_OK);
+    assert_int_equal(fixture_create_with(fixture, "/", create), ERR_OK);
     fixture_expect_path(fixture, fixture->result.ino, "/0000000001");
 }
 
@@ -235,22 +231,19 @@ static void mtime_of_a_directory_strictly_grows(void **state)
     assert_int_equal(fixture_attr(fixture, "/d").children_mtime_ns, before + 2);
 }
 
-static void setgid_directory_gives_its_group_to_what_is_made_in_it(void **state)
+static void a_setgid_directory_gives_its_group_to_new_nodes_in_it(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
 
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.mode = 02775;
-    create.gid = 50;
-    assert_int_equal(fixture_create_with(fixture, "/d", &create), ERR_OK);
-    create.mode = 0755;
-    create.gid = 60;
-    assert_int_equal(fixture_create_with(fixture, "/d/sub", &create), ERR_OK);
+    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 02775, .gid = 50);
+    assert_int_equal(fixture_create_with(fixture, "/d", create), ERR_OK);
+    create->mode = 0755;
+    create->gid = 60;
+    assert_int_equal(fixture_create_with(fixture, "/d/sub", create), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/d/sub").gid, 50);
     assert_int_equal(fixture_attr(fixture, "/d/sub").mode, 02755);
-    create.kind = WIRE__KIND__KIND_FILE;
-    assert_int_equal(fixture_create_with(fixture, "/d/file", &create), ERR_OK);
+    create->kind = WIRE__KIND__KIND_FILE;
+    assert_int_equal(fixture_create_with(fixture, "/d/file", create), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/d/file").gid, 50);
     assert_int_equal(fixture_attr(fixture, "/d/file").mode, 0755);
 }
@@ -285,7 +278,7 @@ static void address_may_be_an_ino_with_or_without_a_name(void **state)
     assert_true(parent.ino == UINT64_MAX);
 }
 
-static void lookup_of_a_missing_name_tells_the_parent(void **state)
+static void a_lookup_of_a_missing_name_reports_the_parent(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct tree_address at = {.path = (const uint8_t *)"/d/no", .path_len = 5};
@@ -364,20 +357,14 @@ static void rmdir_of_a_directory_with_data_is_not_empty(void **state)
 static void remove_of_another_version_is_refused(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__RemoveOp op = WIRE__REMOVE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
 
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, NULL), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/f", "x"), ERR_OK);
-    at.path = wire_bytes("/f", 2);
-    op.at = &at;
-    op.if_version = true;
-    any.body_case = WIRE__OP__BODY_REMOVE;
-    any.remove = &op;
-    assert_int_equal(fixture_apply(fixture, &any), ERR_BAD_VERSION);
-    op.version = 1;
-    assert_int_equal(fixture_apply(fixture, &any), ERR_OK);
+    Wire__RemoveOp *op = REMOVE_OP(.at = AT("/f"), .if_version = true);
+    Wire__Op *any = OP(REMOVE, remove, op);
+    assert_int_equal(fixture_apply(fixture, any), ERR_BAD_VERSION);
+    op->version = 1;
+    assert_int_equal(fixture_apply(fixture, any), ERR_OK);
 }
 
 /* ---- listing ---- */
@@ -482,34 +469,34 @@ static void listing_of_a_file_is_not_a_directory(void **state)
                      ERR_NOT_DIR);
 }
 
-#define test_of(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test_of(empty_tree_has_a_root_directory),
-        test_of(create_sets_all_attributes),
-        test_of(create_tells_its_node_its_parent_and_its_change),
-        test_of(inos_are_never_used_again),
-        test_of(create_of_a_name_that_is_there_exists),
-        test_of(create_needs_a_parent_that_may_have_children),
-        test_of(bad_names_are_refused),
-        test_of(symlinks_need_a_target_and_devices_take_no_data),
-        test_of(sequential_names_count_the_creates_of_the_parent),
-        test_of(cversion_counts_creates_and_removals),
-        test_of(new_names_change_the_times_of_their_directory),
-        test_of(mtime_of_a_directory_strictly_grows),
-        test_of(setgid_directory_gives_its_group_to_what_is_made_in_it),
-        test_of(address_may_be_an_ino_with_or_without_a_name),
-        test_of(lookup_of_a_missing_name_tells_the_parent),
-        test_of(remove_takes_a_node_and_all_its_rows),
-        test_of(remove_keeps_to_the_kind_that_was_asked_for),
-        test_of(nodes_with_children_are_not_removed),
-        test_of(rmdir_of_a_directory_with_data_is_not_empty),
-        test_of(remove_of_another_version_is_refused),
-        test_of(listing_in_pages_shows_each_child_once),
-        test_of(cookie_of_an_entry_outlives_its_neighbours),
-        test_of(listing_of_a_file_is_not_a_directory),
+        TEST(empty_tree_has_a_root_directory),
+        TEST(create_sets_all_attributes),
+        TEST(create_reports_its_node_its_parent_and_its_change),
+        TEST(inos_are_never_used_again),
+        TEST(creating_an_existing_name_fails),
+        TEST(create_needs_a_parent_that_may_have_children),
+        TEST(bad_names_are_refused),
+        TEST(symlinks_need_a_target_and_devices_take_no_data),
+        TEST(sequential_names_count_the_creates_of_the_parent),
+        TEST(cversion_counts_creates_and_removals),
+        TEST(new_names_change_the_times_of_their_directory),
+        TEST(mtime_of_a_directory_strictly_grows),
+        TEST(a_setgid_directory_gives_its_group_to_new_nodes_in_it),
+        TEST(address_may_be_an_ino_with_or_without_a_name),
+        TEST(a_lookup_of_a_missing_name_reports_the_parent),
+        TEST(remove_takes_a_node_and_all_its_rows),
+        TEST(remove_keeps_to_the_kind_that_was_asked_for),
+        TEST(nodes_with_children_are_not_removed),
+        TEST(rmdir_of_a_directory_with_data_is_not_empty),
+        TEST(remove_of_another_version_is_refused),
+        TEST(listing_in_pages_shows_each_child_once),
+        TEST(cookie_of_an_entry_outlives_its_neighbours),
+        TEST(listing_of_a_file_is_not_a_directory),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

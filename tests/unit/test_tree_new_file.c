@@ -18,7 +18,7 @@ static enum err make(struct tree_fixture *fixture, const char *path, Wire__Kind 
         fixture, path, WIRE(CreateOp, create_op, .kind = kind, .mode = 0600, .unfinished = true));
 }
 
-/* The rights that the maker of the file has set, and that come with its content. */
+/* The rights that the creator of the file has set, which come with its content. */
 static void set_late(struct tree_fixture *fixture, bool none_set)
 {
     Wire__Rights *known = WIRE(Rights, rights, .mode = 0600, .none_set = none_set);

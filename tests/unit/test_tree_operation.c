@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of operations: it has all that commands of the log can hold, and says what the replica
- * asks before a command goes there.
+ * Tests of the table of operations. It has a row for every command of the log, with the facts that the replica needs
+ * for admission.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,6 +11,7 @@
 
 #include "common/version.h"
 #include "server/tree/tree_operation.h"
+#include "tests/lib/messages.h"
 
 /* Each member of a oneof has a row, by the name that it has there. */
 static void expect_rows(const ProtobufCMessageDescriptor *oneof)
@@ -33,62 +34,51 @@ static bool is_called_x(const Wire__Address *name)
     return name->name.len == 1 && name->name.data[0] == 'x';
 }
 
-static void a_transaction_grows_and_names_what_its_parts_do(void **state)
+static void a_transaction_has_the_properties_of_its_parts(void **state)
 {
-    Wire__Address x = WIRE__ADDRESS__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
     Wire__RenameOp rename = WIRE__RENAME_OP__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
     Wire__Part parts[] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1]};
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
 
     (void)state;
-    x.name = wire_bytes("x", 1);
     parts[0].body_case = WIRE__PART__BODY_REMOVE;
-    parts[0].remove = &remove;
+    parts[0].remove = REMOVE_OP();
     parts[1].body_case = WIRE__PART__BODY_RENAME;
     parts[1].rename = &rename;
-    multi.parts = pointers;
-    multi.n_parts = 2;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    assert_false(tree_op_grows(&op));
-    assert_false(tree_op_makes_name(&op, is_called_x));
-    rename.to = &x;
-    assert_true(tree_op_makes_name(&op, is_called_x));
+    Wire__Op *op = REQUEST_MULTI(pointers, 2)->op;
+    assert_false(tree_op_grows(op));
+    assert_false(tree_op_makes_name(op, is_called_x));
+    rename.to = WIRE(Address, address, .name = wire_bytes("x", 1));
+    assert_true(tree_op_makes_name(op, is_called_x));
     parts[1].body_case = WIRE__PART__BODY_WRITE;
-    parts[1].write = &write;
-    assert_true(tree_op_grows(&op));
-    assert_false(tree_op_makes_name(&op, is_called_x));
+    parts[1].write = WRITE_OP();
+    assert_true(tree_op_grows(op));
+    assert_false(tree_op_makes_name(op, is_called_x));
 }
 
-static void what_frees_space_does_not_grow(void **state)
+static void an_operation_that_frees_space_does_not_count_as_growing(void **state)
 {
     Wire__XattrOp xattr = WIRE__XATTR_OP__INIT;
     Wire__StageOp stage = WIRE__STAGE_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
 
     (void)state;
-    op.body_case = WIRE__OP__BODY_XATTR;
-    op.xattr = &xattr;
-    assert_true(tree_op_grows(&op));
+    Wire__Op *op = OP(XATTR, xattr, &xattr);
+    assert_true(tree_op_grows(op));
     xattr.remove = true;
-    assert_false(tree_op_grows(&op));
-    op.body_case = WIRE__OP__BODY_STAGE;
-    op.stage = &stage;
-    assert_true(tree_op_grows(&op));
+    assert_false(tree_op_grows(op));
+    op->body_case = WIRE__OP__BODY_STAGE;
+    op->stage = &stage;
+    assert_true(tree_op_grows(op));
     stage.drop = true;
-    assert_false(tree_op_grows(&op));
+    assert_false(tree_op_grows(op));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_operation_of_the_protocol_has_a_row),
-        cmocka_unit_test(a_transaction_grows_and_names_what_its_parts_do),
-        cmocka_unit_test(what_frees_space_does_not_grow),
+        cmocka_unit_test(a_transaction_has_the_properties_of_its_parts),
+        cmocka_unit_test(an_operation_that_frees_space_does_not_count_as_growing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

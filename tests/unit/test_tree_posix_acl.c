@@ -12,6 +12,7 @@
 
 #include "common/version.h"
 #include "server/tree/tree_posix_acl.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 enum {
@@ -109,12 +110,9 @@ static int setup(void **state)
 static enum err set_bytes(struct tree_fixture *fixture, const char *path, const char *name,
                           const void *value, size_t len)
 {
-    Wire__XattrOp op = WIRE__XATTR_OP__INIT;
-
-    op.name = wire_bytes(name, strlen(name));
-    op.value = wire_bytes(value, len);
-    op.beyond_user = true;
-    return fixture_xattr(fixture, path, &op);
+    return fixture_xattr(fixture, path,
+                         XATTR_OP(.name = wire_bytes(name, strlen(name)),
+                                  .value = wire_bytes(value, len), .beyond_user = true));
 }
 
 static enum err set(struct tree_fixture *fixture, const char *path, const char *name,
@@ -133,21 +131,15 @@ static enum err set_acl(struct tree_fixture *fixture, const char *path, const ch
 
 static enum err unset(struct tree_fixture *fixture, const char *path, const char *name)
 {
-    Wire__XattrOp op = WIRE__XATTR_OP__INIT;
-
-    op.name = wire_bytes(name, strlen(name));
-    op.remove = true;
-    op.beyond_user = true;
-    return fixture_xattr(fixture, path, &op);
+    return fixture_xattr(
+        fixture, path,
+        XATTR_OP(.name = wire_bytes(name, strlen(name)), .remove = true, .beyond_user = true));
 }
 
 static void change_mode(struct tree_fixture *fixture, const char *path, uint32_t mode)
 {
-    Wire__SetattrOp op = WIRE__SETATTR_OP__INIT;
-
-    op.set_mode = true;
-    op.mode = mode;
-    assert_int_equal(fixture_setattr(fixture, path, &op), ERR_OK);
+    Wire__SetattrOp *op = SETATTR_OP(.set_mode = true, .mode = mode);
+    assert_int_equal(fixture_setattr(fixture, path, op), ERR_OK);
 }
 
 static void list_one(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
@@ -224,10 +216,10 @@ static void only_whole_acls_in_their_order_are_valid(void **state)
     acl.bytes[0] = 3; /* another version */
     assert_false(posix_acl_is_valid(acl.bytes, acl.len));
     acl = acl_of(valid[0]);
-    acl.bytes[6] = 8; /* a permission that there is not */
+    acl.bytes[6] = 8; /* an unknown permission */
     assert_false(posix_acl_is_valid(acl.bytes, acl.len));
     acl = acl_of(valid[0]);
-    acl.bytes[12] = 0x44; /* a tag that there is not */
+    acl.bytes[12] = 0x44; /* an unknown tag */
     assert_false(posix_acl_is_valid(acl.bytes, acl.len));
     acl = acl_of("u::rwx");
     for (uint32_t i = 0; i < POSIX_ACL_BYTES_MAX / 8; i++) {
@@ -251,7 +243,7 @@ static void an_acl_and_the_mode_of_its_node_follow_each_other(void **state)
     expect(fixture, "/f", 0745, ACCESS_ACL "=u::rwx u:1001:rwx g::r-- m::r-- o::r-x;");
     fixture_reopen(fixture);
     expect(fixture, "/f", 0745, ACCESS_ACL "=u::rwx u:1001:rwx g::r-- m::r-- o::r-x;");
-    /* One that says no more than a mode is the mode. */
+    /* An ACL that says no more than a mode is stored as the mode. */
     assert_int_equal(set_acl(fixture, "/f", ACCESS_ACL, "u::rw- g::r-- o::r--"), ERR_OK);
     expect(fixture, "/f", 0644, "");
     assert_int_equal(unset(fixture, "/f", ACCESS_ACL), ERR_OK); /* as on ext4: there is none */
@@ -282,20 +274,18 @@ static void setting_an_acl_takes_setgid_from_those_outside_the_group(void **stat
 {
     struct tree_fixture *fixture = *state;
     const struct acl acl = acl_of("u::rwx u:1:r-- g::r-x m::r-x o::r-x");
-    Wire__XattrOp op = WIRE__XATTR_OP__INIT;
 
-    op.name = wire_bytes(ACCESS_ACL, strlen(ACCESS_ACL));
-    op.value = wire_bytes(acl.bytes, acl.len);
-    op.beyond_user = true;
+    Wire__XattrOp *op = XATTR_OP(.name = wire_bytes(ACCESS_ACL, strlen(ACCESS_ACL)),
+                                 .value = wire_bytes(acl.bytes, acl.len), .beyond_user = true);
     change_mode(fixture, "/f", 06755);
-    assert_int_equal(fixture_xattr(fixture, "/f", &op), ERR_OK);
+    assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 06755);
-    op.kill_sgid = true;
-    assert_int_equal(fixture_xattr(fixture, "/f", &op), ERR_OK);
+    op->kill_sgid = true;
+    assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 04755);
 }
 
-/* What may this user do, as `rwx`? */
+/* Returns the permissions of this user, as `rwx`. */
 static void expect_rights(struct tree_fixture *fixture, uint32_t uid, uint32_t group,
                           const char *text)
 {
@@ -317,7 +307,7 @@ static void expect_rights(struct tree_fixture *fixture, uint32_t uid, uint32_t g
     buffer_done(&data);
 }
 
-static void users_that_a_replica_judges_get_what_the_acl_grants(void **state)
+static void untrusted_users_get_the_permissions_of_the_acl(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -325,7 +315,7 @@ static void users_that_a_replica_judges_get_what_the_acl_grants(void **state)
                              "u::rw- u:1001:rw- u:1002:--- g::--- g:50:r-- g:51:-w- m::rw- o::rw-"),
                      ERR_OK);
     expect_rights(fixture, ALICE, 0, "rw");
-    expect_rights(fixture, BOB, STAFF, "--");   /* a user of his own counts before his groups, */
+    expect_rights(fixture, BOB, STAFF, "--"); /* an entry for the user counts before its groups, */
     expect_rights(fixture, CAROL, STAFF, "r-"); /* and groups before others */
     expect_rights(fixture, CAROL, 51, "-w");
     expect_rights(fixture, CAROL, 99, "rw");
@@ -341,16 +331,13 @@ static void users_that_a_replica_judges_get_what_the_acl_grants(void **state)
 static enum err create(struct tree_fixture *fixture, const char *path, enum node_kind kind,
                        uint32_t mode, uint32_t umask)
 {
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
-
-    op.kind = (Wire__Kind)kind;
-    op.mode = mode & ~umask;
-    op.umasked = mode & umask;
-    op.data = wire_bytes("f", kind == NODE_SYMLINK ? 1 : 0);
-    return fixture_create_with(fixture, path, &op);
+    Wire__CreateOp *op =
+        CREATE_OP(.kind = (Wire__Kind)kind, .mode = mode & ~umask, .umasked = mode & umask,
+                  .data = wire_bytes("f", kind == NODE_SYMLINK ? 1 : 0));
+    return fixture_create_with(fixture, path, op);
 }
 
-static void what_is_made_in_a_directory_inherits_its_default_acl_whatever_the_umask(void **state)
+static void a_new_node_inherits_the_default_acl_whatever_the_umask(void **state)
 {
     struct tree_fixture *fixture = *state;
     const char *acl = "u::rwx u:1001:rwx g::r-x m::rwx o::r--";
@@ -368,7 +355,7 @@ static void what_is_made_in_a_directory_inherits_its_default_acl_whatever_the_um
     expect(fixture, "/d/link", 0777, "");
     assert_int_equal(create(fixture, "/d/d/f", NODE_FIFO, 0600, 022), ERR_OK);
     expect(fixture, "/d/d/f", 0600, ACCESS_ACL "=u::rw- u:1001:rwx g::r-x m::--- o::---;");
-    /* Without users and groups of their own a mode says it all. */
+    /* Without named users and groups the mode is enough. */
     assert_int_equal(set_acl(fixture, "/d", DEFAULT_ACL, "u::rwx g::rwx o::---"), ERR_OK);
     assert_int_equal(create(fixture, "/d/g", NODE_FILE, 0666, 022), ERR_OK);
     expect(fixture, "/d/g", 0660, "");
@@ -392,7 +379,6 @@ static void an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed(vo
     struct tree_fixture *fixture = *state;
     static const uint8_t anyone[] = "\0\0\0\0\5world\0\6anyone";
     static const uint8_t closed[] = "\0\0\0\x1e\5world\0\6anyone"; /* all but to read */
-    Wire__SetattrOp op = WIRE__SETATTR_OP__INIT;
 
     change_mode(fixture, "/d", 0777);
     assert_int_equal(set_acl(fixture, "/d", DEFAULT_ACL, "u::rwx u:1001:r-x g::--- m::r-x o::---"),
@@ -401,16 +387,16 @@ static void an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed(vo
     fixture->identity.zookeeper = wire_bytes(anyone, sizeof(anyone) - 1);
     assert_int_equal(create(fixture, "/d/z", NODE_PLAIN, 0644, 0), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/d/z").mode, 0640);
-    op.set_acl = true;
-    op.acl = wire_bytes(closed, sizeof(closed) - 1);
-    assert_int_equal(fixture_setattr(fixture, "/d/z", &op), ERR_OK);
+    Wire__SetattrOp *op =
+        SETATTR_OP(.set_acl = true, .acl = wire_bytes(closed, sizeof(closed) - 1));
+    assert_int_equal(fixture_setattr(fixture, "/d/z", op), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/d/z").mode, 0600);
-    op.acl = wire_bytes(NULL, 0);
-    assert_int_equal(fixture_setattr(fixture, "/d/z", &op), ERR_OK);
+    op->acl = wire_bytes(NULL, 0);
+    assert_int_equal(fixture_setattr(fixture, "/d/z", op), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/d/z").mode, 0600);
     fixture->identity = (Wire__Identity)WIRE__IDENTITY__INIT;
     fixture_become_trusted(fixture);
-    /* Whoever may read such a directory may enter it. */
+    /* A user who may read such a directory may enter it. */
     change_mode(fixture, "/d/z", 0640);
     expect(fixture, "/d/z", 0640,
            ACCESS_ACL "=u::rwx u:1001:r-x g::--- m::r-x o::---;" DEFAULT_ACL
@@ -433,7 +419,7 @@ static void attributes_of_root_are_set_by_root_alone_on_nodes_of_all_kinds(void 
     assert_int_equal(unset(fixture, "/link", "trusted.a"), ERR_PERM);
 }
 
-static void who_may_not_read_a_node_still_sees_the_acl_that_binds_him(void **state)
+static void a_user_who_may_not_read_a_node_still_sees_its_acl(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -444,26 +430,22 @@ static void who_may_not_read_a_node_still_sees_the_acl_that_binds_him(void **sta
     expect(fixture, "/d", 0710, ACCESS_ACL "=u::rwx u:1001:--x g::--- m::--x o::---;");
 }
 
-static void a_change_of_content_or_owner_takes_the_capabilities_of_a_program(void **state)
+static void a_change_of_content_or_owner_clears_the_capabilities_of_a_program(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp own = WIRE__SETATTR_OP__INIT;
-    Wire__SetattrOp touch = WIRE__SETATTR_OP__INIT;
-    Wire__WriteOp cut = WIRE__WRITE_OP__INIT;
 
-    own.set_uid = true;
-    own.uid = ALICE;
-    touch.set_mtime = true;
-    cut.truncate = true;
+    Wire__SetattrOp *own = SETATTR_OP(.set_uid = true, .uid = ALICE);
+    Wire__SetattrOp *touch = SETATTR_OP(.set_mtime = true);
+    Wire__WriteOp *cut = WRITE_OP(.truncate = true);
     assert_int_equal(set(fixture, "/f", "user.a", "1"), ERR_OK);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(set(fixture, "/f", "security.capability", "all"), ERR_OK);
         change_mode(fixture, "/f", 0711);
-        assert_int_equal(fixture_setattr(fixture, "/f", &touch), ERR_OK);
+        assert_int_equal(fixture_setattr(fixture, "/f", touch), ERR_OK);
         expect(fixture, "/f", 0711, "security.capability=all;user.a=1;");
         assert_int_equal(i == 0   ? fixture_write(fixture, "/f", "other")
-                         : i == 1 ? fixture_write_with(fixture, "/f", &cut)
-                                  : fixture_setattr(fixture, "/f", &own),
+                         : i == 1 ? fixture_write_with(fixture, "/f", cut)
+                                  : fixture_setattr(fixture, "/f", own),
                          ERR_OK);
         expect(fixture, "/f", 0711, "user.a=1;");
     }
@@ -474,37 +456,36 @@ static void a_change_of_content_or_owner_takes_the_capabilities_of_a_program(voi
     fixture_recount(fixture);
 }
 
-static void nothing_of_this_is_known_below_its_feature_level(void **state)
+static void these_features_need_their_level(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__XattrOp op = WIRE__XATTR_OP__INIT;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX - 1), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/f", NODE_FILE, ""), ERR_OK);
     assert_int_equal(set(fixture, "/f", "trusted.a", "1"), ERR_MALFORMED);
     assert_int_equal(create(fixture, "/g", NODE_FILE, 0666, 022), ERR_MALFORMED);
-    op.name = wire_bytes("trusted.a", 9);
-    assert_int_equal(fixture_xattr(fixture, "/f", &op), ERR_INVALID);
+    Wire__XattrOp *op = XATTR_OP(.name = wire_bytes("trusted.a", 9));
+    assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_INVALID);
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(only_whole_acls_in_their_order_are_valid),
-        test(an_acl_and_the_mode_of_its_node_follow_each_other),
-        test(acls_are_refused_where_they_mean_nothing),
-        test(setting_an_acl_takes_setgid_from_those_outside_the_group),
-        test(users_that_a_replica_judges_get_what_the_acl_grants),
-        test(what_is_made_in_a_directory_inherits_its_default_acl_whatever_the_umask),
-        test(a_umask_gives_back_no_more_than_permissions),
-        test(an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed),
-        test(attributes_of_root_are_set_by_root_alone_on_nodes_of_all_kinds),
-        test(who_may_not_read_a_node_still_sees_the_acl_that_binds_him),
-        test(a_change_of_content_or_owner_takes_the_capabilities_of_a_program),
-        cmocka_unit_test_setup_teardown(nothing_of_this_is_known_below_its_feature_level,
-                                        fixture_setup, fixture_teardown),
+        TEST(only_whole_acls_in_their_order_are_valid),
+        TEST(an_acl_and_the_mode_of_its_node_follow_each_other),
+        TEST(acls_are_refused_where_they_mean_nothing),
+        TEST(setting_an_acl_takes_setgid_from_those_outside_the_group),
+        TEST(untrusted_users_get_the_permissions_of_the_acl),
+        TEST(a_new_node_inherits_the_default_acl_whatever_the_umask),
+        TEST(a_umask_gives_back_no_more_than_permissions),
+        TEST(an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed),
+        TEST(attributes_of_root_are_set_by_root_alone_on_nodes_of_all_kinds),
+        TEST(a_user_who_may_not_read_a_node_still_sees_its_acl),
+        TEST(a_change_of_content_or_owner_clears_the_capabilities_of_a_program),
+        cmocka_unit_test_setup_teardown(these_features_need_their_level, fixture_setup,
+                                        fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: quotas. That their counts are those of a recount after whatever happens is seen
- * by test_tree_model.c and by the teardown of every test.
+ * Tests of the tree: quotas. test_tree_model.c and the teardown of every test compare their counts with a recount.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -13,13 +12,8 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
-
-static int setup(void **state)
-{
-    (void)fixture_setup(state);
-    return fixture_raise(*state, FEATURE_ZOOKEEPER) == ERR_OK ? 0 : -1;
-}
 
 static enum err create(struct tree_fixture *fixture, const char *path, enum node_kind kind,
                        const char *data)
@@ -30,13 +24,9 @@ static enum err create(struct tree_fixture *fixture, const char *path, enum node
 static enum err set_quota(struct tree_fixture *fixture, const char *path, uint64_t nodes_max,
                           uint64_t bytes_max)
 {
-    Wire__QuotaOp op = WIRE__QUOTA_OP__INIT;
-
-    op.set_nodes = true;
-    op.nodes_max = nodes_max;
-    op.set_bytes = true;
-    op.bytes_max = bytes_max;
-    return fixture_quota(fixture, path, &op);
+    return fixture_quota(fixture, path,
+                         QUOTA_OP(.set_nodes = true, .nodes_max = nodes_max, .set_bytes = true,
+                                  .bytes_max = bytes_max));
 }
 
 static struct tree_quota quota_of(struct tree_fixture *fixture, const char *path)
@@ -59,14 +49,9 @@ static void expect_counts(struct tree_fixture *fixture, const char *path, uint64
     assert_int_equal(quota.bytes, bytes);
 }
 
-static enum err remove_any(struct tree_fixture *fixture, const char *path)
-{
-    return fixture_remove(fixture, path, WIRE__REMOVE_WHAT__REMOVE_ANY);
-}
-
 /* ---- counting and refusing ---- */
 
-static void what_is_there_is_counted_when_it_is_set(void **state)
+static void existing_nodes_are_counted_when_a_quota_is_set(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -85,7 +70,7 @@ static void what_is_there_is_counted_when_it_is_set(void **state)
     assert_int_equal(quota_of(fixture, "/").ino, UINT64_MAX);
 }
 
-static void no_more_nodes_than_the_limit(void **state)
+static void nodes_above_the_limit_are_refused(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -97,12 +82,12 @@ static void no_more_nodes_than_the_limit(void **state)
     assert_int_equal(err_errno(ERR_QUOTA), EDQUOT);
     assert_int_equal(create(fixture, "/c", NODE_FILE, NULL), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/q/a/b", "a longer one than before"), ERR_OK);
-    assert_int_equal(remove_any(fixture, "/q/a/b"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/q/a/b"), ERR_OK);
     assert_int_equal(create(fixture, "/q/a/c", NODE_FILE, NULL), ERR_OK);
     assert_int_equal(create(fixture, "/q/b", NODE_FILE, NULL), ERR_QUOTA);
 }
 
-static void no_more_bytes_than_the_limit(void **state)
+static void bytes_above_the_limit_are_refused(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -120,7 +105,7 @@ static void no_more_bytes_than_the_limit(void **state)
     expect_counts(fixture, "/q", 2, 10);
 }
 
-static void what_is_over_a_new_limit_stays_but_does_not_grow(void **state)
+static void usage_above_a_new_limit_stays_but_does_not_grow(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -132,9 +117,9 @@ static void what_is_over_a_new_limit_stays_but_does_not_grow(void **state)
     assert_int_equal(fixture_write(fixture, "/q/a", "123"), ERR_OK); /* less, though still over */
     assert_int_equal(fixture_rename(fixture, "/q/a", "/q/c", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(create(fixture, "/q/d", NODE_FILE, NULL), ERR_QUOTA);
-    assert_int_equal(remove_any(fixture, "/q/b"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/q/b"), ERR_OK);
     assert_int_equal(create(fixture, "/q/d", NODE_FILE, NULL), ERR_QUOTA);
-    assert_int_equal(remove_any(fixture, "/q/c"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/q/c"), ERR_OK);
     assert_int_equal(create(fixture, "/q/d", NODE_FILE, NULL), ERR_OK);
 }
 
@@ -155,12 +140,11 @@ static void all_quotas_above_count(void **state)
     expect_counts(fixture, "/", 4, 2);
 }
 
-static void large_and_staged_data_count_as_what_they_become(void **state)
+static void large_and_staged_data_count_with_their_final_size(void **state)
 {
     struct tree_fixture *fixture = *state;
     static uint8_t bytes[MIB];
     Wire__StageOp stage = WIRE__STAGE_OP__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
 
     assert_int_equal(create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(create(fixture, "/q/f", NODE_FILE, "x"), ERR_OK);
@@ -171,31 +155,27 @@ static void large_and_staged_data_count_as_what_they_become(void **state)
         assert_int_equal(fixture_stage(fixture, 2, part, &stage), ERR_OK);
     }
     expect_counts(fixture, "/q", 1, 1);
-    write.stage = 1;
-    write.stage_parts = 2;
-    write.bytes_max = FILE_BYTES_LIMIT;
-    assert_int_equal(fixture_write_with(fixture, "/q/f", &write), ERR_OK);
+    Wire__WriteOp *write = WRITE_OP(.stage = 1, .stage_parts = 2, .bytes_max = FILE_BYTES_LIMIT);
+    assert_int_equal(fixture_write_with(fixture, "/q/f", write), ERR_OK);
     expect_counts(fixture, "/q", 1, 2 * MIB + 1);
-    write.stage = 2;
-    assert_int_equal(fixture_write_with(fixture, "/q/f", &write), ERR_QUOTA);
-    write.truncate = true;
-    assert_int_equal(fixture_write_with(fixture, "/q/f", &write), ERR_OK);
+    write->stage = 2;
+    assert_int_equal(fixture_write_with(fixture, "/q/f", write), ERR_QUOTA);
+    write->truncate = true;
+    assert_int_equal(fixture_write_with(fixture, "/q/f", write), ERR_OK);
     expect_counts(fixture, "/q", 1, 2 * MIB);
-    assert_int_equal(remove_any(fixture, "/q/f"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/q/f"), ERR_OK);
     expect_counts(fixture, "/q", 0, 0);
 }
 
-static void what_goes_with_a_session_is_counted_down(void **state)
+static void nodes_that_end_with_a_session_are_subtracted(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp ephemeral = WIRE__CREATE_OP__INIT;
 
     assert_int_equal(create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(set_quota(fixture, "/q", 5, 5), ERR_OK);
-    ephemeral.kind = WIRE__KIND__KIND_DIR;
-    ephemeral.mode = 0755;
-    ephemeral.ephemeral = true;
-    assert_int_equal(fixture_create_with(fixture, "/q/lock", &ephemeral), ERR_OK);
+    Wire__CreateOp *ephemeral =
+        CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0755, .ephemeral = true);
+    assert_int_equal(fixture_create_with(fixture, "/q/lock", ephemeral), ERR_OK);
     assert_int_equal(create(fixture, "/q/lock/pid", NODE_FILE, "12"), ERR_OK);
     expect_counts(fixture, "/q", 2, 2);
     assert_int_equal(fixture_close(fixture, fixture->session, 1), ERR_OK);
@@ -222,7 +202,7 @@ static void a_rename_across_a_quota_root_is_refused(void **state)
     assert_int_equal(fixture_rename(fixture, "/q/d", "/d", FIXTURE_EXCHANGE), ERR_CROSS_QUOTA);
     assert_int_equal(err_errno(ERR_CROSS_QUOTA), EXDEV);
     assert_int_equal(fixture_rename(fixture, "/q/d/f", "/q/f", FIXTURE_RENAME), ERR_OK);
-    /* The directory itself keeps what lies below it. */
+    /* The quota's own directory moves with its contents. */
     assert_int_equal(fixture_rename(fixture, "/q", "/d/q", FIXTURE_RENAME), ERR_OK);
     expect_counts(fixture, "/d/q", 2, 1);
     assert_int_equal(fixture_rename(fixture, "/d/q", "/r/q", FIXTURE_RENAME), ERR_CROSS_QUOTA);
@@ -230,7 +210,7 @@ static void a_rename_across_a_quota_root_is_refused(void **state)
     expect_counts(fixture, "/r", 2, 1);
 }
 
-static void a_replaced_node_is_counted_down(void **state)
+static void a_replaced_node_is_subtracted(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -244,21 +224,20 @@ static void a_replaced_node_is_counted_down(void **state)
 
 /* ---- the life of a quota ---- */
 
-static void both_limits_of_none_take_the_quota_away(void **state)
+static void setting_both_limits_to_none_removes_the_quota(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__QuotaOp op = WIRE__QUOTA_OP__INIT;
 
     assert_int_equal(set_quota(fixture, "/", 0, 0), ERR_OK);
     assert_int_equal(quota_of(fixture, "/").ino, UINT64_MAX);
     assert_int_equal(set_quota(fixture, "/", 3, 4), ERR_OK);
-    op.set_nodes = true;
-    assert_int_equal(fixture_quota(fixture, "/", &op), ERR_OK);
+    Wire__QuotaOp *op = QUOTA_OP(.set_nodes = true);
+    assert_int_equal(fixture_quota(fixture, "/", op), ERR_OK);
     assert_int_equal(quota_of(fixture, "/").nodes_max, 0);
     assert_int_equal(quota_of(fixture, "/").bytes_max, 4);
-    op.set_nodes = false;
-    op.set_bytes = true;
-    assert_int_equal(fixture_quota(fixture, "/", &op), ERR_OK);
+    op->set_nodes = false;
+    op->set_bytes = true;
+    assert_int_equal(fixture_quota(fixture, "/", op), ERR_OK);
     assert_int_equal(quota_of(fixture, "/").ino, UINT64_MAX);
     for (unsigned i = 0; i < 5; i++) {
         char path[] = {'/', (char)('a' + (char)i), '\0'};
@@ -269,35 +248,23 @@ static void both_limits_of_none_take_the_quota_away(void **state)
 static void a_quota_goes_with_its_directory_and_comes_back_with_it(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
     Wire__Part parts[2] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1]};
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
-    Wire__CheckOp check = WIRE__CHECK_OP__INIT;
-    Wire__Address q = WIRE__ADDRESS__INIT;
-    Wire__Address missing = WIRE__ADDRESS__INIT;
 
     assert_int_equal(create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(set_quota(fixture, "/q", 1, 0), ERR_OK);
-    q.path = wire_bytes("/q", 2);
-    remove.at = &q;
     parts[0].body_case = WIRE__PART__BODY_REMOVE;
-    parts[0].remove = &remove;
-    missing.path = wire_bytes("/none", 5);
-    check.at = &missing;
+    parts[0].remove = REMOVE_OP(.at = AT("/q"));
     parts[1].body_case = WIRE__PART__BODY_CHECK;
-    parts[1].check = &check;
-    multi.parts = pointers;
-    multi.n_parts = 2;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_NO_NODE);
+    parts[1].check = WIRE(CheckOp, check_op, .at = AT("/none"));
+    Wire__MultiOp *multi = WIRE(MultiOp, multi_op, .parts = pointers, .n_parts = 2);
+    Wire__Op *op = OP(MULTI, multi, multi);
+    assert_int_equal(fixture_apply(fixture, op), ERR_NO_NODE);
     assert_int_equal(create(fixture, "/q/a", NODE_FILE, NULL), ERR_OK);
     assert_int_equal(create(fixture, "/q/b", NODE_FILE, NULL), ERR_QUOTA);
-    assert_int_equal(remove_any(fixture, "/q/a"), ERR_OK);
-    multi.n_parts = 1;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/q/a"), ERR_OK);
+    multi->n_parts = 1;
+    assert_int_equal(fixture_apply(fixture, op), ERR_OK);
     assert_int_equal(create(fixture, "/q", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(quota_of(fixture, "/q").ino, UINT64_MAX);
 }
@@ -305,8 +272,6 @@ static void a_quota_goes_with_its_directory_and_comes_back_with_it(void **state)
 static void parts_of_a_transaction_that_failed_are_not_counted(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
     Wire__Part parts[2] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[] = {&parts[0], &parts[1]};
     Wire__CreateOp creates[2] = {WIRE__CREATE_OP__INIT, WIRE__CREATE_OP__INIT};
@@ -322,20 +287,18 @@ static void parts_of_a_transaction_that_failed_are_not_counted(void **state)
         parts[i].body_case = WIRE__PART__BODY_CREATE;
         parts[i].create = &creates[i];
     }
-    multi.parts = pointers;
-    multi.n_parts = 2;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_QUOTA);
+    Wire__MultiOp *multi = WIRE(MultiOp, multi_op, .parts = pointers, .n_parts = 2);
+    Wire__Op *op = OP(MULTI, multi, multi);
+    assert_int_equal(fixture_apply(fixture, op), ERR_QUOTA);
     expect_counts(fixture, "/q", 0, 0);
-    multi.n_parts = 1;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_OK);
+    multi->n_parts = 1;
+    assert_int_equal(fixture_apply(fixture, op), ERR_OK);
     expect_counts(fixture, "/q", 1, 0);
 }
 
-/* ---- who, what, how many ---- */
+/* ---- rights and limits ---- */
 
-static void only_root_sets_one_and_on_directories_only(void **state)
+static void only_root_sets_a_quota_and_only_on_directories(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -359,7 +322,7 @@ static void a_malformed_quota_is_refused(void **state)
     assert_int_equal(fixture_quota(fixture, "/", &op), ERR_MALFORMED);
 }
 
-static void there_are_so_many_quotas(void **state)
+static void the_number_of_quotas_is_limited(void **state)
 {
     struct tree_fixture *fixture = *state;
     char path[16];
@@ -371,11 +334,11 @@ static void there_are_so_many_quotas(void **state)
     }
     fixture_reopen(fixture);
     assert_int_equal(set_quota(fixture, "/7", 2, 0), ERR_OK); /* it has one */
-    assert_int_equal(remove_any(fixture, "/7"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/7"), ERR_OK);
     assert_int_equal(set_quota(fixture, path, 1, 0), ERR_OK);
 }
 
-static void more_than_one_entry_can_count_is_refused(void **state)
+static void a_quota_over_more_nodes_than_one_entry_can_count_is_refused(void **state)
 {
     struct tree_fixture *fixture = *state;
     char path[16];
@@ -403,28 +366,28 @@ static void a_quota_needs_its_level(void **state)
     assert_int_equal(set_quota(fixture, "/", 9, 0), ERR_OK);
 }
 
-#define test(name)          cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name)          cmocka_unit_test_setup_teardown(name, fixture_setup_zookeeper, fixture_teardown)
 #define test_at_first(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(what_is_there_is_counted_when_it_is_set),
-        test(no_more_nodes_than_the_limit),
-        test(no_more_bytes_than_the_limit),
-        test(what_is_over_a_new_limit_stays_but_does_not_grow),
-        test(all_quotas_above_count),
-        test(large_and_staged_data_count_as_what_they_become),
-        test(what_goes_with_a_session_is_counted_down),
-        test(a_rename_across_a_quota_root_is_refused),
-        test(a_replaced_node_is_counted_down),
-        test(both_limits_of_none_take_the_quota_away),
-        test(a_quota_goes_with_its_directory_and_comes_back_with_it),
-        test(parts_of_a_transaction_that_failed_are_not_counted),
-        test(only_root_sets_one_and_on_directories_only),
-        test(a_malformed_quota_is_refused),
-        test(there_are_so_many_quotas),
-        test(more_than_one_entry_can_count_is_refused),
+        TEST(existing_nodes_are_counted_when_a_quota_is_set),
+        TEST(nodes_above_the_limit_are_refused),
+        TEST(bytes_above_the_limit_are_refused),
+        TEST(usage_above_a_new_limit_stays_but_does_not_grow),
+        TEST(all_quotas_above_count),
+        TEST(large_and_staged_data_count_with_their_final_size),
+        TEST(nodes_that_end_with_a_session_are_subtracted),
+        TEST(a_rename_across_a_quota_root_is_refused),
+        TEST(a_replaced_node_is_subtracted),
+        TEST(setting_both_limits_to_none_removes_the_quota),
+        TEST(a_quota_goes_with_its_directory_and_comes_back_with_it),
+        TEST(parts_of_a_transaction_that_failed_are_not_counted),
+        TEST(only_root_sets_a_quota_and_only_on_directories),
+        TEST(a_malformed_quota_is_refused),
+        TEST(the_number_of_quotas_is_limited),
+        TEST(a_quota_over_more_nodes_than_one_entry_can_count_is_refused),
         test_at_first(a_quota_needs_its_level),
     };
 

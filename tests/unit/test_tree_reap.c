@@ -11,54 +11,29 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define NS_PER_MS 1000000
 
-static int setup(void **state)
-{
-    (void)fixture_setup(state);
-    return fixture_raise(*state, FEATURE_ZOOKEEPER) == ERR_OK ? 0 : -1;
-}
-
 static enum err create_container(struct tree_fixture *fixture, const char *path)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.mode = 0755;
-    create.container = true;
-    return fixture_create_with(fixture, path, &create);
+    return fixture_create_with(
+        fixture, path, CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0755, .container = true));
 }
 
 static enum err create_ttl(struct tree_fixture *fixture, const char *path, uint64_t ttl_ms)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = WIRE__KIND__KIND_PLAIN;
-    create.mode = 0755;
-    create.ttl_ms = ttl_ms;
-    return fixture_create_with(fixture, path, &create);
-}
-
-static enum err remove_any(struct tree_fixture *fixture, const char *path)
-{
-    return fixture_remove(fixture, path, WIRE__REMOVE_WHAT__REMOVE_ANY);
+    return fixture_create_with(
+        fixture, path, CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .mode = 0755, .ttl_ms = ttl_ms));
 }
 
 /* As the leader does it. */
 static enum err reap(struct tree_fixture *fixture, uint64_t *inos, size_t count)
 {
-    Wire__Command command = WIRE__COMMAND__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__ReapOp body = WIRE__REAP_OP__INIT;
-
-    body.inos = inos;
-    body.n_inos = count;
-    op.body_case = WIRE__OP__BODY_REAP;
-    op.reap = &body;
-    command.op = &op;
-    return fixture_apply_command(fixture, &command);
+    return fixture_apply_command(
+        fixture, WIRE(Command, command,
+                      .op = OP(REAP, reap, WIRE(ReapOp, reap_op, .inos = inos, .n_inos = count))));
 }
 
 struct due {
@@ -82,7 +57,7 @@ static struct due look(struct tree_fixture *fixture)
     return due;
 }
 
-/* Whether the leader would name this node, and no other. */
+/* True if the leader would name this node and no other. */
 static bool is_due(struct tree_fixture *fixture, uint64_t ino)
 {
     struct due due = look(fixture);
@@ -92,7 +67,7 @@ static bool is_due(struct tree_fixture *fixture, uint64_t ino)
     return due.count == 1;
 }
 
-static void a_container_goes_when_its_last_child_has_gone(void **state)
+static void a_container_is_removed_after_its_last_child(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct node_attr attr;
@@ -109,7 +84,7 @@ static void a_container_goes_when_its_last_child_has_gone(void **state)
     assert_false(is_due(fixture, ino));
     assert_int_equal(reap(fixture, &ino, 1), ERR_OK);
     assert_int_equal(fixture->result.change_count, 0);
-    assert_int_equal(remove_any(fixture, "/c/a"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/c/a"), ERR_OK);
     fixture_reopen(fixture);
     assert_true(is_due(fixture, ino));
     assert_int_equal(reap(fixture, &ino, 1), ERR_OK);
@@ -123,7 +98,7 @@ static void a_container_goes_when_its_last_child_has_gone(void **state)
     assert_int_equal(fixture->result.change_count, 0);
 }
 
-static void a_node_goes_when_its_time_to_live_has_passed(void **state)
+static void a_node_is_removed_when_its_time_to_live_has_passed(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t ino = 0;
@@ -158,12 +133,12 @@ static void writing_and_children_prolong_the_life_of_a_node(void **state)
     assert_false(is_due(fixture, ino));
     assert_int_equal(reap(fixture, &ino, 1), ERR_OK);
     assert_int_equal(fixture->result.change_count, 0);
-    assert_int_equal(remove_any(fixture, "/t/a"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/t/a"), ERR_OK);
     assert_true(is_due(fixture, ino));
 }
 
 /* The leader may be wrong, or late. */
-static void only_what_is_due_is_removed_whatever_is_named(void **state)
+static void a_reap_removes_only_the_named_nodes_that_are_due(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t inos[4] = {ROOT_INO, 4711};
@@ -178,7 +153,7 @@ static void only_what_is_due_is_removed_whatever_is_named(void **state)
     assert_int_equal(fixture->result.changes[0].ino, inos[3]);
 }
 
-static void times_at_the_ends_of_the_world_do_no_harm(void **state)
+static void extreme_times_do_no_harm(void **state)
 {
     struct tree_fixture *fixture = *state;
     static const int64_t times_ns[] = {INT64_MIN, INT64_MAX};
@@ -187,11 +162,9 @@ static void times_at_the_ends_of_the_world_do_no_harm(void **state)
     assert_int_equal(create_ttl(fixture, "/t", TTL_MS_MAX), ERR_OK);
     ino = fixture->result.ino;
     for (size_t i = 0; i < 2; i++) {
-        Wire__SetattrOp setattr = WIRE__SETATTR_OP__INIT;
-        setattr.set_mtime = true;
-        setattr.of_data = true;
-        setattr.mtime_ns = times_ns[i];
-        assert_int_equal(fixture_setattr(fixture, "/t", &setattr), ERR_OK);
+        Wire__SetattrOp *setattr =
+            SETATTR_OP(.set_mtime = true, .of_data = true, .mtime_ns = times_ns[i]);
+        assert_int_equal(fixture_setattr(fixture, "/t", setattr), ERR_OK);
         assert_int_equal(is_due(fixture, ino), i == 0);
     }
 }
@@ -223,46 +196,41 @@ static void a_search_goes_on_where_it_stopped(void **state)
     assert_int_equal(look(fixture).count, 0);
 }
 
-static void at_most_one_thing_makes_a_node_go(void **state)
+static void a_node_has_at_most_one_reason_to_expire(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
 
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.mode = 0755;
-    create.container = true;
-    create.ttl_ms = 1;
-    assert_int_equal(fixture_create_with(fixture, "/a", &create), ERR_MALFORMED);
-    create.ttl_ms = 0;
-    create.ephemeral = true;
-    assert_int_equal(fixture_create_with(fixture, "/a", &create), ERR_MALFORMED);
-    create.container = false;
-    create.ttl_ms = 1;
-    assert_int_equal(fixture_create_with(fixture, "/a", &create), ERR_MALFORMED);
-    create.ephemeral = false;
-    create.ttl_ms = TTL_MS_MAX + 1;
-    assert_int_equal(fixture_create_with(fixture, "/a", &create), ERR_MALFORMED);
-    create.ttl_ms = TTL_MS_MAX;
-    assert_int_equal(fixture_create_with(fixture, "/a", &create), ERR_OK);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0755, .container = true, .ttl_ms = 1);
+    assert_int_equal(fixture_create_with(fixture, "/a", create), ERR_MALFORMED);
+    create->ttl_ms = 0;
+    create->ephemeral = true;
+    assert_int_equal(fixture_create_with(fixture, "/a", create), ERR_MALFORMED);
+    create->container = false;
+    create->ttl_ms = 1;
+    assert_int_equal(fixture_create_with(fixture, "/a", create), ERR_MALFORMED);
+    create->ephemeral = false;
+    create->ttl_ms = TTL_MS_MAX + 1;
+    assert_int_equal(fixture_create_with(fixture, "/a", create), ERR_MALFORMED);
+    create->ttl_ms = TTL_MS_MAX;
+    assert_int_equal(fixture_create_with(fixture, "/a", create), ERR_OK);
     assert_true(fixture_attr(fixture, "/a").ttl_ms == TTL_MS_MAX);
-    create.kind = WIRE__KIND__KIND_FILE;
-    assert_int_equal(fixture_create_with(fixture, "/b", &create), ERR_INVALID);
+    create->kind = WIRE__KIND__KIND_FILE;
+    assert_int_equal(fixture_create_with(fixture, "/b", create), ERR_INVALID);
 }
 
 /* It goes with the directory, or earlier for its own reason. */
 static void containers_lie_in_ephemeral_directories_too(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     uint64_t ino = 0;
 
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.mode = 0755;
-    create.ephemeral = true;
-    assert_int_equal(fixture_create_with(fixture, "/e", &create), ERR_OK);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0755, .ephemeral = true);
+    assert_int_equal(fixture_create_with(fixture, "/e", create), ERR_OK);
     assert_int_equal(create_container(fixture, "/e/c"), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/e/c/f", NODE_FILE, NULL), ERR_OK);
-    assert_int_equal(remove_any(fixture, "/e/c/f"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/e/c/f"), ERR_OK);
     ino = fixture_attr(fixture, "/e/c").ino;
     assert_int_equal(fixture_attr(fixture, "/e/c").within, fixture->session);
     assert_true(is_due(fixture, ino));
@@ -277,21 +245,16 @@ static void containers_lie_in_ephemeral_directories_too(void **state)
 static void a_reap_in_the_name_of_a_session_is_malformed(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__ReapOp body = WIRE__REAP_OP__INIT;
     uint64_t inos[REAP_MAX + 1] = {1};
 
-    body.inos = inos;
-    body.n_inos = 1;
-    op.body_case = WIRE__OP__BODY_REAP;
-    op.reap = &body;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_MALFORMED);
+    Wire__Op *op = OP(REAP, reap, WIRE(ReapOp, reap_op, .inos = inos, .n_inos = 1));
+    assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
     assert_int_equal(reap(fixture, inos, 0), ERR_MALFORMED);
     assert_int_equal(reap(fixture, inos, REAP_MAX + 1), ERR_MALFORMED);
     assert_int_equal(reap(fixture, inos, REAP_MAX), ERR_OK);
 }
 
-static void both_need_their_level(void **state)
+static void containers_and_times_to_live_need_their_level(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t ino = 1;
@@ -303,22 +266,22 @@ static void both_need_their_level(void **state)
     assert_int_equal(create_container(fixture, "/c"), ERR_OK);
 }
 
-#define test(name)          cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name)          cmocka_unit_test_setup_teardown(name, fixture_setup_zookeeper, fixture_teardown)
 #define test_at_first(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(a_container_goes_when_its_last_child_has_gone),
-        test(a_node_goes_when_its_time_to_live_has_passed),
-        test(writing_and_children_prolong_the_life_of_a_node),
-        test(only_what_is_due_is_removed_whatever_is_named),
-        test(times_at_the_ends_of_the_world_do_no_harm),
-        test(a_search_goes_on_where_it_stopped),
-        test(at_most_one_thing_makes_a_node_go),
-        test(containers_lie_in_ephemeral_directories_too),
-        test(a_reap_in_the_name_of_a_session_is_malformed),
-        test_at_first(both_need_their_level),
+        TEST(a_container_is_removed_after_its_last_child),
+        TEST(a_node_is_removed_when_its_time_to_live_has_passed),
+        TEST(writing_and_children_prolong_the_life_of_a_node),
+        TEST(a_reap_removes_only_the_named_nodes_that_are_due),
+        TEST(extreme_times_do_no_harm),
+        TEST(a_search_goes_on_where_it_stopped),
+        TEST(a_node_has_at_most_one_reason_to_expire),
+        TEST(containers_lie_in_ephemeral_directories_too),
+        TEST(a_reap_in_the_name_of_a_session_is_malformed),
+        test_at_first(containers_and_times_to_live_need_their_level),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 /* /d/f "f", /e, /x "x" */
@@ -128,7 +129,7 @@ static void rename_over_a_directory_with_data_is_not_empty(void **state)
     assert_int_equal(fixture_rename(fixture, "/d", "/e", FIXTURE_RENAME), ERR_NOT_EMPTY);
 }
 
-static void no_replace_keeps_what_is_there(void **state)
+static void no_replace_keeps_an_existing_target(void **state)
 {
     struct tree_fixture *fixture = with_nodes(state);
 
@@ -189,7 +190,7 @@ static void exchange_swaps_two_nodes_of_any_kind(void **state)
     fixture_expect_path(fixture, x.ino, "/d");
 }
 
-static void exchange_needs_both(void **state)
+static void an_exchange_needs_both_nodes(void **state)
 {
     struct tree_fixture *fixture = with_nodes(state);
 
@@ -211,7 +212,7 @@ static void refused_rename_changes_nothing_but_index_and_answer(void **state)
     assert_int_equal(tree_applied_index(fixture->tree), fixture->result.zxid);
 }
 
-#define test_of(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 static uint64_t moved(struct tree_fixture *fixture, const char *path)
 {
@@ -227,7 +228,6 @@ static uint64_t moved(struct tree_fixture *fixture, const char *path)
 static void a_node_knows_the_newest_rename_of_its_path(void **state)
 {
     struct tree_fixture *fixture = with_nodes(state);
-    Wire__XattrOp op = WIRE__XATTR_OP__INIT;
     uint64_t first = 0;
 
     assert_int_equal(fixture_rename(fixture, "/x", "/y", FIXTURE_RENAME), ERR_OK);
@@ -242,9 +242,8 @@ static void a_node_knows_the_newest_rename_of_its_path(void **state)
     assert_int_equal(moved(fixture, "/e/d/g"), fixture->result.zxid);
     assert_int_equal(moved(fixture, "/e/d"), first);
     /* It stays, whatever else changes of the node. */
-    op.name = wire_bytes("user.a", 6);
-    op.value = wire_bytes("1", 1);
-    assert_int_equal(fixture_xattr(fixture, "/e/d", &op), ERR_OK);
+    Wire__XattrOp *op = XATTR_OP(.name = wire_bytes("user.a", 6), .value = wire_bytes("1", 1));
+    assert_int_equal(fixture_xattr(fixture, "/e/d", op), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/e/d/g", "other"), ERR_OK);
     assert_int_equal(moved(fixture, "/e/d"), first);
     fixture_expect_data(fixture, "/e/d/g", "other");
@@ -252,21 +251,8 @@ static void a_node_knows_the_newest_rename_of_its_path(void **state)
 
 static enum err whiteout(struct tree_fixture *fixture, const char *from, const char *to)
 {
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__RenameOp op = WIRE__RENAME_OP__INIT;
-    Wire__Address from_at = WIRE__ADDRESS__INIT;
-    Wire__Address to_at = WIRE__ADDRESS__INIT;
-
-    from_at.path = wire_bytes(from, strlen(from));
-    to_at.path = wire_bytes(to, strlen(to));
-    op.from = &from_at;
-    op.to = &to_at;
-    op.whiteout = true;
-    op.uid = 7;
-    op.gid = 8;
-    any.body_case = WIRE__OP__BODY_RENAME;
-    any.rename = &op;
-    return fixture_apply(fixture, &any);
+    return fixture_apply(
+        fixture, REQUEST_RENAME(AT(from), .to = AT(to), .whiteout = true, .uid = 7, .gid = 8)->op);
 }
 
 static void a_whiteout_takes_the_old_name_in_the_same_entry(void **state)
@@ -292,7 +278,7 @@ static void a_whiteout_takes_the_old_name_in_the_same_entry(void **state)
     assert_int_equal(fixture->result.change_count, 2);
     assert_int_equal(fixture->result.changes[0].kind, CHANGE_RENAMED);
     assert_int_equal(fixture->result.changes[1].kind, CHANGE_CREATED);
-    /* What was there is replaced, and within one directory there is one parent. */
+    /* An existing target is replaced, and a rename within one directory has one parent. */
     assert_int_equal(whiteout(fixture, "/e/g", "/e/h"), ERR_OK);
     assert_int_equal(fixture->result.parent_attr.children, 2);
     assert_false(fixture->result.has_to_parent_attr);
@@ -305,7 +291,7 @@ static void a_whiteout_takes_the_old_name_in_the_same_entry(void **state)
 }
 
 /* The counts of ZooKeeper's quotas are changes, too, so that the list of changes grows between the two steps. */
-static void a_whiteout_finds_its_place_behind_many_changes(void **state)
+static void a_whiteout_finds_its_place_after_many_changes(void **state)
 {
     enum {
         MADE = 15
@@ -313,13 +299,6 @@ static void a_whiteout_finds_its_place_behind_many_changes(void **state)
     struct tree_fixture *fixture = with_nodes(state);
     Wire__Part parts[MADE + 1];
     Wire__Part *pointers[MADE + 1];
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__RenameOp rename = WIRE__RENAME_OP__INIT;
-    Wire__Address made = WIRE__ADDRESS__INIT;
-    Wire__Address from = WIRE__ADDRESS__INIT;
-    Wire__Address to = WIRE__ADDRESS__INIT;
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/zookeeper", NODE_PLAIN, ""), ERR_OK);
@@ -330,29 +309,20 @@ static void a_whiteout_finds_its_place_behind_many_changes(void **state)
                      ERR_OK);
     assert_int_equal(fixture_create(fixture, "/zookeeper/quota/d/zookeeper_stats", NODE_PLAIN, ""),
                      ERR_OK);
-    made.path = wire_bytes("/e/n", 4);
-    create.at = &made;
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.sequential = true;
-    from.path = wire_bytes("/d/f", 4);
-    to.path = wire_bytes("/e/g", 4);
-    rename.from = &from;
-    rename.to = &to;
-    rename.whiteout = true;
+    Wire__CreateOp *create =
+        CREATE_OP(.at = AT("/e/n"), .kind = WIRE__KIND__KIND_FILE, .sequential = true);
     for (size_t i = 0; i <= MADE; i++) {
         wire__part__init(&parts[i]);
         parts[i].body_case = WIRE__PART__BODY_CREATE;
-        parts[i].create = &create;
+        parts[i].create = create;
         pointers[i] = &parts[i];
     }
     parts[MADE].body_case = WIRE__PART__BODY_RENAME;
-    parts[MADE].rename = &rename;
-    multi.n_parts = MADE + 1;
-    multi.parts = pointers;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    (void)mallopt(M_PERTURB, 0xa5); /* What is read behind its end is seen. */
-    assert_int_equal(fixture_apply(fixture, &op), ERR_OK);
+    parts[MADE].rename =
+        WIRE(RenameOp, rename_op, .from = AT("/d/f"), .to = AT("/e/g"), .whiteout = true);
+    Wire__Op *op = REQUEST_MULTI(pointers, MADE + 1)->op;
+    (void)mallopt(M_PERTURB, 0xa5); /* A read beyond its end would be noticed. */
+    assert_int_equal(fixture_apply(fixture, op), ERR_OK);
     (void)mallopt(M_PERTURB, 0);
     assert_int_equal(fixture_attr(fixture, "/d/f").kind, NODE_CHAR_DEVICE);
     fixture_recount(fixture);
@@ -361,13 +331,11 @@ static void a_whiteout_finds_its_place_behind_many_changes(void **state)
 static void a_rename_whose_whiteout_has_no_room_does_not_happen(void **state)
 {
     struct tree_fixture *fixture = with_nodes(state);
-    Wire__QuotaOp quota = WIRE__QUOTA_OP__INIT;
     uint64_t count = 0;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
-    quota.set_nodes = true;
-    quota.nodes_max = 1;
-    assert_int_equal(fixture_quota(fixture, "/d", &quota), ERR_OK);
+    Wire__QuotaOp *quota = QUOTA_OP(.set_nodes = true, .nodes_max = 1);
+    assert_int_equal(fixture_quota(fixture, "/d", quota), ERR_OK);
     count = tree_node_count(fixture->tree);
     assert_int_equal(whiteout(fixture, "/d/f", "/d/g"), ERR_QUOTA);
     assert_int_equal(fixture->result.change_count, 0);
@@ -380,23 +348,23 @@ static void a_rename_whose_whiteout_has_no_room_does_not_happen(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test_of(rename_moves_a_node_with_ino_and_data),
-        test_of(rename_changes_both_parents),
-        test_of(rename_within_a_directory_tells_one_parent),
-        test_of(directory_moves_with_all_below_it),
-        test_of(rename_over_a_file_replaces_it),
-        test_of(rename_over_the_other_kind_is_refused),
-        test_of(rename_over_a_directory_with_data_is_not_empty),
-        test_of(no_replace_keeps_what_is_there),
-        test_of(rename_to_itself_changes_nothing),
-        test_of(directory_does_not_move_into_itself),
-        test_of(exchange_swaps_two_nodes_of_any_kind),
-        test_of(exchange_needs_both),
-        test_of(a_node_knows_the_newest_rename_of_its_path),
-        test_of(a_whiteout_takes_the_old_name_in_the_same_entry),
-        test_of(a_whiteout_finds_its_place_behind_many_changes),
-        test_of(a_rename_whose_whiteout_has_no_room_does_not_happen),
-        test_of(refused_rename_changes_nothing_but_index_and_answer),
+        TEST(rename_moves_a_node_with_ino_and_data),
+        TEST(rename_changes_both_parents),
+        TEST(rename_within_a_directory_tells_one_parent),
+        TEST(directory_moves_with_all_below_it),
+        TEST(rename_over_a_file_replaces_it),
+        TEST(rename_over_the_other_kind_is_refused),
+        TEST(rename_over_a_directory_with_data_is_not_empty),
+        TEST(no_replace_keeps_an_existing_target),
+        TEST(rename_to_itself_changes_nothing),
+        TEST(directory_does_not_move_into_itself),
+        TEST(exchange_swaps_two_nodes_of_any_kind),
+        TEST(an_exchange_needs_both_nodes),
+        TEST(a_node_knows_the_newest_rename_of_its_path),
+        TEST(a_whiteout_takes_the_old_name_in_the_same_entry),
+        TEST(a_whiteout_finds_its_place_after_many_changes),
+        TEST(a_rename_whose_whiteout_has_no_room_does_not_happen),
+        TEST(refused_rename_changes_nothing_but_index_and_answer),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

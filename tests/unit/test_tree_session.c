@@ -11,60 +11,28 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 /* A create of /name under a number of our choice. */
 static enum err create_as(struct tree_fixture *fixture, uint64_t sequence, const char *path,
                           bool sequential)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    at.path = wire_bytes(path, strlen(path));
-    create.at = &at;
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.mode = 0755;
-    create.sequential = sequential;
-    op.body_case = WIRE__OP__BODY_CREATE;
-    op.create = &create;
-    return fixture_apply_as(fixture, sequence, &op);
+    return fixture_apply_as(fixture, sequence,
+                            REQUEST_CREATE(AT(path), .kind = WIRE__KIND__KIND_DIR, .mode = 0755,
+                                           .sequential = sequential)
+                                ->op);
 }
 
 static enum err append_as(struct tree_fixture *fixture, uint64_t sequence, const char *path)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-
-    at.path = wire_bytes(path, strlen(path));
-    write.at = &at;
-    write.append = wire_bytes("x", 1);
-    op.body_case = WIRE__OP__BODY_WRITE;
-    op.write = &write;
-    return fixture_apply_as(fixture, sequence, &op);
+    return fixture_apply_as(fixture, sequence,
+                            REQUEST_WRITE(AT(path), .append = wire_bytes("x", 1))->op);
 }
 
 static enum err cancel_as(struct tree_fixture *fixture, uint64_t sequence, uint64_t canceled)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CancelOp cancel = WIRE__CANCEL_OP__INIT;
-
-    cancel.sequence = canceled;
-    op.body_case = WIRE__OP__BODY_CANCEL;
-    op.cancel = &cancel;
-    return fixture_apply_as(fixture, sequence, &op);
-}
-
-static enum err create_ephemeral(struct tree_fixture *fixture, const char *path,
-                                 enum node_kind kind)
-{
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = (Wire__Kind)kind;
-    create.mode = 0755;
-    create.ephemeral = true;
-    return fixture_create_with(fixture, path, &create);
+    return fixture_apply_as(fixture, sequence, REQUEST_CANCEL(canceled)->op);
 }
 
 /* ---- open, attach, close ---- */
@@ -175,7 +143,7 @@ static void unknown_session_is_expired_before_anything_else(void **state)
 
 /* ---- exactly once ---- */
 
-static void command_that_comes_again_is_answered_but_not_applied(void **state)
+static void a_repeated_command_is_answered_but_not_applied(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t zxid = 0;
@@ -199,7 +167,7 @@ static void command_that_comes_again_is_answered_but_not_applied(void **state)
     assert_int_equal(fixture->result.attr.version, 1);
 }
 
-static void sequential_create_that_comes_again_keeps_its_name(void **state)
+static void a_repeated_sequential_create_keeps_its_name(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -270,28 +238,17 @@ static void sequence_older_than_its_slot_has_lost_its_answer(void **state)
     assert_true(fixture->result.replayed);
 }
 
-static void command_that_its_client_has_the_answer_of_is_not_applied(void **state)
+static void a_command_whose_answer_the_client_has_is_not_applied(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Command command = WIRE__COMMAND__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__RemoveOp remove = WIRE__REMOVE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
 
     assert_int_equal(create_as(fixture, 1, "/a", false), ERR_OK);
-    at.path = wire_bytes("/a", 2);
-    remove.at = &at;
-    op.body_case = WIRE__OP__BODY_REMOVE;
-    op.remove = &remove;
-    command.session = fixture->session;
-    command.epoch = fixture->epoch;
-    command.sequence = 5;
-    command.answered_below = 6;
-    command.identity = &fixture->identity;
-    command.op = &op;
-    assert_int_equal(fixture_apply_command(fixture, &command), ERR_ANSWER_LOST);
-    command.answered_below = 5;
-    assert_int_equal(fixture_apply_command(fixture, &command), ERR_OK);
+    Wire__Command *command = WIRE(
+        Command, command, .session = fixture->session, .epoch = fixture->epoch, .sequence = 5,
+        .answered_below = 6, .identity = &fixture->identity, .op = REQUEST_REMOVE(AT("/a"))->op);
+    assert_int_equal(fixture_apply_command(fixture, command), ERR_ANSWER_LOST);
+    command->answered_below = 5;
+    assert_int_equal(fixture_apply_command(fixture, command), ERR_OK);
 }
 
 static void kept_answers_never_need_more_rows_than_the_window(void **state)
@@ -307,7 +264,7 @@ static void kept_answers_never_need_more_rows_than_the_window(void **state)
     assert_true(omap_count(fixture->rows) < before);
 }
 
-static void sessions_number_their_commands_apart(void **state)
+static void sessions_number_their_commands_separately(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -319,7 +276,7 @@ static void sessions_number_their_commands_apart(void **state)
 
 /* ---- cancel ---- */
 
-static void cancel_of_what_was_not_applied_keeps_it_from_ever_being(void **state)
+static void a_cancelled_command_that_was_not_applied_is_never_applied(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct node_attr attr;
@@ -346,7 +303,7 @@ static void cancel_of_an_applied_write_gives_its_answer(void **state)
     assert_int_equal(cancel_as(fixture, 4, 3), ERR_NO_NODE);
 }
 
-static void cancel_takes_a_created_lock_back(void **state)
+static void a_cancel_undoes_a_created_lock(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct node_attr attr;
@@ -433,11 +390,11 @@ static void ephemeral_nodes_go_with_their_session(void **state)
     struct node_attr attr;
 
     assert_int_equal(fixture_create(fixture, "/svc", NODE_DIR, NULL), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/svc/a", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/svc/a", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/svc/a").owner, first);
-    assert_int_equal(create_ephemeral(fixture, "/svc/b", NODE_PLAIN), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/svc/b", NODE_PLAIN), ERR_OK);
     fixture_open(fixture, 2);
-    assert_int_equal(create_ephemeral(fixture, "/svc/c", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/svc/c", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_close(fixture, first, 1), ERR_OK);
     assert_int_equal(fixture->result.change_count, 2);
     assert_int_equal(fixture->result.changes[0].kind, CHANGE_REMOVED);
@@ -451,9 +408,9 @@ static void ephemeral_node_that_was_removed_or_renamed_is_no_trouble(void **stat
 {
     struct tree_fixture *fixture = *state;
 
-    assert_int_equal(create_ephemeral(fixture, "/a", NODE_FILE), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/b", NODE_FILE), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/c", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/a", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/b", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/c", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_remove(fixture, "/a", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/b", "/d", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/d", "/c", FIXTURE_RENAME), ERR_OK);
@@ -469,14 +426,14 @@ static void ephemeral_directory_takes_all_below_it_along_children_first(void **s
     uint64_t first = fixture->session;
     const struct tree_change *changes = NULL;
 
-    assert_int_equal(create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/lock/pid", NODE_FILE, "1"), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/lock/d", NODE_DIR, NULL), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/lock/d/f", NODE_FILE, "2"), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/lock/pid").owner, 0);
     fixture_open(fixture, 2);
-    assert_int_equal(create_ephemeral(fixture, "/lock/d/of another", NODE_FILE), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/stays", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock/d/of another", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/stays", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_close(fixture, first, 1), ERR_OK);
     assert_int_equal(fixture->result.change_count, 5);
     changes = fixture->result.changes;
@@ -494,8 +451,8 @@ static void nested_ephemeral_nodes_of_one_session_go_once(void **state)
 {
     struct tree_fixture *fixture = *state;
 
-    assert_int_equal(create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
-    assert_int_equal(create_ephemeral(fixture, "/lock/a", NODE_FILE), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/lock/a", NODE_FILE), ERR_OK);
     assert_int_equal(fixture_close(fixture, fixture->session, 1), ERR_OK);
     assert_int_equal(fixture->result.change_count, 2);
     assert_int_equal(tree_node_count(fixture->tree), 1);
@@ -506,7 +463,7 @@ static void session_with_many_nodes_closes_in_one_entry(void **state)
     struct tree_fixture *fixture = *state;
     char path[32];
 
-    assert_int_equal(create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
+    assert_int_equal(fixture_create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
     for (unsigned i = 0; i < 2000; i++) {
         (void)snprintf(path, sizeof(path), "/d/%u", i);
         assert_int_equal(fixture_create(fixture, path, NODE_FILE, "x"), ERR_OK);
@@ -521,31 +478,26 @@ static void session_with_many_nodes_closes_in_one_entry(void **state)
 static enum err come_as(struct tree_fixture *fixture, bool attach, const char *host,
                         const char *program)
 {
-    Wire__Command command = WIRE__COMMAND__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__SessionOpenOp open = WIRE__SESSION_OPEN_OP__INIT;
-    Wire__SessionAttachOp again = WIRE__SESSION_ATTACH_OP__INIT;
-    Wire__ClientName name = WIRE__CLIENT_NAME__INIT;
     uint8_t password[16] = {77};
     uint8_t nonce[16] = {attach ? 78 : 77};
 
-    name.host = wire_bytes(host, strlen(host));
-    name.program = wire_bytes(program, strlen(program));
-    open.client = &name;
-    again.client = &name;
-    open.password = wire_bytes(password, sizeof(password));
-    again.password = open.password;
-    open.nonce = wire_bytes(nonce, sizeof(nonce));
-    again.nonce = open.nonce;
-    again.session = fixture->session;
-    op.body_case = attach ? WIRE__OP__BODY_SESSION_ATTACH : WIRE__OP__BODY_SESSION_OPEN;
+    Wire__ClientName *name = WIRE(ClientName, client_name, .host = wire_bytes(host, strlen(host)),
+                                  .program = wire_bytes(program, strlen(program)));
+    Wire__SessionOpenOp *open = WIRE(SessionOpenOp, session_open_op, .client = name,
+                                     .password = wire_bytes(password, sizeof(password)));
+    Wire__SessionAttachOp *again =
+        WIRE(SessionAttachOp, session_attach_op, .client = name, .password = open->password);
+    open->nonce = wire_bytes(nonce, sizeof(nonce));
+    again->nonce = open->nonce;
+    again->session = fixture->session;
+    Wire__Op *op = WIRE(
+        Op, op, .body_case = attach ? WIRE__OP__BODY_SESSION_ATTACH : WIRE__OP__BODY_SESSION_OPEN);
     if (attach) {
-        op.session_attach = &again;
+        op->session_attach = again;
     } else {
-        op.session_open = &open;
+        op->session_open = open;
     }
-    command.op = &op;
-    enum err err = fixture_apply_command(fixture, &command);
+    enum err err = fixture_apply_command(fixture, WIRE(Command, command, .op = op));
     fixture->session = err == ERR_OK ? fixture->result.session : fixture->session;
     return err;
 }
@@ -573,43 +525,43 @@ static void session_has_the_name_of_its_client(void **state)
     assert_int_equal(come_as(fixture, /* attach */ true, long_name, ""), ERR_MALFORMED);
 }
 
-#define test_of(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test_of(session_id_is_the_index_of_its_open_entry),
-        test_of(open_that_is_sent_again_gives_the_same_session),
-        test_of(attach_raises_the_epoch),
-        test_of(session_has_the_name_of_its_client),
-        test_of(attach_that_is_sent_again_keeps_the_epoch),
-        test_of(attach_needs_session_and_password),
-        test_of(close_ends_a_session),
-        test_of(close_with_an_older_epoch_does_nothing),
-        test_of(unknown_session_is_expired_before_anything_else),
-        test_of(command_that_comes_again_is_answered_but_not_applied),
-        test_of(sequential_create_that_comes_again_keeps_its_name),
-        test_of(refusals_are_kept_too),
-        test_of(answer_of_a_node_that_is_gone_has_no_attributes),
-        test_of(answers_survive_a_restart_and_an_attach),
-        test_of(sequences_may_come_in_any_order_within_the_window),
-        test_of(sequence_older_than_its_slot_has_lost_its_answer),
-        test_of(command_that_its_client_has_the_answer_of_is_not_applied),
-        test_of(kept_answers_never_need_more_rows_than_the_window),
-        test_of(sessions_number_their_commands_apart),
-        test_of(cancel_of_what_was_not_applied_keeps_it_from_ever_being),
-        test_of(cancel_of_an_applied_write_gives_its_answer),
-        test_of(cancel_takes_a_created_lock_back),
-        test_of(cancel_leaves_a_lock_that_somebody_else_has_made_since),
-        test_of(cancel_leaves_a_directory_that_is_in_use),
-        test_of(cancel_leaves_a_file_that_somebody_has_written),
-        test_of(cancel_leaves_the_last_name_of_a_file),
-        test_of(cancel_of_itself_or_the_future_is_invalid),
-        test_of(ephemeral_nodes_go_with_their_session),
-        test_of(ephemeral_node_that_was_removed_or_renamed_is_no_trouble),
-        test_of(ephemeral_directory_takes_all_below_it_along_children_first),
-        test_of(nested_ephemeral_nodes_of_one_session_go_once),
-        test_of(session_with_many_nodes_closes_in_one_entry),
+        TEST(session_id_is_the_index_of_its_open_entry),
+        TEST(open_that_is_sent_again_gives_the_same_session),
+        TEST(attach_raises_the_epoch),
+        TEST(session_has_the_name_of_its_client),
+        TEST(attach_that_is_sent_again_keeps_the_epoch),
+        TEST(attach_needs_session_and_password),
+        TEST(close_ends_a_session),
+        TEST(close_with_an_older_epoch_does_nothing),
+        TEST(unknown_session_is_expired_before_anything_else),
+        TEST(a_repeated_command_is_answered_but_not_applied),
+        TEST(a_repeated_sequential_create_keeps_its_name),
+        TEST(refusals_are_kept_too),
+        TEST(answer_of_a_node_that_is_gone_has_no_attributes),
+        TEST(answers_survive_a_restart_and_an_attach),
+        TEST(sequences_may_come_in_any_order_within_the_window),
+        TEST(sequence_older_than_its_slot_has_lost_its_answer),
+        TEST(a_command_whose_answer_the_client_has_is_not_applied),
+        TEST(kept_answers_never_need_more_rows_than_the_window),
+        TEST(sessions_number_their_commands_separately),
+        TEST(a_cancelled_command_that_was_not_applied_is_never_applied),
+        TEST(cancel_of_an_applied_write_gives_its_answer),
+        TEST(a_cancel_undoes_a_created_lock),
+        TEST(cancel_leaves_a_lock_that_somebody_else_has_made_since),
+        TEST(cancel_leaves_a_directory_that_is_in_use),
+        TEST(cancel_leaves_a_file_that_somebody_has_written),
+        TEST(cancel_leaves_the_last_name_of_a_file),
+        TEST(cancel_of_itself_or_the_future_is_invalid),
+        TEST(ephemeral_nodes_go_with_their_session),
+        TEST(ephemeral_node_that_was_removed_or_renamed_is_no_trouble),
+        TEST(ephemeral_directory_takes_all_below_it_along_children_first),
+        TEST(nested_ephemeral_nodes_of_one_session_go_once),
+        TEST(session_with_many_nodes_closes_in_one_entry),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

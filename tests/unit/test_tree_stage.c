@@ -14,6 +14,7 @@
 
 #include "common/parse.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define RANDOM_RUNS  8u
@@ -34,32 +35,23 @@ static int setup(void **state)
 static enum err stage_range(struct tree_fixture *fixture, uint64_t stage, uint32_t part,
                             uint64_t offset, const char *text)
 {
-    Wire__StageOp op = WIRE__STAGE_OP__INIT;
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
 
     range.offset = offset;
     range.data = wire_bytes(text, strlen(text));
-    op.ranges = ranges;
-    op.n_ranges = 1;
-    return fixture_stage(fixture, stage, part, &op);
+    return fixture_stage(fixture, stage, part, STAGE_OP(.ranges = ranges, .n_ranges = 1));
 }
 
 static enum err stage_append(struct tree_fixture *fixture, uint64_t stage, uint32_t part,
                              const void *data, size_t len)
 {
-    Wire__StageOp op = WIRE__STAGE_OP__INIT;
-
-    op.append = wire_bytes(data, len);
-    return fixture_stage(fixture, stage, part, &op);
+    return fixture_stage(fixture, stage, part, STAGE_OP(.append = wire_bytes(data, len)));
 }
 
 static enum err drop(struct tree_fixture *fixture, uint64_t stage)
 {
-    Wire__StageOp op = WIRE__STAGE_OP__INIT;
-
-    op.drop = true;
-    return fixture_stage(fixture, stage, 0, &op);
+    return fixture_stage(fixture, stage, 0, STAGE_OP(.drop = true));
 }
 
 static enum err commit(struct tree_fixture *fixture, uint64_t stage, uint32_t parts,
@@ -84,7 +76,6 @@ static size_t staged_rows(struct tree_fixture *fixture)
 static void parts_come_between_the_truncate_and_the_ranges(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__WriteOp op = WIRE__WRITE_OP__INIT;
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
 
@@ -93,14 +84,11 @@ static void parts_come_between_the_truncate_and_the_ranges(void **state)
     assert_int_equal(stage_range(fixture, 7, 0, 2, "BCD"), ERR_OK);
     assert_int_equal(stage_append(fixture, 7, 3, "-three", 6), ERR_OK);
     fixture_expect_data(fixture, "/f", "0123456789");
-    op.truncate = true;
-    op.truncate_bytes = 4;
     range.offset = 5;
     range.data = wire_bytes("!", 1);
-    op.ranges = ranges;
-    op.n_ranges = 1;
-    op.append = wire_bytes("-end", 4);
-    assert_int_equal(commit(fixture, 7, 4, &op), ERR_OK);
+    Wire__WriteOp *op = WRITE_OP(.truncate = true, .truncate_bytes = 4, .ranges = ranges,
+                                 .n_ranges = 1, .append = wire_bytes("-end", 4));
+    assert_int_equal(commit(fixture, 7, 4, op), ERR_OK);
     fixture_expect_data(fixture, "/f", "01Bcd!-one-three-end");
     assert_int_equal(staged_rows(fixture), 0);
     assert_int_equal(fixture->result.attr.version, 1);
@@ -120,15 +108,13 @@ static void a_long_write_takes_several_turns_and_is_seen_when_it_is_done(void **
     struct tree_fixture *fixture = *state;
     static const uint8_t data[FILE_BYTES_MAX];
     const unsigned parts = 8;
-    Wire__WriteOp op = WIRE__WRITE_OP__INIT;
 
     for (uint32_t i = 0; i < parts; i++) {
         assert_int_equal(stage_append(fixture, 1, i, data, sizeof data), ERR_OK);
     }
     turns = 0;
     fixture->between_turns = expect_old_data;
-    op.bytes_max = FILE_BYTES_LIMIT;
-    assert_int_equal(commit(fixture, 1, parts, &op), ERR_OK);
+    assert_int_equal(commit(fixture, 1, parts, WRITE_OP(.bytes_max = FILE_BYTES_LIMIT)), ERR_OK);
     fixture->between_turns = NULL;
     /* To look at the parts, and to write two chunks, takes a turn each. */
     assert_in_range(turns, parts / 2 + 1, parts);
@@ -173,19 +159,16 @@ static void a_write_whose_parts_are_not_all_there_changes_nothing(void **state)
 static void a_refused_write_keeps_the_stage(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__WriteOp op = WIRE__WRITE_OP__INIT;
 
     assert_int_equal(stage_range(fixture, 1, 0, (uint64_t)2 * MIB, "x"), ERR_OK);
-    op.if_version = true;
-    op.version = 9;
-    op.bytes_max = FILE_BYTES_LIMIT;
-    assert_int_equal(commit(fixture, 1, 1, &op), ERR_BAD_VERSION);
-    op.if_version = false;
-    op.bytes_max = (uint64_t)2 * MIB;
-    assert_int_equal(commit(fixture, 1, 1, &op), ERR_FILE_TOO_BIG);
+    Wire__WriteOp *op = WRITE_OP(.if_version = true, .version = 9, .bytes_max = FILE_BYTES_LIMIT);
+    assert_int_equal(commit(fixture, 1, 1, op), ERR_BAD_VERSION);
+    op->if_version = false;
+    op->bytes_max = (uint64_t)2 * MIB;
+    assert_int_equal(commit(fixture, 1, 1, op), ERR_FILE_TOO_BIG);
     assert_int_equal(staged_rows(fixture), 3);
-    op.bytes_max = FILE_BYTES_LIMIT;
-    assert_int_equal(commit(fixture, 1, 1, &op), ERR_OK);
+    op->bytes_max = FILE_BYTES_LIMIT;
+    assert_int_equal(commit(fixture, 1, 1, op), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").data_bytes, 2 * MIB + 1);
     assert_int_equal(staged_rows(fixture), 0);
 }
@@ -193,7 +176,6 @@ static void a_refused_write_keeps_the_stage(void **state)
 static void bad_parts_are_refused(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__StageOp op = WIRE__STAGE_OP__INIT;
 
     assert_int_equal(stage_append(fixture, 0, 0, "x", 1), ERR_INVALID);
     assert_int_equal(stage_append(fixture, 1, 0, "", 0), ERR_INVALID);
@@ -201,9 +183,8 @@ static void bad_parts_are_refused(void **state)
     assert_int_equal(stage_append(fixture, 1, STAGE_PARTS_MAX, "x", 1), ERR_LIMIT);
     assert_int_equal(stage_range(fixture, 1, 0, FILE_BYTES_LIMIT, "x"), ERR_FILE_TOO_BIG);
     assert_int_equal(stage_range(fixture, 1, 0, UINT64_MAX, "xx"), ERR_FILE_TOO_BIG);
-    op.drop = true;
-    op.append = wire_bytes("x", 1);
-    assert_int_equal(fixture_stage(fixture, 1, 0, &op), ERR_MALFORMED);
+    Wire__StageOp *op = STAGE_OP(.drop = true, .append = wire_bytes("x", 1));
+    assert_int_equal(fixture_stage(fixture, 1, 0, op), ERR_MALFORMED);
     assert_int_equal(staged_rows(fixture), 0);
     assert_int_equal(stage_append(fixture, 1, STAGE_PARTS_MAX - 1, "x", 1), ERR_OK);
     assert_int_equal(stage_append(fixture, 1, STAGE_PARTS_MAX - 1, "x", 1), ERR_EXISTS);
@@ -244,12 +225,9 @@ static void stages_belong_to_their_session_and_end_with_it(void **state)
 static enum err create_staged(struct tree_fixture *fixture, const char *path, uint64_t stage,
                               uint32_t parts)
 {
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
-
-    op.kind = WIRE__KIND__KIND_PLAIN;
-    op.stage = stage;
-    op.stage_parts = parts;
-    return fixture_create_with(fixture, path, &op);
+    return fixture_create_with(
+        fixture, path,
+        CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .stage = stage, .stage_parts = parts));
 }
 
 static void a_new_node_may_have_its_data_from_a_stage(void **state)
@@ -280,7 +258,7 @@ static void a_client_of_zookeeper_comes_back_without_its_stages(void **state)
     assert_int_equal(staged_rows(fixture), 0);
 }
 
-static void a_session_may_stage_so_much_and_no_more(void **state)
+static void a_session_has_a_limit_of_staged_bytes(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint8_t *bytes = calloc(1, FILE_BYTES_MAX);
@@ -297,7 +275,7 @@ static void a_session_may_stage_so_much_and_no_more(void **state)
     free(bytes);
 }
 
-static void a_command_that_comes_again_stages_once(void **state)
+static void a_repeated_command_stages_once(void **state)
 {
     struct tree_fixture *fixture = *state;
     Wire__WriteOp op = WIRE__WRITE_OP__INIT;
@@ -316,7 +294,6 @@ static void a_command_that_comes_again_stages_once(void **state)
 static void the_greatest_file_is_written_by_one_small_entry(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__WriteOp op = WIRE__WRITE_OP__INIT;
     uint8_t *bytes = malloc(FILE_BYTES_MAX);
     struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
     struct tree_identity trusted = {.trusted = true};
@@ -328,9 +305,8 @@ static void the_greatest_file_is_written_by_one_small_entry(void **state)
         memset(bytes, (int)i + 1, FILE_BYTES_MAX);
         assert_int_equal(stage_append(fixture, 1, i, bytes, FILE_BYTES_MAX), ERR_OK);
     }
-    op.truncate = true;
-    op.bytes_max = FILE_BYTES_LIMIT;
-    assert_int_equal(commit(fixture, 1, FILE_BYTES_LIMIT / FILE_BYTES_MAX, &op), ERR_OK);
+    Wire__WriteOp *op = WRITE_OP(.truncate = true, .bytes_max = FILE_BYTES_LIMIT);
+    assert_int_equal(commit(fixture, 1, FILE_BYTES_LIMIT / FILE_BYTES_MAX, op), ERR_OK);
     for (uint32_t i = 0; i < FILE_BYTES_LIMIT / FILE_BYTES_MAX; i++) {
         memset(bytes, (int)i + 1, FILE_BYTES_MAX);
         buffer_clear(&found);
@@ -355,8 +331,8 @@ static void fill(uint8_t *bytes, size_t len, uint64_t *random)
     }
 }
 
-/* Puts some random parts into the stage and into a flat file of RANDOM_BYTES; *out_len is its length
- * without and `appended` what follows it. */
+/* Puts random parts into the stage and into a flat file of RANDOM_BYTES. *out_len is the file's length without the
+ * appended bytes, which are in `appended`. */
 static void random_parts(struct tree_fixture *fixture, uint64_t *random, uint8_t *flat,
                          uint64_t *out_len, struct buffer *appended)
 {
@@ -364,7 +340,6 @@ static void random_parts(struct tree_fixture *fixture, uint64_t *random, uint8_t
 
     assert_non_null(scratch);
     for (uint32_t part = 0; part < RANDOM_PARTS; part++) {
-        Wire__StageOp op = WIRE__STAGE_OP__INIT;
         Wire__Range ranges[2] = {WIRE__RANGE__INIT, WIRE__RANGE__INIT};
         Wire__Range *pointers[2] = {&ranges[0], &ranges[1]};
         for (size_t i = 0; i < 2; i++) {
@@ -377,13 +352,12 @@ static void random_parts(struct tree_fixture *fixture, uint64_t *random, uint8_t
             memcpy(flat + offset, bytes, len);
             *out_len = len != 0 && offset + len > *out_len ? offset + len : *out_len;
         }
-        op.ranges = pointers;
-        op.n_ranges = 2;
+        Wire__StageOp *op = STAGE_OP(.ranges = pointers, .n_ranges = 2);
         size_t append_len = (size_t)(1 + fixture_random(random) % 200000);
         fill(scratch + 600000, append_len, random);
-        op.append = wire_bytes(scratch + 600000, append_len);
+        op->append = wire_bytes(scratch + 600000, append_len);
         assert_int_equal(buffer_append(appended, scratch + 600000, append_len), ERR_OK);
-        assert_int_equal(fixture_stage(fixture, 1, part, &op), ERR_OK);
+        assert_int_equal(fixture_stage(fixture, 1, part, op), ERR_OK);
     }
     free(scratch);
 }
@@ -434,24 +408,24 @@ static void random_parts_make_the_file_that_a_flat_model_has(void **state)
     }
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        test(parts_come_between_the_truncate_and_the_ranges),
-        test(a_long_write_takes_several_turns_and_is_seen_when_it_is_done),
-        test(a_stage_is_used_once),
-        test(a_write_whose_parts_are_not_all_there_changes_nothing),
-        test(a_refused_write_keeps_the_stage),
-        test(bad_parts_are_refused),
-        test(a_dropped_stage_leaves_nothing),
-        test(stages_belong_to_their_session_and_end_with_it),
-        test(a_new_node_may_have_its_data_from_a_stage),
-        test(a_client_of_zookeeper_comes_back_without_its_stages),
-        test(a_session_may_stage_so_much_and_no_more),
-        test(a_command_that_comes_again_stages_once),
-        test(the_greatest_file_is_written_by_one_small_entry),
+        TEST(parts_come_between_the_truncate_and_the_ranges),
+        TEST(a_long_write_takes_several_turns_and_is_seen_when_it_is_done),
+        TEST(a_stage_is_used_once),
+        TEST(a_write_whose_parts_are_not_all_there_changes_nothing),
+        TEST(a_refused_write_keeps_the_stage),
+        TEST(bad_parts_are_refused),
+        TEST(a_dropped_stage_leaves_nothing),
+        TEST(stages_belong_to_their_session_and_end_with_it),
+        TEST(a_new_node_may_have_its_data_from_a_stage),
+        TEST(a_client_of_zookeeper_comes_back_without_its_stages),
+        TEST(a_session_has_a_limit_of_staged_bytes),
+        TEST(a_repeated_command_stages_once),
+        TEST(the_greatest_file_is_written_by_one_small_entry),
         cmocka_unit_test(random_parts_make_the_file_that_a_flat_model_has),
     };
     if (argc > 1 && parse_u64(argv[1], 1, UINT32_MAX, &first_seed) != ERR_OK) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: staging places, nodes with all that they had in a snapshot, and who wrote a file last.
+ * Tests of the tree: staging places, nodes restored from a snapshot with all their attributes, and the last writer
+ * of a file.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,6 +13,7 @@
 
 #include "common/limits.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define MANY (3u * ENDING_NODES_MAX)
@@ -24,13 +26,9 @@ static int setup(void **state)
 
 static enum err stage(struct tree_fixture *fixture, const char *path)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.mode = 0700;
-    create.ephemeral = true;
-    create.staging = true;
-    return fixture_create_with(fixture, path, &create);
+    return fixture_create_with(
+        fixture, path,
+        CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0700, .ephemeral = true, .staging = true));
 }
 
 static void make(struct tree_fixture *fixture, const char *path, enum node_kind kind)
@@ -51,7 +49,7 @@ static void fill(struct tree_fixture *fixture, unsigned count)
     }
 }
 
-/* Returns in how many entries. */
+/* Returns the number of entries that it took. */
 static unsigned end_session(struct tree_fixture *fixture, uint64_t session)
 {
     struct tree_session ending;
@@ -59,17 +57,17 @@ static unsigned end_session(struct tree_fixture *fixture, uint64_t session)
 
     assert_int_equal(fixture_close(fixture, session, 1), ERR_OK);
     for (; tree_session_ending(fixture->tree, &ending); entries++) {
-        /* A removal and what it says of the directories. */
+        /* A removal, and its report on the directories. */
         assert_true(fixture->result.change_count <= ENDING_NODES_MAX);
         if (entries == 2) {
-            fixture_reopen(fixture); /* All that tells how far it is lies in rows. */
+            fixture_reopen(fixture); /* The progress is stored in rows only. */
         }
         assert_int_equal(fixture_close(fixture, session, ending.epoch), ERR_OK);
     }
     return entries;
 }
 
-static void what_is_left_in_a_staging_place_goes_with_its_session_by_parts(void **state)
+static void nodes_left_in_a_staging_place_are_removed_in_parts_with_its_session(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t maker = fixture->session;
@@ -91,18 +89,16 @@ static uint64_t digest_behind_end(bool restarts)
 {
     struct tree_fixture *fixture = NULL;
     struct tree_session ending = {.epoch = 1};
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     uint64_t maker = 0;
     uint64_t digest = 0;
     char path[16];
 
     assert_int_equal(setup((void **)&fixture), 0);
     maker = fixture->session;
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.ephemeral = true;
+    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .ephemeral = true);
     for (unsigned i = 0; i < MANY; i++) {
         (void)snprintf(path, sizeof(path), "/e%u", i);
-        assert_int_equal(fixture_create_with(fixture, path, &create), ERR_OK);
+        assert_int_equal(fixture_create_with(fixture, path, create), ERR_OK);
         if (i == MANY / 2) {
             assert_int_equal(stage(fixture, "/s"), ERR_OK);
             fill(fixture, MANY);
@@ -127,7 +123,7 @@ static void a_replica_that_starts_anew_removes_the_same_nodes_in_each_entry(void
     assert_int_equal(digest_behind_end(/* restarts */ true), digest_behind_end(false));
 }
 
-static void what_was_moved_out_of_a_staging_place_stays(void **state)
+static void a_node_that_was_moved_out_of_a_staging_place_stays(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t maker = fixture->session;
@@ -143,7 +139,7 @@ static void what_was_moved_out_of_a_staging_place_stays(void **state)
     fixture_expect_data(fixture, "/old/d/1", "text");
 }
 
-/* What is restored has what it had, and nothing else. */
+/* A restored node has its former attributes and no others. */
 static void a_staging_place_takes_no_acl_and_no_lifetime_from_its_directory(void **state)
 {
     /* u::rwx u:1001:rwx g::r-x m::rwx o::r-x */
@@ -153,17 +149,14 @@ static void a_staging_place_takes_no_acl_and_no_lifetime_from_its_directory(void
                                   255, 255, 255, 0x20, 0,   5,    0,    255, 255, 255, 255};
     static const char name[] = "system.posix_acl_default";
     struct tree_fixture *fixture = *state;
-    Wire__XattrOp inherited = WIRE__XATTR_OP__INIT;
-    Wire__SetattrOp policy = WIRE__SETATTR_OP__INIT;
 
     make(fixture, "/d", NODE_DIR);
-    inherited.name = wire_bytes(name, strlen(name));
-    inherited.value = wire_bytes(acl, sizeof(acl));
-    inherited.beyond_user = true;
-    assert_int_equal(fixture_xattr(fixture, "/d", &inherited), ERR_OK);
-    policy.set_lifetime = true;
-    policy.lifetime = WIRE__LIFETIME__LIFETIME_SESSION;
-    assert_int_equal(fixture_setattr(fixture, "/d", &policy), ERR_OK);
+    Wire__XattrOp *inherited = XATTR_OP(.name = wire_bytes(name, strlen(name)),
+                                        .value = wire_bytes(acl, sizeof(acl)), .beyond_user = true);
+    assert_int_equal(fixture_xattr(fixture, "/d", inherited), ERR_OK);
+    Wire__SetattrOp *policy =
+        SETATTR_OP(.set_lifetime = true, .lifetime = WIRE__LIFETIME__LIFETIME_SESSION);
+    assert_int_equal(fixture_setattr(fixture, "/d", policy), ERR_OK);
     assert_int_equal(stage(fixture, "/d/s"), ERR_OK);
     make(fixture, "/d/s/f", NODE_FILE);
     make(fixture, "/d/f", NODE_FILE);
@@ -174,29 +167,26 @@ static void a_staging_place_takes_no_acl_and_no_lifetime_from_its_directory(void
     assert_int_equal(fixture_link(fixture, "/d/s/f", "/d/s/t/f"), ERR_OK);
 }
 
-static void only_the_trusted_make_a_staging_place_and_none_in_an_ephemeral_directory(void **state)
+static void
+only_trusted_clients_make_a_staging_place_and_none_in_an_ephemeral_directory(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
 
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.mode = 0777;
-    create.ephemeral = true;
-    assert_int_equal(fixture_create_with(fixture, "/e", &create), ERR_OK);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0777, .ephemeral = true);
+    assert_int_equal(fixture_create_with(fixture, "/e", create), ERR_OK);
     assert_int_equal(stage(fixture, "/e/s"), ERR_CROSS_EPHEMERAL);
-    create.staging = true;
-    create.ephemeral = false;
-    assert_int_equal(fixture_create_with(fixture, "/s", &create), ERR_MALFORMED);
+    create->staging = true;
+    create->ephemeral = false;
+    assert_int_equal(fixture_create_with(fixture, "/s", create), ERR_MALFORMED);
     fixture_become(fixture, 0, 0);
     assert_int_equal(stage(fixture, "/s"), ERR_PERM);
 }
 
-static void a_node_gets_back_all_that_it_had(void **state)
+static void a_restored_node_gets_all_its_attributes_back(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Address at = WIRE__ADDRESS__INIT;
     Wire__StampOp stamp = WIRE__STAMP_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
     struct tree_address address = {.path = (const uint8_t *)"/d", .path_len = 2};
     struct tree_identity reader = fixture_reader(fixture);
     struct buffer writer = {0};
@@ -204,8 +194,7 @@ static void a_node_gets_back_all_that_it_had(void **state)
     struct node_attr attr;
 
     make(fixture, "/d", NODE_PLAIN);
-    at.path = wire_bytes("/d", 2);
-    stamp.at = &at;
+    stamp.at = AT("/d");
     stamp.version = 5;
     stamp.aversion = 6;
     stamp.birth_ns = 7;
@@ -221,9 +210,7 @@ static void a_node_gets_back_all_that_it_had(void **state)
     stamp.face = WIRE__FACE__FACE_DIR;
     stamp.writer = wire_bytes("host 1 vi", 9);
     stamp.written_ns = 14;
-    op.body_case = WIRE__OP__BODY_STAMP;
-    op.stamp = &stamp;
-    assert_int_equal(fixture_apply(fixture, &op), ERR_OK);
+    assert_int_equal(fixture_apply(fixture, OP(STAMP, stamp, &stamp)), ERR_OK);
     fixture_reopen(fixture);
     attr = fixture_attr(fixture, "/d");
     assert_int_equal(attr.version, 5);
@@ -269,8 +256,6 @@ static void the_last_writer_stays_with_the_data(void **state)
 {
     struct tree_fixture *fixture = *state;
     char large[2 * DATA_INLINE_BYTES_MAX];
-    Wire__SetattrOp chmod = WIRE__SETATTR_OP__INIT;
-    Wire__XattrOp xattr = WIRE__XATTR_OP__INIT;
 
     memset(large, 'x', sizeof(large));
     large[sizeof(large) - 1] = '\0';
@@ -281,12 +266,10 @@ static void the_last_writer_stays_with_the_data(void **state)
     assert_int_equal(fixture_write(fixture, "/a", "by vi"), ERR_OK);
     become(fixture, "web2 7 sed");
     make(fixture, "/b", NODE_PLAIN);
-    xattr.name = wire_bytes("user.a", 6);
-    xattr.value = wire_bytes("b", 1);
-    assert_int_equal(fixture_xattr(fixture, "/a", &xattr), ERR_OK);
-    chmod.set_mode = true;
-    chmod.mode = 0600;
-    assert_int_equal(fixture_setattr(fixture, "/a", &chmod), ERR_OK);
+    Wire__XattrOp *xattr = XATTR_OP(.name = wire_bytes("user.a", 6), .value = wire_bytes("b", 1));
+    assert_int_equal(fixture_xattr(fixture, "/a", xattr), ERR_OK);
+    Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0600);
+    assert_int_equal(fixture_setattr(fixture, "/a", chmod), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/a", "/c", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(fixture_link(fixture, "/c", "/d"), ERR_OK);
     fixture_reopen(fixture);
@@ -298,7 +281,7 @@ static void the_last_writer_stays_with_the_data(void **state)
     expect_writer(fixture, "/b", "web2 7 sed");
     assert_int_equal(fixture_write(fixture, "/b", "short"), ERR_OK);
     fixture_expect_data(fixture, "/b", "short");
-    /* An older program does not say who it is: then it is not known. */
+    /* An older program does not name itself, so the writer is unknown. */
     become(fixture, "");
     assert_int_equal(fixture_write(fixture, "/c", "?"), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/b", "?"), ERR_OK);
@@ -319,20 +302,19 @@ static int64_t written_ns(struct tree_fixture *fixture, const char *path)
     return time_ns;
 }
 
-static void when_a_file_was_written_does_not_change_with_its_mtime(void **state)
+static void the_time_of_the_last_write_does_not_change_with_the_mtime(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp touch = WIRE__SETATTR_OP__INIT;
     int64_t time_ns = 0;
 
     become(fixture, "web1 0 vi");
     make(fixture, "/a", NODE_FILE);
     time_ns = fixture_attr(fixture, "/a").mtime_ns;
     assert_int_equal(written_ns(fixture, "/a"), time_ns);
-    touch.set_mtime = true;
-    for (touch.mtime_ns = 1; touch.mtime_ns < 4; touch.mtime_ns++) {
-        assert_int_equal(fixture_setattr(fixture, "/a", &touch), ERR_OK);
-        assert_int_equal(fixture_attr(fixture, "/a").mtime_ns, touch.mtime_ns);
+    Wire__SetattrOp *touch = SETATTR_OP(.set_mtime = true);
+    for (touch->mtime_ns = 1; touch->mtime_ns < 4; touch->mtime_ns++) {
+        assert_int_equal(fixture_setattr(fixture, "/a", touch), ERR_OK);
+        assert_int_equal(fixture_attr(fixture, "/a").mtime_ns, touch->mtime_ns);
         assert_int_equal(written_ns(fixture, "/a"), time_ns);
     }
     expect_writer(fixture, "/a", "web1 0 vi");
@@ -341,20 +323,18 @@ static void when_a_file_was_written_does_not_change_with_its_mtime(void **state)
     assert_true(written_ns(fixture, "/a") > time_ns);
 }
 
-static void who_may_not_read_a_file_learns_nothing_of_its_writer(void **state)
+static void a_user_who_may_not_read_a_file_learns_nothing_of_its_writer(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct tree_address address = {.path = (const uint8_t *)"/a", .path_len = 2};
-    Wire__SetattrOp chmod = WIRE__SETATTR_OP__INIT;
     struct tree_identity reader;
     struct buffer writer = {0};
     int64_t written_ns = 0;
 
     become(fixture, "web1 0 vi");
     make(fixture, "/a", NODE_FILE);
-    chmod.set_mode = true;
-    chmod.mode = 0600;
-    assert_int_equal(fixture_setattr(fixture, "/a", &chmod), ERR_OK);
+    Wire__SetattrOp *chmod = SETATTR_OP(.set_mode = true, .mode = 0600);
+    assert_int_equal(fixture_setattr(fixture, "/a", chmod), ERR_OK);
     fixture_become(fixture, 7, 7);
     reader = fixture_reader(fixture);
     assert_int_equal(tree_writer(fixture->tree, &address, &reader, &writer, &written_ns),
@@ -364,41 +344,33 @@ static void who_may_not_read_a_file_learns_nothing_of_its_writer(void **state)
     buffer_done(&writer);
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
 
 static void a_node_with_children_is_not_replaced_whatever_it_looks_like(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__Op any = WIRE__OP__INIT;
-    Wire__StampOp op = WIRE__STAMP_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
 
     make(fixture, "/plain", NODE_PLAIN);
     make(fixture, "/plain/child", NODE_FILE);
     make(fixture, "/file", NODE_FILE);
-    at.path = wire_bytes("/plain", strlen("/plain"));
-    op.at = &at;
-    op.whole = true;
-    op.face = WIRE__FACE__FACE_FILE;
-    any.body_case = WIRE__OP__BODY_STAMP;
-    any.stamp = &op;
-    assert_int_equal(fixture_apply(fixture, &any), ERR_OK);
+    Wire__Op *any = REQUEST_STAMP(AT("/plain"), .whole = true, .face = WIRE__FACE__FACE_FILE)->op;
+    assert_int_equal(fixture_apply(fixture, any), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/file", "/plain", FIXTURE_RENAME), ERR_NOT_EMPTY);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(what_is_left_in_a_staging_place_goes_with_its_session_by_parts),
+        TEST(nodes_left_in_a_staging_place_are_removed_in_parts_with_its_session),
         cmocka_unit_test(a_replica_that_starts_anew_removes_the_same_nodes_in_each_entry),
-        test(what_was_moved_out_of_a_staging_place_stays),
-        test(a_staging_place_takes_no_acl_and_no_lifetime_from_its_directory),
-        test(only_the_trusted_make_a_staging_place_and_none_in_an_ephemeral_directory),
-        test(a_node_gets_back_all_that_it_had),
-        test(the_last_writer_stays_with_the_data),
-        test(when_a_file_was_written_does_not_change_with_its_mtime),
-        test(who_may_not_read_a_file_learns_nothing_of_its_writer),
-        test(a_node_with_children_is_not_replaced_whatever_it_looks_like),
+        TEST(a_node_that_was_moved_out_of_a_staging_place_stays),
+        TEST(a_staging_place_takes_no_acl_and_no_lifetime_from_its_directory),
+        TEST(only_trusted_clients_make_a_staging_place_and_none_in_an_ephemeral_directory),
+        TEST(a_restored_node_gets_all_its_attributes_back),
+        TEST(the_last_writer_stays_with_the_data),
+        TEST(the_time_of_the_last_write_does_not_change_with_the_mtime),
+        TEST(a_user_who_may_not_read_a_file_learns_nothing_of_its_writer),
+        TEST(a_node_with_children_is_not_replaced_whatever_it_looks_like),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define S   INT64_C(1000000000)
@@ -66,11 +67,10 @@ static void time_of_a_directory_changes_with_each_change_and_stays_near_the_date
 
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, NULL), ERR_OK);
     for (size_t i = 0; i < sizeof(set_ns) / sizeof(set_ns[0]); i++) {
-        Wire__SetattrOp setattr = WIRE__SETATTR_OP__INIT;
         bool is_end = set_ns[i] == INT64_MAX || set_ns[i] == INT64_MIN;
-        setattr.set_mtime = true;
-        setattr.mtime_ns = is_end ? set_ns[i] : now_ns + set_ns[i];
-        assert_int_equal(fixture_setattr(fixture, "/d", &setattr), ERR_OK);
+        Wire__SetattrOp *setattr =
+            SETATTR_OP(.set_mtime = true, .mtime_ns = is_end ? set_ns[i] : now_ns + set_ns[i]);
+        assert_int_equal(fixture_setattr(fixture, "/d", setattr), ERR_OK);
         assert_true(names_time_after(fixture, now_ns) == now_ns);
     }
     /* While the date stands still, and when it is corrected by a little or by much. */
@@ -99,12 +99,9 @@ static void before_that_level_dates_only_grow(void **state)
 
 static void create_ttl(struct tree_fixture *fixture, const char *path, uint64_t ttl_ms)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = WIRE__KIND__KIND_PLAIN;
-    create.mode = 0755;
-    create.ttl_ms = ttl_ms;
-    assert_int_equal(fixture_create_with(fixture, path, &create), ERR_OK);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .mode = 0755, .ttl_ms = ttl_ms);
+    assert_int_equal(fixture_create_with(fixture, path, create), ERR_OK);
 }
 
 struct found {
@@ -119,33 +116,21 @@ static void note(void *arg, uint64_t ino)
     found->inos[found->count++] = ino;
 }
 
-/* The leader looks at this age of the ensemble. Whether it found something. */
+/* The leader searches for expired nodes at this age of the ensemble. Returns true if it finds one. */
 static bool look_at(struct tree_fixture *fixture, uint64_t age_ms)
 {
     struct found found = {.count = 0};
-    Wire__Command command = WIRE__COMMAND__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__ReapOp reap = WIRE__REAP_OP__INIT;
 
     assert_int_equal(tree_due(fixture->tree, 0, REAP_MAX, (int64_t)age_ms, note, &found), 0);
     if (found.count == 0) {
         return false;
     }
-    reap.inos = found.inos;
-    reap.n_inos = found.count;
-    reap.age_ms = age_ms;
-    op.body_case = WIRE__OP__BODY_REAP;
-    op.reap = &reap;
-    command.op = &op;
-    assert_int_equal(fixture_apply_command(fixture, &command), ERR_OK);
+    Wire__Command *command = WIRE(Command, command,
+                                  .op = OP(REAP, reap,
+                                           WIRE(ReapOp, reap_op, .inos = found.inos,
+                                                .n_inos = found.count, .age_ms = age_ms)));
+    assert_int_equal(fixture_apply_command(fixture, command), ERR_OK);
     return true;
-}
-
-static bool is_there(struct tree_fixture *fixture, const char *path)
-{
-    struct node_attr attr;
-
-    return fixture_lookup(fixture, path, &attr) == ERR_OK;
 }
 
 static void time_to_live_is_counted_by_age_whatever_the_date(void **state)
@@ -155,39 +140,37 @@ static void time_to_live_is_counted_by_age_whatever_the_date(void **state)
     create_ttl(fixture, "/t", 1000);
     fixture->now_ns += 2 * DAY;
     assert_true(look_at(fixture, 500)); /* born */
-    assert_true(is_there(fixture, "/t"));
+    assert_true(fixture_exists(fixture, "/t"));
     fixture->now_ns -= 4 * DAY;
     assert_false(look_at(fixture, 1500));
     fixture_reopen(fixture);
     assert_true(look_at(fixture, 1501));
-    assert_false(is_there(fixture, "/t"));
+    assert_false(fixture_exists(fixture, "/t"));
     assert_int_equal(tree_age_ms(fixture->tree), 1501);
 }
 
-static void writing_and_touching_begin_it_anew(void **state)
+static void writing_and_touching_restart_the_time_to_live(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp setattr = WIRE__SETATTR_OP__INIT;
 
     create_ttl(fixture, "/t", 1000);
     assert_true(look_at(fixture, 100));
     assert_int_equal(fixture_write(fixture, "/t", "alive"), ERR_OK);
     assert_true(look_at(fixture, 1000));
     assert_false(look_at(fixture, 2000));
-    setattr.set_mtime = true;
-    setattr.of_data = true;
-    setattr.mtime_ns = INT64_MIN;
-    assert_int_equal(fixture_setattr(fixture, "/t", &setattr), ERR_OK);
+    Wire__SetattrOp *setattr =
+        SETATTR_OP(.set_mtime = true, .of_data = true, .mtime_ns = INT64_MIN);
+    assert_int_equal(fixture_setattr(fixture, "/t", setattr), ERR_OK);
     assert_true(look_at(fixture, 2000));
     assert_false(look_at(fixture, 3000));
     assert_int_equal(fixture_create(fixture, "/t/a", NODE_PLAIN, NULL), ERR_OK);
     assert_false(look_at(fixture, 9000));
     assert_int_equal(fixture_remove(fixture, "/t/a", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
     assert_true(look_at(fixture, 9000));
-    assert_false(is_there(fixture, "/t"));
+    assert_false(fixture_exists(fixture, "/t"));
 }
 
-static void age_never_falls_and_is_told_while_a_node_counts_on_it(void **state)
+static void the_age_never_falls_and_is_logged_while_a_node_depends_on_it(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -203,11 +186,11 @@ static void age_never_falls_and_is_told_while_a_node_counts_on_it(void **state)
     assert_int_equal(tree_age_ms(fixture->tree), 605001);
     assert_false(look_at(fixture, 606001));
     assert_true(look_at(fixture, 606002));
-    assert_false(is_there(fixture, "/v"));
+    assert_false(fixture_exists(fixture, "/v"));
 }
 
 /* Made at the level before, and due by its date. */
-static void nodes_of_before_begin_to_live_with_the_level(void **state)
+static void the_time_to_live_of_older_nodes_starts_with_the_level(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -216,24 +199,24 @@ static void nodes_of_before_begin_to_live_with_the_level(void **state)
     fixture->now_ns += DAY;
     assert_int_equal(fixture_raise(fixture, FEATURE_GUARDS), ERR_OK);
     assert_true(look_at(fixture, 10));
-    assert_true(is_there(fixture, "/t"));
+    assert_true(fixture_exists(fixture, "/t"));
     assert_true(look_at(fixture, 1011));
-    assert_false(is_there(fixture, "/t"));
+    assert_false(fixture_exists(fixture, "/t"));
 }
 
-#define test(name)          cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name)          cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
 #define test_at_first(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(dates_go_back_when_a_wrong_clock_is_corrected),
-        test(time_of_a_directory_changes_with_each_change_and_stays_near_the_date),
+        TEST(dates_go_back_when_a_wrong_clock_is_corrected),
+        TEST(time_of_a_directory_changes_with_each_change_and_stays_near_the_date),
         test_at_first(before_that_level_dates_only_grow),
-        test(time_to_live_is_counted_by_age_whatever_the_date),
-        test(writing_and_touching_begin_it_anew),
-        test(age_never_falls_and_is_told_while_a_node_counts_on_it),
-        test_at_first(nodes_of_before_begin_to_live_with_the_level),
+        TEST(time_to_live_is_counted_by_age_whatever_the_date),
+        TEST(writing_and_touching_restart_the_time_to_live),
+        TEST(the_age_never_falls_and_is_logged_while_a_node_depends_on_it),
+        test_at_first(the_time_to_live_of_older_nodes_starts_with_the_level),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,6 +13,7 @@
 
 #include "common/version.h"
 #include "server/tree/tree_node.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 static int setup(void **state)
@@ -27,11 +28,9 @@ static int setup(void **state)
 static enum err set_bytes(struct tree_fixture *fixture, const char *path, const char *name,
                           const void *value, size_t len)
 {
-    Wire__XattrOp op = WIRE__XATTR_OP__INIT;
-
-    op.name = wire_bytes(name, strlen(name));
-    op.value = wire_bytes(value, len);
-    return fixture_xattr(fixture, path, &op);
+    return fixture_xattr(
+        fixture, path,
+        XATTR_OP(.name = wire_bytes(name, strlen(name)), .value = wire_bytes(value, len)));
 }
 
 static enum err set(struct tree_fixture *fixture, const char *path, const char *name,
@@ -42,11 +41,8 @@ static enum err set(struct tree_fixture *fixture, const char *path, const char *
 
 static enum err unset(struct tree_fixture *fixture, const char *path, const char *name)
 {
-    Wire__XattrOp op = WIRE__XATTR_OP__INIT;
-
-    op.name = wire_bytes(name, strlen(name));
-    op.remove = true;
-    return fixture_xattr(fixture, path, &op);
+    return fixture_xattr(fixture, path,
+                         XATTR_OP(.name = wire_bytes(name, strlen(name)), .remove = true));
 }
 
 static void list_one(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
@@ -106,13 +102,12 @@ static void the_row_of_a_node_has_flags_only_while_it_has_attributes(void **stat
     struct tree_fixture *fixture = *state;
     const struct node_name name = {.len = 1, .bytes = (const uint8_t *)"h"};
     struct row_key key = key_of_children(ROOT_INO, tree_cookie(name));
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     size_t len = 0;
 
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.holder = wire_bytes("host 1 cat", 10);
-    create.data = wire_bytes("data", 4);
-    assert_int_equal(fixture_create_with(fixture, "/h", &create), ERR_OK);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .holder = wire_bytes("host 1 cat", 10),
+                  .data = wire_bytes("data", 4));
+    assert_int_equal(fixture_create_with(fixture, "/h", create), ERR_OK);
     len = omap_seek(fixture->rows, key.bytes, key.len)->value_len;
     assert_int_equal(omap_seek(fixture->rows, key.bytes, key.len)->value[0], 1);
     assert_int_equal(set(fixture, "/h", "user.a", "1"), ERR_OK);
@@ -129,33 +124,30 @@ static void the_row_of_a_node_has_flags_only_while_it_has_attributes(void **stat
     fixture_expect_data(fixture, "/h", "other data");
 }
 
-static void create_and_replace_look_whether_it_is_there(void **state)
+static void create_and_replace_check_whether_the_attribute_exists(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__XattrOp op = WIRE__XATTR_OP__INIT;
 
-    op.name = wire_bytes("user.a", 6);
-    op.replace = true;
-    assert_int_equal(fixture_xattr(fixture, "/f", &op), ERR_XATTR_NONE);
-    op.create = true;
-    assert_int_equal(fixture_xattr(fixture, "/f", &op), ERR_MALFORMED);
-    op.replace = false;
-    assert_int_equal(fixture_xattr(fixture, "/f", &op), ERR_OK);
-    assert_int_equal(fixture_xattr(fixture, "/f", &op), ERR_EXISTS);
-    op.create = false;
-    op.replace = true;
-    op.value = wire_bytes("new", 3);
-    assert_int_equal(fixture_xattr(fixture, "/f", &op), ERR_OK);
+    Wire__XattrOp *op = XATTR_OP(.name = wire_bytes("user.a", 6), .replace = true);
+    assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_XATTR_NONE);
+    op->create = true;
+    assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_MALFORMED);
+    op->replace = false;
+    assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_OK);
+    assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_EXISTS);
+    op->create = false;
+    op->replace = true;
+    op->value = wire_bytes("new", 3);
+    assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_OK);
     expect(fixture, "/f", "user.a=new;", "");
-    op.replace = false;
-    op.remove = true;
-    assert_int_equal(fixture_xattr(fixture, "/f", &op), ERR_MALFORMED);
+    op->replace = false;
+    op->remove = true;
+    assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_MALFORMED);
 }
 
 static void only_names_of_users_are_stored(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__XattrOp op = WIRE__XATTR_OP__INIT;
     char name[5 + XATTR_NAME_BYTES_MAX + 2];
 
     memset(name, 'n', sizeof(name));
@@ -171,8 +163,8 @@ static void only_names_of_users_are_stored(void **state)
     assert_int_equal(set(fixture, "/f", "user.znode", "x"), ERR_INVALID);
     assert_int_equal(set(fixture, "/f", "user.znode.ino", "x"), ERR_INVALID);
     assert_int_equal(set(fixture, "/f", "user.znod", "x"), ERR_OK);
-    op.name = wire_bytes("user.a\0b", 8);
-    assert_int_equal(fixture_xattr(fixture, "/f", &op), ERR_INVALID);
+    Wire__XattrOp *op = XATTR_OP(.name = wire_bytes("user.a\0b", 8));
+    assert_int_equal(fixture_xattr(fixture, "/f", op), ERR_INVALID);
     expect(fixture, "/f", "user.znod=x;", "");
 }
 
@@ -191,7 +183,7 @@ static void the_attributes_of_a_node_have_a_limit(void **state)
     free(value);
 }
 
-static void who_may_write_may_set_and_who_may_read_may_see(void **state)
+static void setting_needs_write_permission_and_getting_needs_read_permission(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct tree_address at = {.path = (const uint8_t *)"/f", .path_len = 2};
@@ -205,10 +197,8 @@ static void who_may_write_may_set_and_who_may_read_may_see(void **state)
     assert_int_equal(tree_xattrs(fixture->tree, &at, &reader, list_one, &list, &attr, &holder),
                      ERR_OK);
     fixture_become_trusted(fixture);
-    Wire__SetattrOp mode = WIRE__SETATTR_OP__INIT;
-    mode.set_mode = true;
-    mode.mode = 0602;
-    assert_int_equal(fixture_setattr(fixture, "/f", &mode), ERR_OK);
+    Wire__SetattrOp *mode = SETATTR_OP(.set_mode = true, .mode = 0602);
+    assert_int_equal(fixture_setattr(fixture, "/f", mode), ERR_OK);
     fixture_become(fixture, 77, 77);
     assert_int_equal(set(fixture, "/f", "user.a", "1"), ERR_OK);
     assert_int_equal(tree_xattrs(fixture->tree, &at, &reader, list_one, &list, &attr, &holder),
@@ -269,24 +259,22 @@ static void attributes_move_and_go_with_their_node(void **state)
 static void the_time_of_the_data_of_a_directory_can_be_set(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp op = WIRE__SETATTR_OP__INIT;
     struct node_attr attr;
 
     assert_int_equal(fixture_create(fixture, "/d", NODE_DIR, ""), ERR_OK);
-    op.set_mtime = true;
-    op.mtime_ns = 11;
-    assert_int_equal(fixture_setattr(fixture, "/d", &op), ERR_OK);
-    op.of_data = true;
-    op.mtime_ns = 22;
-    assert_int_equal(fixture_setattr(fixture, "/d", &op), ERR_OK);
+    Wire__SetattrOp *op = SETATTR_OP(.set_mtime = true, .mtime_ns = 11);
+    assert_int_equal(fixture_setattr(fixture, "/d", op), ERR_OK);
+    op->of_data = true;
+    op->mtime_ns = 22;
+    assert_int_equal(fixture_setattr(fixture, "/d", op), ERR_OK);
     attr = fixture_attr(fixture, "/d");
     assert_int_equal(attr.children_mtime_ns, 11);
     assert_int_equal(attr.mtime_ns, 22);
-    op.set_uid = true;
-    assert_int_equal(fixture_setattr(fixture, "/d", &op), ERR_MALFORMED);
+    op->set_uid = true;
+    assert_int_equal(fixture_setattr(fixture, "/d", op), ERR_MALFORMED);
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
 
 #define MANY       3000u
 #define MANY_MS    200u /* of the processor; one after the other took a second */
@@ -298,8 +286,6 @@ static void create_with_many(struct tree_fixture *fixture, const char *path, siz
     static char names[MANY][NAME_BYTES];
     static Wire__XattrOp ops[2 * MANY];
     static Wire__XattrOp *pointers[2 * MANY];
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__WriteOp content = WIRE__WRITE_OP__INIT;
     Wire__Address nowhere = WIRE__ADDRESS__INIT;
 
     assert_true(count <= MANY);
@@ -312,12 +298,10 @@ static void create_with_many(struct tree_fixture *fixture, const char *path, siz
         ops[i].value = wire_bytes(i < count ? "1" : "2", 1);
         pointers[i] = &ops[i];
     }
-    content.at = &nowhere;
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.content = &content;
-    create.xattrs = pointers;
-    create.n_xattrs = 2 * count;
-    assert_int_equal(fixture_create_with(fixture, path, &create), ERR_OK);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_FILE, .content = WRITE_OP(.at = &nowhere),
+                  .xattrs = pointers, .n_xattrs = 2 * count);
+    assert_int_equal(fixture_create_with(fixture, path, create), ERR_OK);
 }
 
 static void a_new_file_has_the_last_of_each_name_in_order(void **state)
@@ -347,18 +331,18 @@ static void many_attributes_of_a_new_file_are_written_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(attributes_are_set_changed_and_removed_in_order_of_their_names),
-        test(the_row_of_a_node_has_flags_only_while_it_has_attributes),
-        test(create_and_replace_look_whether_it_is_there),
-        test(only_names_of_users_are_stored),
-        test(the_attributes_of_a_node_have_a_limit),
-        test(who_may_write_may_set_and_who_may_read_may_see),
-        test(only_files_and_directories_have_attributes),
-        test(a_change_shows_in_ctime_and_as_an_event),
-        test(attributes_move_and_go_with_their_node),
-        test(the_time_of_the_data_of_a_directory_can_be_set),
-        test(a_new_file_has_the_last_of_each_name_in_order),
-        test(many_attributes_of_a_new_file_are_written_at_once),
+        TEST(attributes_are_set_changed_and_removed_in_order_of_their_names),
+        TEST(the_row_of_a_node_has_flags_only_while_it_has_attributes),
+        TEST(create_and_replace_check_whether_the_attribute_exists),
+        TEST(only_names_of_users_are_stored),
+        TEST(the_attributes_of_a_node_have_a_limit),
+        TEST(setting_needs_write_permission_and_getting_needs_read_permission),
+        TEST(only_files_and_directories_have_attributes),
+        TEST(a_change_shows_in_ctime_and_as_an_event),
+        TEST(attributes_move_and_go_with_their_node),
+        TEST(the_time_of_the_data_of_a_directory_can_be_set),
+        TEST(a_new_file_has_the_last_of_each_name_in_order),
+        TEST(many_attributes_of_a_new_file_are_written_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

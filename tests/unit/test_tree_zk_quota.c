@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: ZooKeeper's quotas. That they count and refuse as ZooKeeper's own is seen beside
- * it by tests/clients/differential.bats; here is what only we have, or it does not survive. The random
- * run begins with the seed that is given as an argument.
+ * Tests of the tree: ZooKeeper's quotas. tests/clients/differential.bats compares them with ZooKeeper's own. This
+ * file has the cases that ZooKeeper lacks or does not survive. The random run begins with the seed that is given as
+ * an argument.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,6 +14,7 @@
 
 #include "common/parse.h"
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define RANDOM_STEPS 6000u
@@ -28,11 +29,6 @@ static enum err create(struct tree_fixture *fixture, const char *path, const cha
 static void make(struct tree_fixture *fixture, const char *path, const char *data)
 {
     assert_int_equal(create(fixture, path, data), ERR_OK);
-}
-
-static enum err remove_any(struct tree_fixture *fixture, const char *path)
-{
-    return fixture_remove(fixture, path, WIRE__REMOVE_WHAT__REMOVE_ANY);
 }
 
 static int setup(void **state)
@@ -72,7 +68,7 @@ static void expect(struct tree_fixture *fixture, const char *path, int count, in
 
 /* ---- counting ---- */
 
-static void what_is_there_is_counted_whatever_its_maker_says(void **state)
+static void existing_nodes_are_counted_whatever_the_creator_of_the_quota_says(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -135,14 +131,14 @@ static void a_node_that_is_no_count_is_left_alone(void **state)
                          ERR_OK);
         make(fixture, "/q", "1");
         fixture_expect_data(fixture, in_quota("/q", "zookeeper_stats"), others[i]);
-        assert_int_equal(remove_any(fixture, "/q"), ERR_OK);
+        assert_int_equal(fixture_remove_any(fixture, "/q"), ERR_OK);
     }
     memset(large, ',', sizeof(large));
     large[sizeof(large) - 1] = '\0';
     assert_int_equal(fixture_write(fixture, in_quota("/q", "zookeeper_stats"), large), ERR_OK);
     make(fixture, "/q", "1");
     fixture_expect_data(fixture, in_quota("/q", "zookeeper_stats"), large);
-    assert_int_equal(remove_any(fixture, in_quota("/q", "zookeeper_stats")), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, in_quota("/q", "zookeeper_stats")), ERR_OK);
     assert_int_equal(
         fixture_create(fixture, in_quota("/q", "zookeeper_stats"), NODE_SYMLINK, "count=1,bytes=1"),
         ERR_OK);
@@ -150,7 +146,7 @@ static void a_node_that_is_no_count_is_left_alone(void **state)
     fixture_expect_data(fixture, in_quota("/q", "zookeeper_stats"), "count=1,bytes=1");
 }
 
-static void any_numbers_are_counted_on(void **state)
+static void counting_continues_from_any_numbers(void **state)
 {
     static const struct {
         const char *set;
@@ -171,18 +167,16 @@ static void any_numbers_are_counted_on(void **state)
                          ERR_OK);
         make(fixture, "/q", "123");
         fixture_expect_data(fixture, in_quota("/q", "zookeeper_stats"), cases[i].then);
-        assert_int_equal(remove_any(fixture, "/q"), ERR_OK);
+        assert_int_equal(fixture_remove_any(fixture, "/q"), ERR_OK);
     }
 }
 
 static void a_quota_of_the_quotas_counts_them_but_not_its_own_counting(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__QuotaOp own = WIRE__QUOTA_OP__INIT;
 
-    own.set_nodes = true;
-    own.nodes_max = 100;
-    assert_int_equal(fixture_quota(fixture, "/", &own), ERR_OK); /* counts what counts, too */
+    Wire__QuotaOp *own = QUOTA_OP(.set_nodes = true, .nodes_max = 100);
+    assert_int_equal(fixture_quota(fixture, "/", own), ERR_OK); /* counts what counts, too */
     set_limits(fixture, "/zookeeper", "count=99,bytes=99");
     set_limits(fixture, "/q", "count=9,bytes=9");
     make(fixture, "/q", "12345");
@@ -201,7 +195,8 @@ static void a_quota_of_the_quotas_counts_them_but_not_its_own_counting(void **st
     /* Below the node that counts. */
     make(fixture, "/zookeeper/quota/zookeeper/zookeeper_stats/in", "x");
     expect(fixture, "/zookeeper", 1, 1);
-    assert_int_equal(remove_any(fixture, "/zookeeper/quota/zookeeper/zookeeper_stats/in"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/zookeeper/quota/zookeeper/zookeeper_stats/in"),
+                     ERR_OK);
     expect(fixture, "/zookeeper", 0, 0);
 }
 
@@ -234,7 +229,7 @@ static void only_hard_limits_refuse_and_only_if_the_command_says_so(void **state
     set_limits(fixture, "/q", "count=1,bytes=-1=;byteHardLimit=5;countHardLimit=-1");
     make(fixture, "/q/a", "123456");
     assert_int_equal(fixture->result.over.limits, 0);
-    assert_int_equal(remove_any(fixture, "/q/a"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/q/a"), ERR_OK);
     fixture->enforces_limits = true;
     assert_int_equal(create(fixture, "/q/a", "123456"), ERR_QUOTA);
     assert_true(fixture->result.over.is_hard && fixture->result.over.is_bytes);
@@ -248,7 +243,7 @@ static void only_hard_limits_refuse_and_only_if_the_command_says_so(void **state
     assert_int_equal(fixture_write(fixture, "/q/a", "54321"), ERR_OK);
     assert_int_equal(fixture->result.over.limits, 0);
     assert_int_equal(fixture_write(fixture, "/q", "x"), ERR_QUOTA);
-    assert_int_equal(remove_any(fixture, "/q/a"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/q/a"), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/q", "x"), ERR_OK);
     assert_int_equal(fixture_write(fixture, in_quota("/q", "zookeeper_limits"), "no limits"),
                      ERR_OK);
@@ -289,7 +284,7 @@ static void a_rename_takes_its_count_along(void **state)
     expect(fixture, "/r", 2, 2);
 }
 
-static void what_hangs_below_a_name_keeps_it_where_its_quotas_are(void **state)
+static void a_node_with_children_cannot_be_renamed_across_quotas(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -304,16 +299,16 @@ static void what_hangs_below_a_name_keeps_it_where_its_quotas_are(void **state)
     assert_int_equal(fixture_rename(fixture, "/q/d", "/p/e", FIXTURE_RENAME), ERR_CROSS_QUOTA);
     assert_int_equal(fixture_rename(fixture, "/p/d", "/q/d", FIXTURE_EXCHANGE), ERR_CROSS_QUOTA);
     assert_int_equal(fixture_rename(fixture, "/q", "/r", FIXTURE_RENAME), ERR_CROSS_QUOTA);
-    assert_int_equal(remove_any(fixture, "/p/d"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/p/d"), ERR_OK);
     make(fixture, "/z", "");
     make(fixture, "/z/d", "");
     make(fixture, "/late", "");
-    assert_int_equal(remove_any(fixture, "/late"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/late"), ERR_OK);
     set_limits(fixture, "/late", "count=9,bytes=9");
     assert_int_equal(fixture_rename(fixture, "/z", "/late", FIXTURE_RENAME), ERR_CROSS_QUOTA);
     assert_int_equal(fixture_rename(fixture, "/q/d", "/q/e", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/z", "/y", FIXTURE_RENAME), ERR_OK);
-    assert_int_equal(remove_any(fixture, "/q/e/f"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/q/e/f"), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/q/e", "/late", FIXTURE_RENAME), ERR_OK);
     expect(fixture, "/q", 1, 0);
     expect(fixture, "/late", 1, 0);
@@ -336,7 +331,7 @@ static void limits_that_are_moved_bind_where_they_are(void **state)
     expect(fixture, "/r", 1, 2);
     assert_int_equal(fixture_rename(fixture, "/zookeeper/quota", "/zookeeper/away", FIXTURE_RENAME),
                      ERR_OK);
-    assert_int_equal(remove_any(fixture, "/r"), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, "/r"), ERR_OK);
     fixture_expect_data(fixture, "/zookeeper/away/r/zookeeper_stats", "count=1,bytes=2");
     assert_int_equal(fixture_rename(fixture, "/zookeeper/away", "/zookeeper/quota", FIXTURE_RENAME),
                      ERR_OK);
@@ -350,29 +345,19 @@ static void limits_that_are_moved_bind_where_they_are(void **state)
 static enum err create_two(struct tree_fixture *fixture, const char *path, bool fails)
 {
     Wire__Address at[2] = {WIRE__ADDRESS__INIT, WIRE__ADDRESS__INIT};
-    Wire__CreateOp create_op = WIRE__CREATE_OP__INIT;
-    Wire__CheckOp check = WIRE__CHECK_OP__INIT;
     Wire__Part parts[2] = {WIRE__PART__INIT, WIRE__PART__INIT};
     Wire__Part *pointers[2] = {&parts[0], &parts[1]};
-    Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
 
     at[0].path = wire_bytes(path, strlen(path));
     at[1].path = wire_bytes(fails ? "/nobody" : "/", fails ? 7 : 1);
-    create_op.at = &at[0];
-    create_op.kind = WIRE__KIND__KIND_PLAIN;
-    create_op.mode = 0644;
-    create_op.data = wire_bytes("count=1,bytes=1", 15);
-    check.at = &at[1];
+    Wire__CreateOp *create_op = CREATE_OP(.at = &at[0], .kind = WIRE__KIND__KIND_PLAIN,
+                                          .mode = 0644, .data = wire_bytes("count=1,bytes=1", 15));
+    Wire__CheckOp *check = WIRE(CheckOp, check_op, .at = &at[1]);
     parts[0].body_case = WIRE__PART__BODY_CREATE;
-    parts[0].create = &create_op;
+    parts[0].create = create_op;
     parts[1].body_case = WIRE__PART__BODY_CHECK;
-    parts[1].check = &check;
-    multi.n_parts = 2;
-    multi.parts = pointers;
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    return fixture_apply(fixture, &op);
+    parts[1].check = check;
+    return fixture_apply(fixture, REQUEST_MULTI(pointers, 2)->op);
 }
 
 static void a_transaction_that_fails_has_counted_nothing(void **state)
@@ -388,18 +373,15 @@ static void a_transaction_that_fails_has_counted_nothing(void **state)
     expect(fixture, "/q", 1, 15);
 }
 
-static void the_nodes_of_a_session_are_counted_off_with_it(void **state)
+static void the_nodes_of_a_session_are_subtracted_when_it_ends(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
     uint64_t first = fixture->session;
 
     make(fixture, "/q", "");
     set_limits(fixture, "/q", "count=9,bytes=9");
-    op.kind = WIRE__KIND__KIND_DIR;
-    op.mode = 0755;
-    op.ephemeral = true;
-    assert_int_equal(fixture_create_with(fixture, "/q/e", &op), ERR_OK);
+    Wire__CreateOp *op = CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0755, .ephemeral = true);
+    assert_int_equal(fixture_create_with(fixture, "/q/e", op), ERR_OK);
     make(fixture, "/q/e/in", "12345");
     expect(fixture, "/q", 3, 5);
     fixture_open(fixture, 9);
@@ -441,7 +423,7 @@ static void random_step(struct tree_fixture *fixture, uint64_t *random)
         (void)fixture_write(fixture, path, text);
         break;
     case 5:
-        (void)remove_any(fixture, path);
+        (void)fixture_remove_any(fixture, path);
         break;
     case 6:
         (void)fixture_rename(fixture, path, to, FIXTURE_RENAME);
@@ -463,7 +445,7 @@ static void expect_recounted(struct tree_fixture *fixture, const char *path)
 
     at.path_len = strlen((const char *)at.path);
     assert_int_equal(tree_read(fixture->tree, &at, &trusted, 0, 64, &attr, &counted), ERR_OK);
-    assert_int_equal(remove_any(fixture, in_quota(path, "zookeeper_stats")), ERR_OK);
+    assert_int_equal(fixture_remove_any(fixture, in_quota(path, "zookeeper_stats")), ERR_OK);
     make(fixture, in_quota(path, "zookeeper_stats"), "");
     assert_int_equal(tree_read(fixture->tree, &at, &trusted, 0, 64, &attr, &recounted), ERR_OK);
     assert_int_equal(counted.len, recounted.len);
@@ -498,18 +480,18 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-        TEST(what_is_there_is_counted_whatever_its_maker_says),
+        TEST(existing_nodes_are_counted_whatever_the_creator_of_the_quota_says),
         TEST(counting_is_no_change_that_zookeeper_shows),
         TEST(a_node_that_is_no_count_is_left_alone),
-        TEST(any_numbers_are_counted_on),
+        TEST(counting_continues_from_any_numbers),
         TEST(a_quota_of_the_quotas_counts_them_but_not_its_own_counting),
         cmocka_unit_test(without_the_level_nothing_counts),
         TEST(only_hard_limits_refuse_and_only_if_the_command_says_so),
         TEST(a_rename_takes_its_count_along),
-        TEST(what_hangs_below_a_name_keeps_it_where_its_quotas_are),
+        TEST(a_node_with_children_cannot_be_renamed_across_quotas),
         TEST(limits_that_are_moved_bind_where_they_are),
         TEST(a_transaction_that_fails_has_counted_nothing),
-        TEST(the_nodes_of_a_session_are_counted_off_with_it),
+        TEST(the_nodes_of_a_session_are_subtracted_when_it_ends),
         TEST(counts_are_those_of_a_recount_whatever_happens),
 #undef TEST
     };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the tree has for ZooKeeper clients: sessions whose commands come in order, ACLs, their names,
- * the nodes that they expect.
+ * Tests of the tree's features for ZooKeeper clients: sessions with ordered commands, ACLs, names, and the nodes
+ * that clients expect.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 /* The ids of a client, or an ACL, of one line. */
@@ -47,29 +48,18 @@ static struct tree_fixture *begin(void **state, struct buffer *ids)
 
 static enum err create_as(struct tree_fixture *fixture, uint64_t sequence, const char *path)
 {
-    Wire__Address address = WIRE__ADDRESS__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-
-    address.path = wire_bytes(path, strlen(path));
-    create.at = &address;
-    create.kind = WIRE__KIND__KIND_PLAIN;
-    create.mode = 0644;
-    op.body_case = WIRE__OP__BODY_CREATE;
-    op.create = &create;
-    return fixture_apply_as(fixture, sequence, &op);
+    return fixture_apply_as(
+        fixture, sequence,
+        REQUEST_CREATE(AT(path), .kind = WIRE__KIND__KIND_PLAIN, .mode = 0644)->op);
 }
 
 static enum err set_acl(struct tree_fixture *fixture, const char *path, const struct buffer *acl)
 {
-    Wire__SetattrOp op = WIRE__SETATTR_OP__INIT;
-
-    op.set_acl = true;
-    op.acl = wire_bytes(acl->data, acl->len);
-    return fixture_setattr(fixture, path, &op);
+    return fixture_setattr(fixture, path,
+                           SETATTR_OP(.set_acl = true, .acl = wire_bytes(acl->data, acl->len)));
 }
 
-static void the_nodes_of_every_ensemble_are_made_with_the_first_client(void **state)
+static void the_standard_nodes_are_made_with_the_first_client(void **state)
 {
     struct buffer ids = {0};
     struct tree_fixture *fixture = begin(state, &ids);
@@ -87,7 +77,7 @@ static void the_nodes_of_every_ensemble_are_made_with_the_first_client(void **st
     buffer_done(&ids);
 }
 
-static void the_nodes_of_every_ensemble_are_made_again_under_a_quota_of_them(void **state)
+static void the_standard_nodes_are_made_again_under_a_quota_of_them(void **state)
 {
     struct buffer ids = {0};
     struct tree_fixture *fixture = begin(state, &ids);
@@ -121,7 +111,7 @@ static void a_command_that_comes_too_early_changes_nothing(void **state)
     buffer_done(&ids);
 }
 
-static void a_command_that_comes_again_is_swallowed(void **state)
+static void a_repeated_command_is_ignored(void **state)
 {
     struct buffer ids = {0};
     struct tree_fixture *fixture = begin(state, &ids);
@@ -206,7 +196,7 @@ static void the_acl_of_a_link_binds_its_readers(void **state)
     buffer_done(&ids);
 }
 
-static void a_change_tells_the_acl_of_a_node_that_is_gone(void **state)
+static void a_change_reports_the_acl_of_a_removed_node(void **state)
 {
     struct buffer ids = {0};
     struct buffer acl = {0};
@@ -282,36 +272,29 @@ static void networks_are_matched_bit_by_bit(void **state)
 static enum err open_session(struct tree_fixture *fixture, uint32_t number, bool in_order)
 {
     uint8_t nonce[16] = {0};
-    Wire__SessionOpenOp open = WIRE__SESSION_OPEN_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__Command command = WIRE__COMMAND__INIT;
 
     put_be32(nonce, number);
-    open.password = wire_bytes(nonce, PASSWORD_BYTES);
-    open.nonce = wire_bytes(nonce, sizeof(nonce));
-    open.in_order = in_order;
-    op.body_case = WIRE__OP__BODY_SESSION_OPEN;
-    op.session_open = &open;
-    command.op = &op;
-    return fixture_apply_command(fixture, &command);
+    Wire__Op *op =
+        OP(SESSION_OPEN, session_open,
+           WIRE(SessionOpenOp, session_open_op, .password = wire_bytes(nonce, PASSWORD_BYTES),
+                .nonce = wire_bytes(nonce, sizeof(nonce)), .in_order = in_order));
+    return fixture_apply_command(fixture, WIRE(Command, command, .op = op));
 }
 
 static void a_client_may_have_more_ephemerals_than_go_in_one_entry(void **state)
 {
     const unsigned nodes = EPHEMERALS_PER_SESSION_MAX + 1;
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     struct tree_session session;
     char path[32];
 
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
     fixture_open_in_order(fixture, 77);
     uint64_t client = fixture->session;
-    create.kind = WIRE__KIND__KIND_PLAIN;
-    create.ephemeral = true;
+    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .ephemeral = true);
     for (unsigned i = 0; i < nodes; i++) {
         (void)snprintf(path, sizeof(path), "/%u", i);
-        assert_int_equal(fixture_create_with(fixture, path, &create), ERR_OK);
+        assert_int_equal(fixture_create_with(fixture, path, create), ERR_OK);
     }
     uint64_t others = tree_node_count(fixture->tree) - nodes;
     assert_false(tree_session_ending(fixture->tree, &session));
@@ -321,7 +304,7 @@ static void a_client_may_have_more_ephemerals_than_go_in_one_entry(void **state)
 
     /* To its client it has ended. */
     assert_false(tree_session_get(fixture->tree, client, &session));
-    assert_int_equal(fixture_create_with(fixture, "/x", &create), ERR_SESSION_EXPIRED);
+    assert_int_equal(fixture_create_with(fixture, "/x", create), ERR_SESSION_EXPIRED);
     assert_int_equal(fixture_attach(fixture, client, 77, 1), ERR_SESSION_EXPIRED);
     fixture_reopen(fixture);
     assert_true(tree_session_ending(fixture->tree, &session));
@@ -335,7 +318,7 @@ static void a_client_may_have_more_ephemerals_than_go_in_one_entry(void **state)
     assert_int_equal(fixture_close(fixture, client, 1), ERR_SESSION_EXPIRED);
 }
 
-/* Whoever connects and leaves again and again leaves sessions behind, until they time out. */
+/* A client that connects and leaves again and again leaves sessions behind until they time out. */
 static void mounts_have_sessions_left_when_clients_have_used_theirs(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -359,22 +342,20 @@ static void nothing_is_made_in_the_ephemeral_directory_of_a_mount(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct buffer ids = {0};
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_ZOOKEEPER), ERR_OK);
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.mode = 0777;
-    create.ephemeral = true;
-    assert_int_equal(fixture_create_with(fixture, "/e", &create), ERR_OK);
+    Wire__CreateOp *create =
+        CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0777, .ephemeral = true);
+    assert_int_equal(fixture_create_with(fixture, "/e", create), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/e/d", NODE_DIR, NULL), ERR_OK);
     line_of(&ids, 0, "ip", "10.1.2.3");
     become_client(fixture, &ids, 77);
-    create.kind = WIRE__KIND__KIND_PLAIN;
-    assert_int_equal(fixture_create_with(fixture, "/e/lock", &create), ERR_EPHEMERAL_CHILDREN);
-    assert_int_equal(fixture_create_with(fixture, "/e/d/lock", &create), ERR_EPHEMERAL_CHILDREN);
-    create.ephemeral = false;
-    assert_int_equal(fixture_create_with(fixture, "/e/d/node", &create), ERR_EPHEMERAL_CHILDREN);
-    assert_int_equal(fixture_create_with(fixture, "/node", &create), ERR_OK);
+    create->kind = WIRE__KIND__KIND_PLAIN;
+    assert_int_equal(fixture_create_with(fixture, "/e/lock", create), ERR_EPHEMERAL_CHILDREN);
+    assert_int_equal(fixture_create_with(fixture, "/e/d/lock", create), ERR_EPHEMERAL_CHILDREN);
+    create->ephemeral = false;
+    assert_int_equal(fixture_create_with(fixture, "/e/d/node", create), ERR_EPHEMERAL_CHILDREN);
+    assert_int_equal(fixture_create_with(fixture, "/node", create), ERR_OK);
     fixture_become_trusted(fixture);
     buffer_done(&ids);
 }
@@ -416,27 +397,23 @@ static bool is_null(struct tree_fixture *fixture, const char *path)
 static void null_is_kept_until_the_next_write(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
 
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
-    create.kind = WIRE__KIND__KIND_PLAIN;
-    create.null_data = true;
-    assert_int_equal(fixture_create_with(fixture, "/a", &create), ERR_OK);
+    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .null_data = true);
+    assert_int_equal(fixture_create_with(fixture, "/a", create), ERR_OK);
     fixture_reopen(fixture);
     assert_true(is_null(fixture, "/a"));
     assert_int_equal(fixture_rename(fixture, "/a", "/b", 0), ERR_OK);
     assert_true(is_null(fixture, "/b"));
     assert_int_equal(fixture_write(fixture, "/b", ""), ERR_OK);
     assert_false(is_null(fixture, "/b"));
-    write.truncate = true;
-    write.null_data = true;
-    assert_int_equal(fixture_write_with(fixture, "/b", &write), ERR_OK);
+    Wire__WriteOp *write = WRITE_OP(.truncate = true, .null_data = true);
+    assert_int_equal(fixture_write_with(fixture, "/b", write), ERR_OK);
     assert_true(is_null(fixture, "/b"));
-    write.append = wire_bytes("x", 1);
-    assert_int_equal(fixture_write_with(fixture, "/b", &write), ERR_MALFORMED);
-    create.data = wire_bytes("x", 1);
-    assert_int_equal(fixture_create_with(fixture, "/c", &create), ERR_MALFORMED);
+    write->append = wire_bytes("x", 1);
+    assert_int_equal(fixture_write_with(fixture, "/b", write), ERR_MALFORMED);
+    create->data = wire_bytes("x", 1);
+    assert_int_equal(fixture_create_with(fixture, "/c", create), ERR_MALFORMED);
 }
 
 /* A quota writes its counts whatever a client has left there. */
@@ -444,7 +421,6 @@ static void counts_replace_null(void **state)
 {
     struct tree_fixture *fixture = *state;
     const char *stats = "/zookeeper/quota/a/zookeeper_stats";
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
     struct buffer ids = {0};
 
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
@@ -453,69 +429,52 @@ static void counts_replace_null(void **state)
     assert_int_equal(fixture_create(fixture, "/a", NODE_PLAIN, ""), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/zookeeper/quota/a", NODE_PLAIN, ""), ERR_OK);
     assert_int_equal(fixture_create(fixture, stats, NODE_PLAIN, ""), ERR_OK);
-    write.truncate = true;
-    write.null_data = true;
-    assert_int_equal(fixture_write_with(fixture, stats, &write), ERR_OK);
+    Wire__WriteOp *write = WRITE_OP(.truncate = true, .null_data = true);
+    assert_int_equal(fixture_write_with(fixture, stats, write), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/a/b", NODE_PLAIN, "12"), ERR_OK);
     buffer_done(&ids);
 }
 
-static void below_the_level_nothing_of_it_is_known(void **state)
+static void these_features_need_their_level(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint8_t random[PASSWORD_BYTES] = {1};
-    Wire__SessionOpenOp open = WIRE__SESSION_OPEN_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__Command command = WIRE__COMMAND__INIT;
 
     assert_true(tree_feature_level(fixture->tree) < FEATURE_ZOOKEEPER);
-    open.password = wire_bytes(random, sizeof(random));
-    open.nonce = wire_bytes(random, sizeof(random));
-    open.in_order = true;
-    op.body_case = WIRE__OP__BODY_SESSION_OPEN;
-    op.session_open = &open;
-    command.op = &op;
-    assert_int_equal(fixture_apply_command(fixture, &command), ERR_MALFORMED);
+    Wire__Op *op =
+        OP(SESSION_OPEN, session_open,
+           WIRE(SessionOpenOp, session_open_op, .password = wire_bytes(random, sizeof(random)),
+                .nonce = wire_bytes(random, sizeof(random)), .in_order = true));
+    assert_int_equal(fixture_apply_command(fixture, WIRE(Command, command, .op = op)),
+                     ERR_MALFORMED);
     fixture->identity.trusted = false;
     fixture->identity.zookeeper = wire_bytes("\0\0\0\0\0\0\0", 7);
     assert_int_equal(fixture_create(fixture, "/a", NODE_FILE, "x"), ERR_MALFORMED);
     fixture_become_trusted(fixture);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(the_nodes_of_every_ensemble_are_made_with_the_first_client,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(
-            the_nodes_of_every_ensemble_are_made_again_under_a_quota_of_them, fixture_setup,
-            fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_command_that_comes_too_early_changes_nothing,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_command_that_comes_again_is_swallowed, fixture_setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(numbers_begin_anew_with_each_attachment, fixture_setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(an_acl_binds_clients_and_follows_into_the_mode,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(the_acl_of_a_link_binds_its_readers, fixture_setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_change_tells_the_acl_of_a_node_that_is_gone,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(nothing_is_made_in_the_ephemeral_directory_of_a_mount,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(a_client_may_have_more_ephemerals_than_go_in_one_entry,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(mounts_have_sessions_left_when_clients_have_used_theirs,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(null_is_kept_until_the_next_write, fixture_setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(counts_replace_null, fixture_setup, fixture_teardown),
+        TEST(the_standard_nodes_are_made_with_the_first_client),
+        TEST(the_standard_nodes_are_made_again_under_a_quota_of_them),
+        TEST(a_command_that_comes_too_early_changes_nothing),
+        TEST(a_repeated_command_is_ignored),
+        TEST(numbers_begin_anew_with_each_attachment),
+        TEST(an_acl_binds_clients_and_follows_into_the_mode),
+        TEST(the_acl_of_a_link_binds_its_readers),
+        TEST(a_change_reports_the_acl_of_a_removed_node),
+        TEST(nothing_is_made_in_the_ephemeral_directory_of_a_mount),
+        TEST(a_client_may_have_more_ephemerals_than_go_in_one_entry),
+        TEST(mounts_have_sessions_left_when_clients_have_used_theirs),
+        TEST(null_is_kept_until_the_next_write),
+        TEST(counts_replace_null),
         cmocka_unit_test(users_of_sasl_are_named_as_kerberos_does),
         cmocka_unit_test(networks_are_matched_bit_by_bit),
         cmocka_unit_test(names_are_those_that_zookeeper_allows),
-        cmocka_unit_test_setup_teardown(below_the_level_nothing_of_it_is_known, fixture_setup,
-                                        fixture_teardown),
+        TEST(these_features_need_their_level),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the tree: what an import raises so that ZooKeeper's clients go on: the zxids that they are
- * shown, and the sequence numbers of a node.
+ * Tests of the tree: the numbers that an import raises so that ZooKeeper's clients can continue. These are the shown
+ * zxids and the sequence numbers of a node.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,26 +11,14 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 #define EPOCH ((uint64_t)1 << 32)
 
-static int setup(void **state)
-{
-    int failed = fixture_setup(state);
-
-    return failed != 0 ? failed : (int)fixture_raise(*state, FEATURE_ZOOKEEPER);
-}
-
 static enum err raise_zxid(struct tree_fixture *fixture, uint64_t above)
 {
-    Wire__ZxidOp raise = WIRE__ZXID_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-
-    raise.above = above;
-    op.body_case = WIRE__OP__BODY_ZXID;
-    op.zxid = &raise;
-    return fixture_apply(fixture, &op);
+    return fixture_apply(fixture, REQUEST_ZXID(above)->op);
 }
 
 static uint64_t shown(const struct tree_fixture *fixture, uint64_t zxid)
@@ -43,7 +31,7 @@ static uint64_t shown_now(const struct tree_fixture *fixture)
     return shown(fixture, tree_applied_index(fixture->tree));
 }
 
-static void shown_zxids_are_the_own_ones_at_first(void **state)
+static void shown_zxids_equal_our_own_at_first(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -67,22 +55,12 @@ static void shown_zxids_begin_at_the_next_epoch(void **state)
 
 static enum err stamp(struct tree_fixture *fixture, const char *path)
 {
-    Wire__StampOp stamp = WIRE__STAMP_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-
-    at.path = wire_bytes(path, strlen(path));
-    stamp.at = &at;
-    stamp.version = 7;
-    stamp.aversion = 3;
-    stamp.birth_ns = 1000000;
-    stamp.mtime_ns = 2000000;
-    op.body_case = WIRE__OP__BODY_STAMP;
-    op.stamp = &stamp;
-    return fixture_apply(fixture, &op);
+    return fixture_apply(fixture, REQUEST_STAMP(AT(path), .version = 7, .aversion = 3,
+                                                .birth_ns = 1000000, .mtime_ns = 2000000)
+                                      ->op);
 }
 
-static void an_imported_node_has_the_versions_and_times_of_before(void **state)
+static void an_imported_node_keeps_its_versions_and_times(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct node_attr before;
@@ -104,7 +82,7 @@ static void an_imported_node_has_the_versions_and_times_of_before(void **state)
     assert_int_equal(stamp(fixture, "/a"), ERR_PERM);
 }
 
-static void what_was_shown_before_stays(void **state)
+static void zxids_that_were_shown_before_stay_the_same(void **state)
 {
     struct tree_fixture *fixture = *state;
     uint64_t before = tree_applied_index(fixture->tree);
@@ -156,7 +134,7 @@ static void shown_zxids_survive_a_restart(void **state)
     assert_int_equal(shown(fixture, 1), 1);
 }
 
-static void only_the_trusted_raise_zxids(void **state)
+static void only_trusted_clients_raise_zxids(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -186,7 +164,7 @@ static void leaps_have_a_limit(void **state)
     assert_true(shown_now(fixture) > 2 * (ZXID_BASES_MAX - 1) * EPOCH);
 }
 
-static void older_replicas_are_not_sent_it(void **state)
+static void raising_zxids_needs_its_level(void **state)
 {
     struct tree_fixture *fixture = fixture_new();
     (void)state;
@@ -199,25 +177,20 @@ static void older_replicas_are_not_sent_it(void **state)
 
 static enum err raise_creates(struct tree_fixture *fixture, const char *path, uint64_t creates)
 {
-    Wire__SetattrOp op = WIRE__SETATTR_OP__INIT;
-
-    op.creates_min = creates;
-    return fixture_setattr(fixture, path, &op);
+    return fixture_setattr(fixture, path, SETATTR_OP(.creates_min = creates));
 }
 
-static void sequence_numbers_go_on_from_what_is_set(void **state)
+static void sequence_numbers_continue_from_the_value_that_is_set(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__CreateOp op = WIRE__CREATE_OP__INIT;
 
     assert_int_equal(fixture_create(fixture, "/q", NODE_PLAIN, ""), ERR_OK);
     assert_int_equal(fixture_create(fixture, "/q/a", NODE_PLAIN, ""), ERR_OK);
     assert_int_equal(raise_creates(fixture, "/q", 1000), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/q").cversion, 1999);
     assert_int_equal(fixture_attr(fixture, "/q").azxid, tree_applied_index(fixture->tree));
-    op.kind = WIRE__KIND__KIND_PLAIN;
-    op.sequential = true;
-    assert_int_equal(fixture_create_with(fixture, "/q/n-", &op), ERR_OK);
+    Wire__CreateOp *op = CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .sequential = true);
+    assert_int_equal(fixture_create_with(fixture, "/q/n-", op), ERR_OK);
     fixture_reopen(fixture);
     (void)fixture_attr(fixture, "/q/n-0000001000");
 }
@@ -233,7 +206,7 @@ static void sequence_numbers_never_fall(void **state)
     assert_int_equal(fixture_attr(fixture, "/q").creates, 10);
 }
 
-static void only_the_trusted_set_sequence_numbers(void **state)
+static void only_trusted_clients_set_sequence_numbers(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -248,37 +221,35 @@ static void only_the_trusted_set_sequence_numbers(void **state)
 static void a_count_of_creates_is_set_alone(void **state)
 {
     struct tree_fixture *fixture = *state;
-    Wire__SetattrOp op = WIRE__SETATTR_OP__INIT;
 
     assert_int_equal(fixture_create(fixture, "/q", NODE_PLAIN, ""), ERR_OK);
-    op.creates_min = 10;
-    op.set_mode = true;
-    assert_int_equal(fixture_setattr(fixture, "/q", &op), ERR_MALFORMED);
-    op.set_mode = false;
-    op.set_acl = true;
-    assert_int_equal(fixture_setattr(fixture, "/q", &op), ERR_MALFORMED);
+    Wire__SetattrOp *op = SETATTR_OP(.creates_min = 10, .set_mode = true);
+    assert_int_equal(fixture_setattr(fixture, "/q", op), ERR_MALFORMED);
+    op->set_mode = false;
+    op->set_acl = true;
+    assert_int_equal(fixture_setattr(fixture, "/q", op), ERR_MALFORMED);
 }
 
-#define TREE_TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_zookeeper, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TREE_TEST(an_imported_node_has_the_versions_and_times_of_before),
-        TREE_TEST(shown_zxids_are_the_own_ones_at_first),
-        TREE_TEST(shown_zxids_begin_at_the_next_epoch),
-        TREE_TEST(what_was_shown_before_stays),
-        TREE_TEST(shown_zxids_only_grow),
-        TREE_TEST(a_lower_zxid_changes_nothing),
-        TREE_TEST(shown_zxids_survive_a_restart),
-        TREE_TEST(only_the_trusted_raise_zxids),
-        TREE_TEST(zxids_that_leave_no_room_are_refused),
-        TREE_TEST(leaps_have_a_limit),
-        cmocka_unit_test(older_replicas_are_not_sent_it),
-        TREE_TEST(sequence_numbers_go_on_from_what_is_set),
-        TREE_TEST(sequence_numbers_never_fall),
-        TREE_TEST(only_the_trusted_set_sequence_numbers),
-        TREE_TEST(a_count_of_creates_is_set_alone),
+        TEST(an_imported_node_keeps_its_versions_and_times),
+        TEST(shown_zxids_equal_our_own_at_first),
+        TEST(shown_zxids_begin_at_the_next_epoch),
+        TEST(zxids_that_were_shown_before_stay_the_same),
+        TEST(shown_zxids_only_grow),
+        TEST(a_lower_zxid_changes_nothing),
+        TEST(shown_zxids_survive_a_restart),
+        TEST(only_trusted_clients_raise_zxids),
+        TEST(zxids_that_leave_no_room_are_refused),
+        TEST(leaps_have_a_limit),
+        cmocka_unit_test(raising_zxids_needs_its_level),
+        TEST(sequence_numbers_continue_from_the_value_that_is_set),
+        TEST(sequence_numbers_never_fall),
+        TEST(only_trusted_clients_set_sequence_numbers),
+        TEST(a_count_of_creates_is_set_alone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

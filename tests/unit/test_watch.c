@@ -38,7 +38,7 @@ static void grant_ok(struct watches *watches, struct watcher *watcher, uint64_t 
     assert_true(revoked == UINT64_MAX);
 }
 
-static void a_change_is_told_once_to_each_that_holds_a_promise(void **state)
+static void a_change_is_sent_once_to_each_holder_of_a_promise(void **state)
 {
     (void)state;
     struct watches *watches = watches_new();
@@ -97,7 +97,7 @@ static void at_the_limit_the_oldest_promise_is_revoked(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_change_is_told_once_to_each_that_holds_a_promise),
+        cmocka_unit_test(a_change_is_sent_once_to_each_holder_of_a_promise),
         cmocka_unit_test(a_forget_that_crosses_a_newer_grant_is_ignored),
         cmocka_unit_test(at_the_limit_the_oldest_promise_is_revoked),
     };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of common/wire: messages come back as they were, and bytes of strangers do no harm.
+ * Tests of common/wire: messages come back as they were, and untrusted bytes do no harm.
  */
 #include "common/wire.h"
 
@@ -13,46 +13,25 @@
 
 #include "common/frame.h"
 #include "common/limits.h"
+#include "tests/lib/messages.h"
+#include "tests/lib/tree_fixture.h"
 
 #define RANDOM_ROUNDS 20000u
-
-/* xorshift64*: the same run for the same seed on every machine. */
-static uint64_t next_random(uint64_t *state)
-{
-    *state ^= *state >> 12;
-    *state ^= *state << 25;
-    *state ^= *state >> 27;
-    return *state * 0x2545f4914f6cdd1dULL;
-}
 
 /* A write command with a message in a message in a message. */
 static void pack_command(struct buffer *out)
 {
-    Wire__Command command = WIRE__COMMAND__INIT;
-    Wire__Identity identity = WIRE__IDENTITY__INIT;
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
     uint32_t groups[] = {4, 24};
 
-    at.path = wire_bytes("/a/b", 4);
     range.offset = 3;
     range.data = wire_bytes("content", 7);
-    write.at = &at;
-    write.ranges = ranges;
-    write.n_ranges = 1;
-    op.body_case = WIRE__OP__BODY_WRITE;
-    op.write = &write;
-    identity.uid = 1000;
-    identity.groups = groups;
-    identity.n_groups = 2;
-    command.session = 7;
-    command.sequence = 9;
-    command.identity = &identity;
-    command.op = &op;
-    assert_int_equal(wire_pack(&command.base, out), ERR_OK);
+    Wire__Command *command =
+        WIRE(Command, command, .session = 7, .sequence = 9,
+             .identity = WIRE(Identity, identity, .uid = 1000, .groups = groups, .n_groups = 2),
+             .op = REQUEST_WRITE(AT("/a/b"), .ranges = ranges, .n_ranges = 1)->op);
+    assert_int_equal(wire_pack(&command->base, out), ERR_OK);
 }
 
 /* The same bytes in a block of exactly their length, so that the address sanitizer sees every
@@ -106,15 +85,14 @@ static void free_of_nothing_is_fine(void **state)
     wire_free(NULL);
 }
 
-static void pack_appends_behind_what_is_there(void **state)
+static void pack_appends_after_existing_bytes(void **state)
 {
     struct buffer out = {0};
-    Wire__Ping ping = WIRE__PING__INIT;
 
     (void)state;
-    ping.ping = 5;
+    Wire__Ping *ping = WIRE(Ping, ping, .ping = 5);
     assert_int_equal(buffer_append(&out, "xy", 2), ERR_OK);
-    assert_int_equal(wire_pack(&ping.base, &out), ERR_OK);
+    assert_int_equal(wire_pack(&ping->base, &out), ERR_OK);
     assert_int_equal(out.len, 4);
     assert_memory_equal(out.data, "xy\x08\x05", 4);
     buffer_done(&out);
@@ -125,14 +103,12 @@ static void pack_beyond_the_maximum_changes_nothing(void **state)
     struct buffer out = {.max = 10};
 
     (void)state;
-    Wire__Forward forward = WIRE__FORWARD__INIT;
     ProtobufCBinaryData commands[] = {wire_bytes("twelve bytes", 12)};
-    forward.commands = commands;
-    forward.n_commands = 1;
+    Wire__Forward *forward = WIRE(Forward, forward, .commands = commands, .n_commands = 1);
     assert_int_equal(buffer_append(&out, "xy", 2), ERR_OK);
-    assert_int_equal(wire_pack(&forward.base, &out), ERR_TOO_BIG);
+    assert_int_equal(wire_pack(&forward->base, &out), ERR_TOO_BIG);
     assert_int_equal(out.len, 2);
-    assert_int_equal(wire_frame(&forward.base, NULL, 0, &out), ERR_TOO_BIG);
+    assert_int_equal(wire_frame(&forward->base, NULL, 0, &out), ERR_TOO_BIG);
     assert_int_equal(out.len, 2);
     buffer_done(&out);
 }
@@ -141,16 +117,13 @@ static void frame_holds_message_and_raw_bytes(void **state)
 {
     struct buffer out = {0};
     struct frame frame = {0};
-    Wire__Raft raft = WIRE__RAFT__INIT;
-    Wire__PeerMessage peer = WIRE__PEER_MESSAGE__INIT;
     ProtobufCMessage *message = NULL;
 
     (void)state;
-    raft.term = 3;
-    raft.entry_count = 1;
-    peer.body_case = WIRE__PEER_MESSAGE__BODY_RAFT;
-    peer.raft = &raft;
-    assert_int_equal(wire_frame(&peer.base, "entry", 5, &out), ERR_OK);
+    Wire__PeerMessage *peer =
+        WIRE(PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_RAFT,
+             .raft = WIRE(Raft, raft, .term = 3, .entry_count = 1));
+    assert_int_equal(wire_frame(&peer->base, "entry", 5, &out), ERR_OK);
     assert_int_equal(frame_parse(out.data, out.len, &frame), FRAME_WHOLE);
     assert_int_equal(frame.total_len, out.len);
     assert_int_equal(frame.raw_len, 5);
@@ -266,10 +239,10 @@ static void random_bytes_do_no_harm(void **state)
 
     (void)state;
     for (unsigned round = 0; round < RANDOM_ROUNDS; round++) {
-        size_t len = next_random(&seed) % sizeof(bytes);
+        size_t len = fixture_random(&seed) % sizeof(bytes);
         for (size_t i = 0; i < len; i++) {
             /* Small numbers are tags and lengths that fit more often. */
-            uint64_t value = next_random(&seed);
+            uint64_t value = fixture_random(&seed);
             bytes[i] = (uint8_t)((value & 0x300) != 0 ? value % 64 : value);
         }
         unpack_copy(types[round % (sizeof(types) / sizeof(types[0]))], bytes, len, round % 2 == 0);
@@ -287,7 +260,7 @@ static void changed_messages_do_no_harm(void **state)
         struct buffer changed = {0};
         assert_int_equal(buffer_append(&changed, packed.data, packed.len), ERR_OK);
         for (unsigned i = 0; i < 1 + round % 3; i++) {
-            changed.data[next_random(&seed) % changed.len] = (uint8_t)next_random(&seed);
+            changed.data[fixture_random(&seed) % changed.len] = (uint8_t)fixture_random(&seed);
         }
         unpack_copy(&wire__command__descriptor, changed.data, changed.len, true);
         buffer_done(&changed);
@@ -321,7 +294,7 @@ static void expect_as_protobuf_c(const ProtobufCMessageDescriptor *type, const u
     wire_free(ours);
 }
 
-static void message_is_what_protobuf_c_reads(void **state)
+static void our_parser_agrees_with_protobuf_c(void **state)
 {
     /* Fields of a command in any order, also twice; numbers that are longer than they need to be, or negative. */
     static const struct {
@@ -352,13 +325,13 @@ static void message_is_what_protobuf_c_reads(void **state)
     for (unsigned round = 0; round < RANDOM_ROUNDS; round++) {
         uint8_t bytes[4 * sizeof(fields[0].bytes)];
         size_t len = 0;
-        for (uint64_t i = next_random(&seed) % 5; i > 0; i--) {
-            size_t which = next_random(&seed) % (sizeof(fields) / sizeof(fields[0]));
+        for (uint64_t i = fixture_random(&seed) % 5; i > 0; i--) {
+            size_t which = fixture_random(&seed) % (sizeof(fields) / sizeof(fields[0]));
             memcpy(bytes + len, fields[which].bytes, fields[which].len);
             len += fields[which].len;
         }
         if (len > 0 && round % 4 == 0) {
-            bytes[next_random(&seed) % len] = (uint8_t)next_random(&seed);
+            bytes[fixture_random(&seed) % len] = (uint8_t)fixture_random(&seed);
         }
         expect_as_protobuf_c(&wire__command__descriptor, bytes, len);
     }
@@ -386,7 +359,6 @@ static void message_that_would_take_far_more_memory_than_its_bytes_is_refused(vo
 
 static void largest_patch_is_accepted(void **state)
 {
-    Wire__WriteOp write = WIRE__WRITE_OP__INIT;
     Wire__Range *ranges[PATCH_RANGES_MAX];
     struct buffer packed = {0};
 
@@ -398,9 +370,8 @@ static void largest_patch_is_accepted(void **state)
         ranges[i]->offset = i;
         ranges[i]->data = wire_bytes("x", 1);
     }
-    write.ranges = ranges;
-    write.n_ranges = PATCH_RANGES_MAX;
-    assert_int_equal(wire_pack(&write.base, &packed), ERR_OK);
+    Wire__WriteOp *write = WRITE_OP(.ranges = ranges, .n_ranges = PATCH_RANGES_MAX);
+    assert_int_equal(wire_pack(&write->base, &packed), ERR_OK);
     assert_int_equal(unpack_copy(&wire__write_op__descriptor, packed.data, packed.len, true),
                      ERR_OK);
     for (size_t i = 0; i < PATCH_RANGES_MAX; i++) {
@@ -414,7 +385,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(message_comes_back_as_it_was),
         cmocka_unit_test(free_of_nothing_is_fine),
-        cmocka_unit_test(pack_appends_behind_what_is_there),
+        cmocka_unit_test(pack_appends_after_existing_bytes),
         cmocka_unit_test(pack_beyond_the_maximum_changes_nothing),
         cmocka_unit_test(frame_holds_message_and_raw_bytes),
         cmocka_unit_test(frame_with_too_many_raw_bytes_is_refused),
@@ -425,7 +396,7 @@ int main(void)
         cmocka_unit_test(every_cut_of_a_message_is_refused_or_a_message),
         cmocka_unit_test(random_bytes_do_no_harm),
         cmocka_unit_test(changed_messages_do_no_harm),
-        cmocka_unit_test(message_is_what_protobuf_c_reads),
+        cmocka_unit_test(our_parser_agrees_with_protobuf_c),
         cmocka_unit_test(message_that_would_take_far_more_memory_than_its_bytes_is_refused),
         cmocka_unit_test(largest_patch_is_accepted),
     };

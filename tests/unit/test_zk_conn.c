@@ -23,11 +23,11 @@ static int set_up(void **state)
         state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX,
                                          .zookeeper = {.connections_max = 2, .words = "mntr"}});
 
-    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(*state, 1500); /* The leader checks the level once a second. */
     return status;
 }
 
-/* Whether the listing that came has that name; *out_count: of its names. */
+/* True if the received listing has that name. *out_count is the number of its names. */
 static bool lists(const struct client_conn *conn, const char *name, size_t *out_count)
 {
     struct jute_in in =
@@ -45,7 +45,7 @@ static bool lists(const struct client_conn *conn, const char *name, size_t *out_
     return found;
 }
 
-/* All that happens without any time. */
+/* Runs all turns that need no time to pass. */
 static void settle(struct replica_fixture *fixture)
 {
     do {
@@ -82,7 +82,7 @@ static void a_listing_of_many_pages_is_the_state_of_its_beginning(void **state)
     assert_true(lists(conn, "2499", &count));
 }
 
-static void a_listing_does_not_show_what_its_session_writes_behind_it(void **state)
+static void a_listing_does_not_show_later_writes_of_its_session(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
@@ -103,7 +103,7 @@ static void a_listing_does_not_show_what_its_session_writes_behind_it(void **sta
     assert_int_equal(count, ASKER_MANY);
 }
 
-static void a_write_behind_a_sync_leaves_at_its_end(void **state)
+static void a_write_after_a_sync_is_sent_when_the_sync_ends(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
@@ -132,7 +132,7 @@ static void a_listing_whose_client_leaves_is_forgotten(void **state)
     assert_int_equal(conn->bytes.len, 0);
 }
 
-static void a_listing_of_a_directory_that_goes_is_no_node(void **state)
+static void a_listing_of_a_directory_that_is_removed_fails_with_no_node(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
@@ -197,7 +197,7 @@ static void a_word_is_answered_and_one_that_is_not_allowed_is_not(void **state)
 }
 
 /* So does ZooKeeper. */
-static void a_connect_request_of_another_version_with_more_behind_it_is_taken(void **state)
+static void a_connect_request_of_another_version_with_extra_bytes_is_accepted(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_come(fixture, 0);
@@ -232,7 +232,7 @@ static void every_cut_of_a_connect_request_is_refused_or_answered(void **state)
 }
 
 /* Requests with random bits turned and ends cut off: answered, or refused by the connection. */
-static void random_bytes_do_nothing_else(void **state)
+static void random_bytes_are_answered_or_refused(void **state)
 {
     struct replica_fixture *fixture = *state;
     unsigned seed = 7;
@@ -268,16 +268,16 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, replica_fixture_teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_listing_of_many_pages_is_the_state_of_its_beginning),
-        TEST(a_listing_does_not_show_what_its_session_writes_behind_it),
-        TEST(a_write_behind_a_sync_leaves_at_its_end),
+        TEST(a_listing_does_not_show_later_writes_of_its_session),
+        TEST(a_write_after_a_sync_is_sent_when_the_sync_ends),
         TEST(a_listing_whose_client_leaves_is_forgotten),
-        TEST(a_listing_of_a_directory_that_goes_is_no_node),
+        TEST(a_listing_of_a_directory_that_is_removed_fails_with_no_node),
         TEST(answers_wait_in_order_until_there_is_room),
         TEST(an_address_with_too_many_connections_is_closed),
         TEST(a_word_is_answered_and_one_that_is_not_allowed_is_not),
-        TEST(a_connect_request_of_another_version_with_more_behind_it_is_taken),
+        TEST(a_connect_request_of_another_version_with_extra_bytes_is_accepted),
         TEST(every_cut_of_a_connect_request_is_refused_or_answered),
-        TEST(random_bytes_do_nothing_else),
+        TEST(random_bytes_are_answered_or_refused),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of who may be told of an event. tests/clients/acl.bats has them with real clients.
+ * Tests of which clients may receive an event. tests/clients/acl.bats has the same with real clients.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,20 +11,18 @@
 
 #include "common/version.h"
 #include "server/zk/zk_event_access.h"
+#include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
 static uint64_t make_dir(struct tree_fixture *fixture, const char *path, uint32_t mode)
 {
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.mode = mode;
-    assert_int_equal(fixture_create_with(fixture, path, &create), ERR_OK);
+    Wire__CreateOp *create = CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = mode);
+    assert_int_equal(fixture_create_with(fixture, path, create), ERR_OK);
     return fixture->result.ino;
 }
 
-/* Whether a client that has proved nothing is told of the first change of the newest entry, at the path that
- * the node had before it. */
+/* True if an unauthenticated client receives the first change of the newest entry, at the path that the node had
+ * before it. */
 static bool is_match(struct tree_fixture *fixture, const struct tree_change *change)
 {
     struct zk_client zk = {.is_free_of_modes = false};
@@ -43,7 +41,7 @@ static bool is_match(struct tree_fixture *fixture, const struct tree_change *cha
     return is;
 }
 
-static void the_way_to_a_node_that_is_gone_counts(void **state)
+static void the_path_to_a_removed_node_is_checked(void **state)
 {
     struct tree_fixture *fixture = *state;
 
@@ -58,8 +56,8 @@ static void the_way_to_a_node_that_is_gone_counts(void **state)
     assert_false(is_match(fixture, &fixture->result.changes[0]));
 }
 
-/* A transaction may do both: its first event is told of when the directory lies below the node. */
-static void a_directory_that_went_below_what_it_held_ends_the_way(void **state)
+/* A transaction may do both, so its first event is sent when the directory already lies below the node. */
+static void a_directory_that_moved_below_its_former_child_ends_the_path(void **state)
 {
     struct tree_fixture *fixture = *state;
     struct tree_change moved;
@@ -73,13 +71,13 @@ static void a_directory_that_went_below_what_it_held_ends_the_way(void **state)
     assert_true(is_match(fixture, &moved));
 }
 
-#define test(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        test(the_way_to_a_node_that_is_gone_counts),
-        test(a_directory_that_went_below_what_it_held_ends_the_way),
+        TEST(the_path_to_a_removed_node_is_checked),
+        TEST(a_directory_that_moved_below_its_former_child_ends_the_path),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

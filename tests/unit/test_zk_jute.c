@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Jute: what is written comes back, and a packet that is cut or changed anywhere is read to its end
- * without a step beyond it.
+ * Tests of Jute: written values are read back, and the reader never passes the end of a truncated or changed packet.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -49,7 +48,7 @@ static size_t read_all(struct jute_in *in)
     return count;
 }
 
-static void what_is_written_is_read(void **state)
+static void written_values_are_read_back(void **state)
 {
     struct buffer buffer = {0};
     struct jute_in in;
@@ -82,7 +81,7 @@ static void every_cut_is_bad(void **state)
     (void)state;
     write_all(&buffer);
     for (size_t len = 0; len < buffer.len; len++) {
-        /* A copy of its own: a sanitizer sees a step behind it. */
+        /* A separate copy, so that a sanitizer sees a read beyond it. */
         uint8_t *cut = malloc(len + 1);
         struct jute_in in = jute_in(cut, len);
         assert_non_null(cut);
@@ -161,7 +160,7 @@ static void random_bytes_are_read_to_their_end(void **state)
     }
 }
 
-static void a_full_buffer_is_told_once_and_stays(void **state)
+static void a_full_buffer_is_reported_once_and_stays_full(void **state)
 {
     struct buffer buffer = {.max = 6};
     struct jute_out out = {.buffer = &buffer};
@@ -178,13 +177,13 @@ static void a_full_buffer_is_told_once_and_stays(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_written_is_read),
+        cmocka_unit_test(written_values_are_read_back),
         cmocka_unit_test(every_cut_is_bad),
         cmocka_unit_test(null_is_no_bytes_and_no_elements),
         cmocka_unit_test(impossible_lengths_are_bad),
         cmocka_unit_test(a_count_is_bounded_by_the_packet),
         cmocka_unit_test(random_bytes_are_read_to_their_end),
-        cmocka_unit_test(a_full_buffer_is_told_once_and_stays),
+        cmocka_unit_test(a_full_buffer_is_reported_once_and_stays_full),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Listings of directories of many pages at their replica: whatever happens to the names meanwhile,
- * an answer is the state of one moment, and it leaves as the client takes it.
+ * Tests of listings of directories with many pages. An answer shows the names of one moment, whatever changes
+ * meanwhile, and is sent as fast as the client reads it.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,21 +15,13 @@
 #include "common/version.h"
 #include "server/zk/zk_internal.h"
 #include "tests/lib/asker.h"
+#include "tests/lib/messages.h"
 
 #define NAMES       21000u /* that there may be in each directory */
 #define DIRS        2u
 #define ROUNDS      15u
 #define CHANGES_MAX 30u /* in an entry */
 #define TURNS_MAX   40u
-
-static int set_up(void **state)
-{
-    int status =
-        replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
-
-    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
-    return status;
-}
 
 static struct zk_dir_cache *dir_cache_of(const struct replica_fixture *fixture)
 {
@@ -39,7 +31,7 @@ static struct zk_dir_cache *dir_cache_of(const struct replica_fixture *fixture)
 /* Other names take all of the memory, so that listings are read twice. */
 static int set_up_without_dir_cache(void **state)
 {
-    int status = set_up(state);
+    int status = replica_fixture_setup_newest(state);
 
     dir_cache_of(*state)->memory = ZK_DIR_CACHE_BYTES_MAX;
     return status;
@@ -211,7 +203,6 @@ static void change_some(struct model *model)
     struct name_change changes[CHANGES_MAX];
     Wire__Part *parts[CHANGES_MAX];
     Wire__MultiOp multi = WIRE__MULTI_OP__INIT;
-    Wire__Op op = WIRE__OP__INIT;
 
     multi.n_parts = 1 + pick(model, CHANGES_MAX);
     multi.parts = parts;
@@ -219,9 +210,8 @@ static void change_some(struct model *model)
         make_change(model, &changes[i]);
         parts[i] = &changes[i].part;
     }
-    op.body_case = WIRE__OP__BODY_MULTI;
-    op.multi = &multi;
-    replica_fixture_send_op(model->fixture, model->mount, ++model->sequence, &op);
+    replica_fixture_send_op(model->fixture, model->mount, ++model->sequence,
+                            OP(MULTI, multi, &multi));
     assert_int_equal(model->mount->answer_err, ERR_OK);
 }
 
@@ -243,8 +233,8 @@ static void begin_model(struct model *model, struct replica_fixture *fixture,
 
 /* ---- tests ---- */
 
-/* Whether the names are in memory, come there, or are read twice. */
-static void a_listing_is_the_state_of_the_moment_in_which_it_begins_to_leave(void **state)
+/* That holds whether the names are in memory, are being loaded, or are read twice. */
+static void a_listing_shows_the_moment_when_its_sending_begins(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 1);
@@ -308,7 +298,7 @@ static void a_part_of_a_multi_read_is_the_state_of_its_beginning(void **state)
     free(model);
 }
 
-static void a_listing_of_a_directory_that_goes_while_it_leaves_is_whole(void **state)
+static void a_listing_is_whole_if_its_directory_is_removed_while_it_is_sent(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 1);
@@ -378,7 +368,7 @@ static void a_slow_client_is_sent_a_page_when_it_has_room_and_others_are_served(
         replica_fixture_turn(fixture);
         assert_int_equal(conn->bytes.len, len);
     }
-    /* The connection goes on behind it. */
+    /* The connection is usable afterwards. */
     conn->is_slow = false;
     buffer_clear(&conn->bytes);
     asker_ask(fixture, conn, ZK_EXISTS, "/none");
@@ -461,7 +451,7 @@ static void a_directory_that_grows_has_its_names_in_memory(void **state)
     assert_int_equal(TAILQ_FIRST(&dir_cache_of(fixture)->complete)->packed.count, ASKER_MANY);
 }
 
-static void listings_of_several_clients_leave_side_by_side(void **state)
+static void listings_of_several_clients_are_sent_side_by_side(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
@@ -494,7 +484,7 @@ static void take_apart(void *context, struct client_conn *conn, const void *byte
     }
 }
 
-static void what_comes_while_a_listing_leaves_is_sent_behind_it_in_order(void **state)
+static void packets_that_come_while_a_listing_is_sent_follow_it_in_order(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
@@ -576,7 +566,7 @@ static void flap(struct replica_fixture *fixture, struct client_conn *conn, cons
     buffer_done(&packet);
 }
 
-static void what_is_held_back_for_a_listing_has_a_limit(void **state)
+static void packets_that_wait_for_a_listing_have_a_limit(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
@@ -613,7 +603,7 @@ static void what_is_held_back_for_a_listing_has_a_limit(void **state)
     buffer_done(&packet);
 }
 
-static void who_leaves_while_his_listing_does_is_forgotten(void **state)
+static void a_client_that_leaves_during_its_listing_is_forgotten(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
@@ -634,25 +624,26 @@ static void who_leaves_while_his_listing_does_is_forgotten(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, replica_fixture_teardown)
+#define TEST(name) \
+    cmocka_unit_test_setup_teardown(name, replica_fixture_setup_newest, replica_fixture_teardown)
 #define TEST_WITHOUT_ROLLS(name) \
     cmocka_unit_test_setup_teardown(name, set_up_without_dir_cache, tear_down_without_dir_cache)
     const struct CMUnitTest tests[] = {
-        TEST(a_listing_is_the_state_of_the_moment_in_which_it_begins_to_leave),
-        TEST_WITHOUT_ROLLS(a_listing_is_the_state_of_the_moment_in_which_it_begins_to_leave),
+        TEST(a_listing_shows_the_moment_when_its_sending_begins),
+        TEST_WITHOUT_ROLLS(a_listing_shows_the_moment_when_its_sending_begins),
         TEST(a_part_of_a_multi_read_is_the_state_of_its_beginning),
-        TEST(a_listing_of_a_directory_that_goes_while_it_leaves_is_whole),
-        TEST_WITHOUT_ROLLS(a_listing_of_a_directory_that_goes_while_it_leaves_is_whole),
+        TEST(a_listing_is_whole_if_its_directory_is_removed_while_it_is_sent),
+        TEST_WITHOUT_ROLLS(a_listing_is_whole_if_its_directory_is_removed_while_it_is_sent),
         TEST_WITHOUT_ROLLS(a_slow_client_is_sent_a_page_when_it_has_room_and_others_are_served),
-        TEST_WITHOUT_ROLLS(listings_of_several_clients_leave_side_by_side),
+        TEST_WITHOUT_ROLLS(listings_of_several_clients_are_sent_side_by_side),
         TEST(names_that_cannot_be_kept_are_read_in_another_way),
         TEST(names_stay_in_memory_until_nobody_has_listed_them_for_long),
         TEST(a_directory_that_grows_has_its_names_in_memory),
-        TEST(what_comes_while_a_listing_leaves_is_sent_behind_it_in_order),
-        TEST_WITHOUT_ROLLS(what_comes_while_a_listing_leaves_is_sent_behind_it_in_order),
-        TEST(what_is_held_back_for_a_listing_has_a_limit),
-        TEST_WITHOUT_ROLLS(what_is_held_back_for_a_listing_has_a_limit),
-        TEST(who_leaves_while_his_listing_does_is_forgotten),
+        TEST(packets_that_come_while_a_listing_is_sent_follow_it_in_order),
+        TEST_WITHOUT_ROLLS(packets_that_come_while_a_listing_is_sent_follow_it_in_order),
+        TEST(packets_that_wait_for_a_listing_have_a_limit),
+        TEST_WITHOUT_ROLLS(packets_that_wait_for_a_listing_have_a_limit),
+        TEST(a_client_that_leaves_during_its_listing_is_forgotten),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

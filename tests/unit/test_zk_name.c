@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Names that ZooKeeper does not allow: what its clients see, and that they mean the node by it.
+ * Tests of names that ZooKeeper does not allow: how its clients see them, and that the shown name leads to the node.
  */
 #include "server/zk/zk_name.h"
 
@@ -42,7 +42,7 @@ static void expect_shown(const char *path, const char *wanted)
     buffer_done(&shown);
 }
 
-static void what_zookeeper_allows_is_shown_as_it_is(void **state)
+static void an_allowed_name_is_shown_as_it_is(void **state)
 {
     static const char *const paths[] = {
         "/",       "/a",      "/caf\xC3\xA9",
@@ -56,7 +56,7 @@ static void what_zookeeper_allows_is_shown_as_it_is(void **state)
     }
 }
 
-static void what_it_does_not_allow_is_shown_by_its_bytes(void **state)
+static void a_forbidden_name_is_shown_with_its_bytes_escaped(void **state)
 {
     (void)state;
     expect_shown("/caf\xE9", "/caf%e9");
@@ -67,7 +67,7 @@ static void what_it_does_not_allow_is_shown_by_its_bytes(void **state)
     expect_shown("/\xC3", "/%c3"); /* half a character */
 }
 
-static void a_name_that_reads_like_one_of_these_is_shown_otherwise(void **state)
+static void a_name_that_looks_like_an_escaped_one_is_escaped_too(void **state)
 {
     (void)state;
     expect_shown("/caf%e9", "/caf%25e9");
@@ -92,7 +92,7 @@ static void each_name_of_a_path_counts_by_itself(void **state)
     buffer_done(&shown);
 }
 
-/* Of all names of up to three of these signs no two are shown alike, and each is found again. */
+/* No two names of up to three of these characters are shown alike, and each is found again. */
 static void no_two_names_look_the_same(void **state)
 {
     static const uint8_t signs[] = {'%', '2', '5', 'e', '9', 0xE9, 0xC3, 0xA9, '\n'};
@@ -124,9 +124,9 @@ static void no_two_names_look_the_same(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_zookeeper_allows_is_shown_as_it_is),
-        cmocka_unit_test(what_it_does_not_allow_is_shown_by_its_bytes),
-        cmocka_unit_test(a_name_that_reads_like_one_of_these_is_shown_otherwise),
+        cmocka_unit_test(an_allowed_name_is_shown_as_it_is),
+        cmocka_unit_test(a_forbidden_name_is_shown_with_its_bytes_escaped),
+        cmocka_unit_test(a_name_that_looks_like_an_escaped_one_is_escaped_too),
         cmocka_unit_test(each_name_of_a_path_counts_by_itself),
         cmocka_unit_test(no_two_names_look_the_same),
     };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The order of the requests that one ZooKeeper client sends without waiting: each sees what was sent
- * before it and nothing that was sent behind it, however long it takes and however slow the client is.
+ * Tests of the order of requests that a ZooKeeper client sends without waiting. Each request sees all earlier ones
+ * and no later one, however long it takes and however slow the client is.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,19 +16,11 @@
 #include "server/ensemble/upkeep.h"
 #include "server/zk/zk_internal.h"
 #include "tests/lib/asker.h"
+#include "tests/lib/messages.h"
 
 #define TURNS_MAX 40u
 #define READS     20 /* of much, at a time */
 #define PAIRS     200
-
-static int set_up(void **state)
-{
-    int status =
-        replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX});
-
-    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
-    return status;
-}
 
 /* ---- requests ---- */
 
@@ -46,7 +38,7 @@ static void set_data(struct replica_fixture *fixture, struct client_conn *conn, 
     asker_send(fixture, conn, &packet);
 }
 
-/* A create for those whom the client has proved to be. */
+/* A create with an ACL for the client's authenticated ids. */
 static void create_own(struct replica_fixture *fixture, struct client_conn *conn, const char *path)
 {
     struct buffer packet = {0};
@@ -168,12 +160,12 @@ static void list_between_writes(struct replica_fixture *fixture, bool before)
     expect_code(&in, ZK_OK);
 }
 
-static void a_read_of_many_turns_does_not_show_what_was_sent_behind_it(void **state)
+static void a_read_of_many_turns_does_not_show_later_writes(void **state)
 {
     list_between_writes(*state, /* before */ true);
 }
 
-static void nor_does_one_of_a_directory_that_becomes_large_before_it(void **state)
+static void a_read_of_a_directory_that_becomes_large_does_not_show_later_writes(void **state)
 {
     list_between_writes(*state, /* before */ false);
 }
@@ -190,7 +182,7 @@ static struct client_conn *slow_with_node(struct replica_fixture *fixture)
     return conn;
 }
 
-static void a_read_of_a_slow_client_does_not_show_what_was_sent_behind_it(void **state)
+static void a_read_of_a_slow_client_does_not_show_later_writes(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = slow_with_node(fixture);
@@ -209,7 +201,7 @@ static void a_read_of_a_slow_client_does_not_show_what_was_sent_behind_it(void *
     expect_code(&in, ZK_OK);
 }
 
-/* What is too much for a client that does not take it waits, and the writes behind it, too. */
+/* Answers that a slow client has no room for wait, and so do the writes after them. */
 static void a_slow_client_is_not_sent_much_and_gets_it_in_order(void **state)
 {
     static char data[FILE_BYTES_MAX / 2];
@@ -237,7 +229,7 @@ static void a_slow_client_is_not_sent_much_and_gets_it_in_order(void **state)
 }
 
 /* Else each would cost a round of the log. */
-static void many_small_listings_do_not_part_the_writes_between_them(void **state)
+static void many_small_listings_do_not_split_the_writes_between_them(void **state)
 {
     static const char data[1000];
     struct replica_fixture *fixture = *state;
@@ -257,7 +249,7 @@ static void many_small_listings_do_not_part_the_writes_between_them(void **state
     fixture->holding = false;
 }
 
-static void what_is_sent_behind_the_end_of_a_session_is_not_done(void **state)
+static void requests_after_the_end_of_a_session_are_not_done(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached_at(fixture, 0);
@@ -277,7 +269,7 @@ static void what_is_sent_behind_the_end_of_a_session_is_not_done(void **state)
     assert_int_equal(asker_code(other), ZK_NO_NODE);
 }
 
-static void an_auth_counts_for_what_is_sent_behind_it(void **state)
+static void an_auth_applies_to_the_requests_after_it(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
@@ -371,19 +363,12 @@ static void a_transaction_answers_the_paths_that_it_was_asked_for(void **state)
     struct client_conn *conn = asker_attached_at(fixture, 1);
     struct buffer packet = {0};
     struct jute_out out = {.buffer = &packet};
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
     struct jute_bytes made;
     struct jute_in in;
 
-    at.path = wire_bytes("/caf\xe9", 5);
-    create.at = &at;
-    create.kind = WIRE__KIND__KIND_DIR;
-    create.mode = 0777;
-    op.body_case = WIRE__OP__BODY_CREATE;
-    op.create = &create;
-    replica_fixture_send_op(fixture, mount, 1, &op);
+    replica_fixture_send_op(
+        fixture, mount, 1,
+        REQUEST_CREATE(AT_PATH("/caf\xe9", 5), .kind = WIRE__KIND__KIND_DIR, .mode = 0777)->op);
     assert_int_equal(mount->answer_err, ERR_OK);
     jute_put_int(&out, 1);
     jute_put_int(&out, ZK_MULTI);
@@ -411,21 +396,11 @@ static void a_transaction_that_removes_one_of_several_names_answers_that(void **
     struct replica_fixture *fixture = *state;
     struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__LinkOp link = WIRE__LINK_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
-    Wire__Address other = WIRE__ADDRESS__INIT;
 
     asker_ask(fixture, conn, ZK_CREATE, "/none"); /* that send_multi removes */
     set_data(fixture, conn, "/none", "x", 1);     /* Without data it would be a directory. */
     replica_fixture_turn(fixture);
-    at.path = wire_bytes("/none", 5);
-    other.path = wire_bytes("/other", 6);
-    link.at = &at;
-    link.to = &other;
-    op.body_case = WIRE__OP__BODY_LINK;
-    op.link = &link;
-    replica_fixture_send_op(fixture, mount, 1, &op);
+    replica_fixture_send_op(fixture, mount, 1, REQUEST_LINK(AT("/none"), .to = AT("/other"))->op);
     assert_int_equal(mount->answer_err, ERR_OK);
     buffer_clear(&conn->bytes);
     send_multi(fixture, conn, /* goes_on */ false);
@@ -453,8 +428,8 @@ static void a_transaction_in_packets_may_remove_nodes_while_the_disk_is_low(void
     expect_code(&in, ZK_OK); /* The parts have errors of their own. */
 }
 
-/* Whatever it is that waits. */
-static void who_sends_much_that_has_to_wait_is_not_read_any_more(void **state)
+/* That holds for any kind of waiting request. */
+static void a_client_with_many_waiting_requests_is_no_longer_read(void **state)
 {
     static const int32_t types[] = {ZK_SYNC, ZK_EXISTS, ZK_CREATE, ZK_AUTH};
     static char path[FILE_BYTES_MAX / 2];
@@ -479,7 +454,7 @@ static void who_sends_much_that_has_to_wait_is_not_read_any_more(void **state)
 }
 
 /* The environment has cut its long data out, which goes to the log before its turn comes. */
-static void nor_who_sends_a_large_request_that_has_to_wait(void **state)
+static void a_client_with_a_large_waiting_request_is_no_longer_read(void **state)
 {
     static const uint8_t bytes[ZK_PIECE_BYTES];
     struct replica_fixture *fixture = *state;
@@ -510,22 +485,23 @@ static void nor_who_sends_a_large_request_that_has_to_wait(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, replica_fixture_teardown)
+#define TEST(name) \
+    cmocka_unit_test_setup_teardown(name, replica_fixture_setup_newest, replica_fixture_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(a_read_of_many_turns_does_not_show_what_was_sent_behind_it),
-        TEST(nor_does_one_of_a_directory_that_becomes_large_before_it),
-        TEST(a_read_of_a_slow_client_does_not_show_what_was_sent_behind_it),
+        TEST(a_read_of_many_turns_does_not_show_later_writes),
+        TEST(a_read_of_a_directory_that_becomes_large_does_not_show_later_writes),
+        TEST(a_read_of_a_slow_client_does_not_show_later_writes),
         TEST(a_slow_client_is_not_sent_much_and_gets_it_in_order),
-        TEST(many_small_listings_do_not_part_the_writes_between_them),
-        TEST(what_is_sent_behind_the_end_of_a_session_is_not_done),
-        TEST(an_auth_counts_for_what_is_sent_behind_it),
+        TEST(many_small_listings_do_not_split_the_writes_between_them),
+        TEST(requests_after_the_end_of_a_session_are_not_done),
+        TEST(an_auth_applies_to_the_requests_after_it),
         TEST(a_transaction_in_packets_has_one_answer_also_where_nothing_is_changed),
         TEST(a_transaction_with_a_packet_that_has_no_room_in_the_log_is_refused),
         TEST(a_transaction_answers_the_paths_that_it_was_asked_for),
         TEST(a_transaction_that_removes_one_of_several_names_answers_that),
         TEST(a_transaction_in_packets_may_remove_nodes_while_the_disk_is_low),
-        TEST(who_sends_much_that_has_to_wait_is_not_read_any_more),
-        TEST(nor_who_sends_a_large_request_that_has_to_wait),
+        TEST(a_client_with_many_waiting_requests_is_no_longer_read),
+        TEST(a_client_with_a_large_waiting_request_is_no_longer_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,7 +24,7 @@
 
 static struct node_name name_of(size_t number, char text[static 64])
 {
-    /* Some that ZooKeeper does not allow, and some that read like what is shown for these. */
+    /* Some names that ZooKeeper does not allow, and some that look like their escaped forms. */
     static const char *const starts[] = {"", "node-", "caf\xE9 ", "caf%e9", "%41"};
     int len = snprintf(text, 64, "%s%zu", starts[number % 5], number);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads and watches of ZooKeeper clients at their replica: what is large has a limit and goes by
- * turns, and what mounts do is seen by those who come back.
+ * Tests of reads and watches of ZooKeeper clients. Large reads have a limit and take several turns. A client that
+ * reconnects sees the changes of mounts.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,6 +14,7 @@
 #include "common/version.h"
 #include "server/zk/zk.h"
 #include "tests/lib/asker.h"
+#include "tests/lib/messages.h"
 
 #define PART_BYTES 9u /* header of a part of a multiRead, and of the end */
 
@@ -24,7 +25,7 @@ static int set_up(void **state)
                                          .file_bytes_max = 4 * MIB,
                                          .zookeeper = {.words = "mntr, wchs, isro"}});
 
-    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(*state, 1500); /* The leader checks the level once a second. */
     return status;
 }
 
@@ -140,7 +141,7 @@ static void a_multi_read_of_large_directories_takes_turns(void **state)
     assert_int_equal(asker_hand_in(fixture, conn, &packet), ERR_OK);
     asker_turn_once(fixture);
     assert_int_equal(conn->bytes.len, 0);
-    asker_ask(fixture, other, ZK_DELETE, "/many/8"); /* behind the first part's state */
+    asker_ask(fixture, other, ZK_DELETE, "/many/8"); /* after the first part's state */
     replica_fixture_turn(fixture);
     for (int i = 0; i < 10; i++) {
         asker_turn_once(fixture);
@@ -162,7 +163,7 @@ static void a_multi_read_of_large_directories_takes_turns(void **state)
     buffer_done(&packet);
 }
 
-static void a_multi_read_with_a_part_that_is_none_is_refused_as_a_whole(void **state)
+static void a_multi_read_with_an_invalid_part_is_refused_as_a_whole(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conn = asker_attached(fixture);
@@ -183,20 +184,13 @@ static void a_file_of_a_mount_has_no_names_in_a_multi_read(void **state)
     struct replica_fixture *fixture = *state;
     struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
     struct buffer packet = {0};
     struct jute_out out = {0};
     struct jute_in in;
 
-    at.path = wire_bytes("/file", 5);
-    create.at = &at;
-    create.kind = WIRE__KIND__KIND_FILE;
-    create.mode = 0666;
-    op.body_case = WIRE__OP__BODY_CREATE;
-    op.create = &create;
-    replica_fixture_send_op(fixture, mount, 1, &op);
+    replica_fixture_send_op(
+        fixture, mount, 1,
+        REQUEST_CREATE(AT("/file"), .kind = WIRE__KIND__KIND_FILE, .mode = 0666)->op);
     assert_int_equal(mount->answer_err, ERR_OK);
 
     out = begin(&packet, ZK_MULTI_READ);
@@ -215,19 +209,12 @@ static void a_file_of_a_mount_has_no_names_in_a_multi_read(void **state)
 static void make_large(struct replica_fixture *fixture, struct client_conn *conn, uint64_t bytes)
 {
     struct client_conn *mount = replica_fixture_attached(fixture);
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__WriteOp grow = WIRE__WRITE_OP__INIT;
-    Wire__Address at = WIRE__ADDRESS__INIT;
 
     asker_ask(fixture, conn, ZK_CREATE, "/large");
     replica_fixture_turn(fixture);
-    at.path = wire_bytes("/large", 6);
-    grow.at = &at;
-    grow.truncate = true;
-    grow.truncate_bytes = bytes;
-    op.body_case = WIRE__OP__BODY_WRITE;
-    op.write = &grow;
-    replica_fixture_send_op(fixture, mount, 1, &op);
+    replica_fixture_send_op(
+        fixture, mount, 1,
+        REQUEST_WRITE(AT("/large"), .truncate = true, .truncate_bytes = bytes)->op);
     assert_int_equal(mount->answer_err, ERR_OK);
     buffer_clear(&conn->bytes);
 }
@@ -251,7 +238,7 @@ static void only_a_large_file_waits_for_room_for_large_answers(void **state)
     assert_true(conn->bytes.len > 2 * MIB);
 }
 
-static void a_client_that_takes_a_large_file_slowly_keeps_it_from_nobody(void **state)
+static void a_client_that_reads_a_large_file_slowly_blocks_no_other_reader(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *slow = asker_attached_at(fixture, 1);
@@ -279,7 +266,7 @@ static void a_client_that_takes_a_large_file_slowly_keeps_it_from_nobody(void **
 
 /* ---- many nodes ---- */
 
-/* What lies below a path, which takes this many turns. */
+/* Counts the nodes below a path, which must take this many turns. */
 static void expect_below(struct replica_fixture *fixture, struct client_conn *conn,
                          const char *path, uint32_t count, bool at_once)
 {
@@ -399,7 +386,7 @@ static void watches_of_a_connection_have_a_limit(void **state)
     }
     assert_int_equal(code, ZK_SYSTEM_ERROR);
     assert_false(conn->closed);
-    /* What it watches already it may ask for again. */
+    /* The client may ask again for a path that it already watches. */
     assert_int_equal(watch_long(fixture, conn, PATH_BYTES_MAX - 1, 0), ZK_NO_NODE);
     /* The next connection has its own. */
     asker_leave(fixture, conn);
@@ -456,19 +443,8 @@ static void each_kind_of_watch_is_removed_by_its_name(void **state)
 static void move(struct replica_fixture *fixture, struct client_conn *mount, uint64_t sequence,
                  const char *from, const char *to, bool exchange)
 {
-    Wire__Op op = WIRE__OP__INIT;
-    Wire__RenameOp rename = WIRE__RENAME_OP__INIT;
-    Wire__Address from_at = WIRE__ADDRESS__INIT;
-    Wire__Address to_at = WIRE__ADDRESS__INIT;
-
-    from_at.path = wire_bytes(from, strlen(from));
-    to_at.path = wire_bytes(to, strlen(to));
-    rename.from = &from_at;
-    rename.to = &to_at;
-    rename.exchange = exchange;
-    op.body_case = WIRE__OP__BODY_RENAME;
-    op.rename = &rename;
-    replica_fixture_send_op(fixture, mount, sequence, &op);
+    replica_fixture_send_op(fixture, mount, sequence,
+                            REQUEST_RENAME(AT(from), .to = AT(to), .exchange = exchange)->op);
     assert_int_equal(mount->answer_err, ERR_OK);
 }
 
@@ -479,7 +455,7 @@ static uint64_t newest_zxid(struct replica_fixture *fixture, struct client_conn 
     return get_be64(conn->bytes.data + 8);
 }
 
-/* The type of the event that a client is told that has watched a path and last saw `zxid`; 0: none. */
+/* Returns the type of the event for a client that has watched a path and last saw `zxid`; 0: none. */
 static int32_t missed(struct replica_fixture *fixture, struct client_conn *conn, uint64_t zxid,
                       const char *path, bool children)
 {
@@ -504,7 +480,7 @@ static int32_t missed(struct replica_fixture *fixture, struct client_conn *conn,
     return type;
 }
 
-static void a_rename_is_not_missed_by_those_who_were_away(void **state)
+static void a_client_that_was_away_does_not_miss_a_rename(void **state)
 {
     static const char *const paths[] = {"/a", "/a/f", "/a/g", "/b", "/b/f", "/c", "/c/f"};
     struct replica_fixture *fixture = *state;
@@ -524,7 +500,7 @@ static void a_rename_is_not_missed_by_those_who_were_away(void **state)
     assert_int_equal(missed(fixture, conn, before, "/a/g", false), 2);
     assert_int_equal(missed(fixture, conn, before, "/b/f", false), 0);
 
-    /* What lies below a directory has come with it. */
+    /* The contents of a directory have moved with it. */
     before = newest_zxid(fixture, conn);
     assert_int_equal(missed(fixture, conn, before, "/a/f", false), 0);
     move(fixture, mount, 2, "/b", "/c", /* exchange */ true);
@@ -543,16 +519,16 @@ int main(void)
         TEST(a_ping_is_answered_under_the_number_of_pings),
         TEST(a_multi_read_above_its_limit_ends_the_connection),
         TEST(a_multi_read_of_large_directories_takes_turns),
-        TEST(a_multi_read_with_a_part_that_is_none_is_refused_as_a_whole),
+        TEST(a_multi_read_with_an_invalid_part_is_refused_as_a_whole),
         TEST(a_file_of_a_mount_has_no_names_in_a_multi_read),
         TEST(only_a_large_file_waits_for_room_for_large_answers),
-        TEST(a_client_that_takes_a_large_file_slowly_keeps_it_from_nobody),
+        TEST(a_client_that_reads_a_large_file_slowly_blocks_no_other_reader),
         TEST(a_large_tree_is_counted_by_turns),
         TEST(the_empty_path_is_the_root_however_many_names_it_has),
         TEST(a_path_that_no_node_can_have_is_not_watched),
         TEST(watches_of_a_connection_have_a_limit),
         TEST(each_kind_of_watch_is_removed_by_its_name),
-        TEST(a_rename_is_not_missed_by_those_who_were_away),
+        TEST(a_client_that_was_away_does_not_miss_a_rename),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

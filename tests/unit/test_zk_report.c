@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the four-letter words with a line for each connection or watch: they leave by pages, while these come
- * and go.
+ * Tests of the four-letter words with a line for each connection or watch: the lines are sent in pages while
+ * connections and watches come and go.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -26,7 +26,7 @@ static int setup(void **state)
         replica_fixture_begin(state, (struct replica_settings){.feature_level = FEATURE_LEVEL_MAX,
                                                                .zookeeper = {.words = "*"}});
 
-    replica_fixture_pass_time(*state, 1500); /* The level is looked at once a second. */
+    replica_fixture_pass_time(*state, 1500); /* The leader checks the level once a second. */
     return status;
 }
 
@@ -73,7 +73,7 @@ static int finish(struct replica_fixture *fixture, struct client_conn *conn)
     return lines;
 }
 
-static void watches_are_told_by_pages(void **state)
+static void watches_are_reported_in_pages(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *watching = asker_attached(fixture);
@@ -88,7 +88,7 @@ static void watches_are_told_by_pages(void **state)
     asker_leave(fixture, conn);
 }
 
-static void watches_may_go_while_they_are_told(void **state)
+static void watches_may_be_removed_while_they_are_reported(void **state)
 {
     static const char *const words[] = {"wchc", "wchp"};
     struct replica_fixture *fixture = *state;
@@ -108,7 +108,7 @@ static void watches_may_go_while_they_are_told(void **state)
     }
 }
 
-/* What mntr says of all watches. */
+/* The number of all watches in mntr. */
 static uint64_t count_watches(struct replica_fixture *fixture)
 {
     static const char key[] = "zk_watch_count\t";
@@ -127,7 +127,7 @@ static uint64_t count_watches(struct replica_fixture *fixture)
     return count;
 }
 
-static void many_watches_of_a_client_go_by_parts(void **state)
+static void many_watches_of_a_client_are_removed_in_parts(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *watching = asker_attached(fixture);
@@ -143,7 +143,7 @@ static void many_watches_of_a_client_go_by_parts(void **state)
     assert_int_equal(count_watches(fixture), 0);
 }
 
-/* What wchs says. */
+/* Checks the answer to wchs. */
 static void assert_watched(struct replica_fixture *fixture, int connections, int paths, int watches)
 {
     struct client_conn *conn = asker_come(fixture, 2);
@@ -196,7 +196,7 @@ static void connect_in_vain(struct replica_fixture *fixture, struct client_conn 
     buffer_done(&conn->bytes);
 }
 
-static void connections_are_told_by_pages_and_may_go(void **state)
+static void connections_are_reported_in_pages_and_may_close_meanwhile(void **state)
 {
     struct replica_fixture *fixture = *state;
     struct client_conn *conns = calloc(CLIENTS, sizeof *conns);
@@ -211,7 +211,7 @@ static void connections_are_told_by_pages_and_may_go(void **state)
     assert_in_range(finish(fixture, conn), CLIENTS + 7, CLIENTS + 9); /* some heads */
     asker_leave(fixture, conn);
     conn = begin(fixture, 0, "cons");
-    /* The newest come first: these are told by now but for some, and the next page begins among them. */
+    /* The newest come first: most of these are reported by now, and the next page begins among them. */
     for (size_t i = CLIENTS - 1; i >= CLIENTS / 2; i--) {
         client_closed(fixture->replica, conns[i].client);
         left--;
@@ -229,11 +229,11 @@ static void connections_are_told_by_pages_and_may_go(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(watches_are_told_by_pages),
-        TEST(watches_may_go_while_they_are_told),
-        TEST(many_watches_of_a_client_go_by_parts),
+        TEST(watches_are_reported_in_pages),
+        TEST(watches_may_be_removed_while_they_are_reported),
+        TEST(many_watches_of_a_client_are_removed_in_parts),
         TEST(the_sums_of_all_watches_are_known),
-        TEST(connections_are_told_by_pages_and_may_go),
+        TEST(connections_are_reported_in_pages_and_may_close_meanwhile),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

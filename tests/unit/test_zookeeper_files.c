@@ -21,7 +21,7 @@
 
 #define ZXID           0x100000000u
 #define HEAP_BYTES_MAX (1u << 20)
-#define HELD_SLACK     (32u << 20) /* what is looked at between two counts, and the libraries */
+#define HELD_SLACK     (32u << 20) /* memory touched between two counts, and the libraries */
 
 struct fixture {
     char folder[64];
@@ -180,7 +180,7 @@ static void remove_file(const struct fixture *fixture, const char *name)
     assert_int_equal(unlink(path_of(fixture, name)), 0);
 }
 
-/* What is read now: the zxid, and whether it is said that changes are missing. */
+/* Reads the files again. Gives the zxid, and whether missing changes are reported. */
 static void expect_read(const char *folder, const char *logs, uint64_t zxid, bool is_alone)
 {
     struct buffer said = {0};
@@ -212,7 +212,7 @@ static void pack_snappy(const struct buffer *bytes, struct buffer *out)
 }
 
 /* A backup has no more; the newest one that is whole counts. */
-static void a_snapshot_without_its_log_is_read_and_it_is_said(void **state)
+static void a_snapshot_without_its_log_is_read_with_a_warning(void **state)
 {
     struct fixture *fixture = *state;
     const struct buffer *bytes = &fixture->bytes;
@@ -245,7 +245,7 @@ static void a_snapshot_without_its_log_is_read_and_it_is_said(void **state)
 static void no_damaged_snapshot_is_taken(void **state)
 {
     struct fixture *fixture = *state;
-    size_t whole = fixture->bytes.len - 5; /* "/" behind the sum means nothing */
+    size_t whole = fixture->bytes.len - 5; /* "/" after the checksum means nothing */
 
     for (size_t i = 0; i < whole; i++) {
         struct image image = {0};
@@ -532,21 +532,20 @@ static void an_acl_that_a_snapshot_lacks_is_taken_from_the_log(void **state)
     }
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_snapshot_is_read_back, setup, teardown),
-        cmocka_unit_test_setup_teardown(memory_does_not_grow_with_the_nodes, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_snapshot_without_its_log_is_read_and_it_is_said, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(no_damaged_snapshot_is_taken, setup, teardown),
+        TEST(a_snapshot_is_read_back),
+        TEST(memory_does_not_grow_with_the_nodes),
+        TEST(a_snapshot_without_its_log_is_read_with_a_warning),
+        TEST(no_damaged_snapshot_is_taken),
         cmocka_unit_test(a_log_ends_where_its_last_write_was_cut),
         cmocka_unit_test(a_damaged_entry_of_a_log_is_refused),
-        cmocka_unit_test_setup_teardown(transactions_that_are_missing_between_logs_are_reported,
-                                        setup, teardown),
+        TEST(transactions_that_are_missing_between_logs_are_reported),
         cmocka_unit_test(a_transaction_that_failed_changes_nothing),
-        cmocka_unit_test_setup_teardown(an_acl_that_a_snapshot_lacks_is_taken_from_the_log, setup,
-                                        teardown),
+        TEST(an_acl_that_a_snapshot_lacks_is_taken_from_the_log),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
