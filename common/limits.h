@@ -9,37 +9,44 @@
 #define MIB (1024u * 1024u)
 
 /* Tree. */
-#define PATH_BYTES_MAX        4096u                 /* PATH_MAX of Linux */
-#define NAME_BYTES_MAX        (PATH_BYTES_MAX - 1u) /* a name that fills a path */
-#define NAME_BYTES_OLD        255u         /* below FEATURE_POSIX, and for mounts that old */
-#define SHORT_NAME_BYTES_MAX  255u         /* NAME_MAX of Linux: every mount can show it */
-#define NAME_BYTES_SHOWN      1024u        /* in a mount: FUSE_NAME_MAX of Linux 5.15 */
-#define XATTR_NAME_BYTES_MAX  255u         /* XATTR_NAME_MAX of Linux */
-#define FILE_BYTES_MAX        (1u * MIB)   /* data in one log entry; the lowest file_bytes_max */
-#define FILE_BYTES_LIMIT      (64u * MIB)  /* data of one node; file_bytes_max by default */
-#define DATA_CHUNK_BYTES      (1u * MIB)   /* large data is stored in rows of this size */
-#define STAGE_PARTS_MAX       1024u        /* parts of one staged write */
-#define STAGED_BYTES_MAX      (128u * MIB) /* all staged writes of a session */
-#define STAGE_PART_BYTES      1024u        /* overhead counted per part: bounds the rows too */
-#define FILE_NAMES_MAX        1000u        /* hard links of a file: each gets change events */
-#define XATTRS_BYTES_MAX      (64u * KIB)  /* names and values of the stored attributes of a node */
-#define POSIX_ACL_BYTES_MAX   4096u        /* of a POSIX ACL: Linux reads this much at once */
-#define DATA_INLINE_BYTES_MAX 1024u        /* up to here the data lies in the node's row */
-#define HOLDER_BYTES_MAX      255u         /* holder of a node, in its row */
-#define WRITER_BYTES_MAX      160u         /* identity of a node's last writer, in its row */
-#define ACL_BYTES_MAX         (16u * KIB)  /* of a node, and of the ids of a ZooKeeper client */
-#define ACL_LINES_MAX         256u         /* lines that a client may set at once */
-#define GROUPS_MAX            64u          /* supplementary groups in an identity */
-#define PATCH_RANGES_MAX      4096u        /* ranges in one write command */
-#define MULTI_PARTS_MAX       4096u        /* changes in one transaction */
-#define MULTI_PARTS_LIMIT     65536u       /* for ZooKeeper clients: more than fit into a request */
-#define MULTI_BYTES_MAX       (256u * MIB) /* of long rows in one transaction: all in memory */
-#define TTL_MS_MAX            0xffffffffffull       /* 40 bits, as in ZooKeeper: 34 years */
-#define ZXID_ABOVE_MAX        0x3fffffffffffffffull /* of imported nodes: half of all zxids */
-#define ZXID_BASES_MAX        256u                  /* jumps of the zxids that clients see */
-#define QUOTAS_MAX            1024u                 /* directories with a quota; all in memory */
-#define QUOTA_COUNT_MAX       100000u /* nodes counted by the one entry that sets a quota */
-#define REAP_MAX              1000u   /* nodes named in one ReapOp */
+#define PATH_BYTES_MAX          4096u                 /* PATH_MAX of Linux */
+#define NAME_BYTES_MAX          (PATH_BYTES_MAX - 1u) /* a name that fills a path */
+#define NAME_BYTES_OLD          255u         /* below FEATURE_POSIX, and for mounts that old */
+#define SHORT_NAME_BYTES_MAX    255u         /* NAME_MAX of Linux: every mount can show it */
+#define NAME_BYTES_SHOWN        1024u        /* in a mount: FUSE_NAME_MAX of Linux 5.15 */
+#define XATTR_NAME_BYTES_MAX    255u         /* XATTR_NAME_MAX of Linux */
+#define FILE_BYTES_MAX          (1u * MIB)   /* data in one log entry; the lowest file_bytes_max */
+#define FILE_BYTES_LIMIT        (64u * MIB)  /* data of one node; file_bytes_max by default */
+#define DATA_CHUNK_BYTES        (1u * MIB)   /* large data is stored in rows of this size */
+#define STAGE_PARTS_MAX         1024u        /* parts of one staged write */
+#define STAGED_BYTES_MAX        (128u * MIB) /* all staged writes of a session */
+#define STAGE_PART_BYTES        1024u        /* overhead counted per part: bounds the rows too */
+#define FILE_NAMES_MAX          1000u        /* hard links of a file: each gets change events */
+#define XATTRS_BYTES_MAX        (64u * KIB) /* names and values of the stored attributes of a node */
+#define POSIX_ACL_BYTES_MAX     4096u       /* of a POSIX ACL: Linux reads this much at once */
+#define DATA_INLINE_BYTES_MAX   1024u       /* up to here the data lies in the node's row */
+#define HOLDER_BYTES_MAX        255u        /* holder of a node, in its row */
+#define WRITER_BYTES_MAX        160u        /* identity of a node's last writer, in its row */
+#define ACL_BYTES_MAX           (16u * KIB) /* of a node, and of the ids of a ZooKeeper client */
+#define ACL_LINES_MAX           256u        /* lines that a client may set at once */
+#define GROUPS_MAX              64u         /* supplementary groups in an identity */
+#define PATCH_RANGES_MAX        4096u       /* ranges in one write command */
+#define MULTI_PARTS_MAX         4096u       /* changes in one transaction */
+#define MULTI_PARTS_LIMIT       65536u /* for ZooKeeper clients: more than fit into a request */
+#define MULTI_BYTES_MAX         (256u * MIB)    /* of long rows in one transaction: all in memory */
+#define TTL_MS_MAX              0xffffffffffull /* 40 bits, as in ZooKeeper: 34 years */
+#define ZXID_ABOVE_MAX          0x3fffffffffffffffull /* of imported nodes: half of all zxids */
+#define ZXID_BASES_MAX          256u                  /* jumps of the zxids that clients see */
+#define QUOTAS_MAX              1024u                 /* directories with a quota; all in memory */
+#define QUOTA_COUNT_MAX         100000u /* nodes counted by the one entry that sets a quota */
+#define HISTORIES_MAX           1024u   /* directories with a history setting; all in memory */
+#define HISTORY_KEEP_MS_DEFAULT (30ull * 24 * 3600 * 1000)
+#define HISTORY_KEEP_MS_MAX     (36500ull * 24 * 3600 * 1000) /* sums of ages do not overflow */
+#define HISTORY_BYTES_DEFAULT   (1024ull * MIB)
+#define LOG_PAGE_MAX            256u  /* changes in the answer to a LogRead */
+#define REPORT_OUTPUT_BYTES_MAX 400u  /* of a failed reload, in the report of a host */
+#define REMOVE_NODES_MAX        1000u /* nodes that one recursive RemoveOp removes */
+#define REAP_MAX                1000u /* nodes named in one ReapOp */
 
 /* Log entries and messages. */
 #define COMMAND_BYTES_MAX   (FILE_BYTES_MAX + 64u * KIB) /* data plus the rest of the command */

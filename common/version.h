@@ -30,6 +30,8 @@ extern const char version_text[];
 #define FEATURE_INHERIT   11u /* an application owns files that replace its node */
 #define FEATURE_ROOT_ACL  11u /* ZooKeeper clients may set the ACL of the root */
 #define FEATURE_NEW_FILES 11u /* unfinished files; the ACL and the order of rights of new files */
-#define FEATURE_LEVEL_MAX FEATURE_ROOT_ACL
+#define FEATURE_HISTORY   12u /* histories of directories, reports of hosts */
+#define FEATURE_SUBTREES  12u /* one entry removes many nodes */
+#define FEATURE_LEVEL_MAX FEATURE_HISTORY
 
 #endif

@@ -380,7 +380,7 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
     client->trusted = welcome->trusted;
     client->read_only = welcome->read_only;
     client->no_root = welcome->no_root;
-    client->is_older = welcome->feature_level == 0;
+    client->replica_level = welcome->feature_level;
     free(client->root);
     client->root = welcome->root.len != 0
                        ? strndup((const char *)welcome->root.data, welcome->root.len)

@@ -11,6 +11,7 @@
 
 #include "common/check.h"
 #include "common/frame.h"
+#include "common/version.h"
 #include "fs/client/call.h"
 
 /* ---- table ---- */
@@ -166,9 +167,7 @@ static enum err call_repack(struct client *client, struct call *call)
         return err;
     }
     Wire__Request *request = ((Wire__ToReplica *)message)->request;
-    if (call->write && client->is_older) {
-        err = older_downgrade(request->op);
-    }
+    err = older_downgrade(client, request);
     if (err != ERR_OK) {
         wire_free(message);
         return err;
@@ -261,7 +260,7 @@ void calls_resend(struct client *client)
 {
     struct call *call = NULL;
 
-    if (client->is_older) {
+    if (client->replica_level < FEATURE_LEVEL_MAX) {
         make_older(client);
     }
     /* Number the waiting cancels first: their writes are not resent, so they may never be applied. */
@@ -357,8 +356,8 @@ struct call *client_call(struct client *client, Wire__Request *request,
     bool write = request->body_case == WIRE__REQUEST__BODY_OP;
 
     *out_err = call_is_allowed(client, request);
-    if (*out_err == ERR_OK && write && client->is_older) {
-        *out_err = older_downgrade(request->op);
+    if (*out_err == ERR_OK) {
+        *out_err = older_downgrade(client, request);
     }
     if (*out_err != ERR_OK) {
         return NULL;

@@ -35,8 +35,8 @@ enum err call_pack(struct client *client, struct call *call, Wire__Request *requ
 
 /* ---- older.c ---- */
 
-/* Downgrades an operation for replicas older than feature level 7. ERR_OLD_REPLICAS if that is impossible. */
-enum err older_downgrade(Wire__Op *op);
+/* Downgrades a request for the current replica. ERR_OLD_REPLICAS if that is impossible. */
+enum err older_downgrade(const struct client *client, Wire__Request *request);
 
 /* ---- giveup.c ---- */
 

@@ -15,6 +15,7 @@
 
 #include "common/check.h"
 #include "common/clock.h"
+#include "common/version.h"
 #include "fs/client/client_internal.h"
 
 /* A timer that fires this late means that the process was stalled. */
@@ -222,6 +223,7 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
         return ERR_MEMORY;
     }
     client->loop = loop;
+    client->replica_level = FEATURE_LEVEL_MAX;
     client->options = *options;
     client->options.servers = NULL;
     client->options.resume = NULL;

@@ -156,8 +156,8 @@ struct client {
     bool trusted;
     bool read_only;
     bool no_root;
-    bool is_older; /* the replica is older than feature level 7 */
-    char *root;    /* of the key, owned; NULL: the whole tree */
+    uint32_t replica_level; /* as in Welcome; before the first: FEATURE_LEVEL_MAX */
+    char *root;         /* of the key, owned; NULL: the whole tree */
 
     /* Pings of this link. */
     uint64_t last_ping;

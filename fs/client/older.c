@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Downgrades operations for replicas older than feature level 7, which a client meets during an upgrade.
+ * Downgrades or refuses requests for older replicas, which a client meets during an upgrade.
  *
- * Such a replica forwards fields that it does not know. No replica can then read the entry, so nobody answers, and the
+ * A replica below feature level 7 forwards fields that it does not know. No replica can then read the entry, so nobody answers, and the
  * caller would wait until the replica is upgraded. Newer replicas refuse such an operation themselves.
  */
 #include "fs/client/call.h"
+
+#include "common/version.h"
 
 /* True if an operation, or a part of a transaction, uses fields that old replicas do not know. */
 static bool is_new(const ProtobufCMessage *message)
@@ -25,7 +27,7 @@ static bool is_new(const ProtobufCMessage *message)
            ((const Wire__RenameOp *)(const void *)message)->whiteout;
 }
 
-enum err older_downgrade(Wire__Op *op)
+static enum err downgrade(Wire__Op *op)
 {
     if (op->body_case == WIRE__OP__BODY__NOT_SET) {
         return ERR_OK;
@@ -44,4 +46,24 @@ enum err older_downgrade(Wire__Op *op)
         }
     }
     return is_new(&op->create->base) ? ERR_OLD_REPLICAS : ERR_OK;
+}
+
+/* A replica below FEATURE_HISTORY would close the connection. */
+static bool needs_history(const Wire__Request *request)
+{
+    Wire__Request__BodyCase body = request->body_case;
+
+    if (body == WIRE__REQUEST__BODY_OP) {
+        return request->op->body_case >= WIRE__OP__BODY_HISTORY;
+    }
+    return body >= WIRE__REQUEST__BODY_HISTORY;
+}
+
+enum err older_downgrade(const struct client *client, Wire__Request *request)
+{
+    if (client->replica_level < FEATURE_HISTORY && needs_history(request)) {
+        return ERR_OLD_REPLICAS;
+    }
+    return client->replica_level == 0 && request->body_case == WIRE__REQUEST__BODY_OP ? downgrade(request->op)
+                                                                            : ERR_OK;
 }

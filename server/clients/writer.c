@@ -8,6 +8,7 @@
 
 #include "common/check.h"
 #include "common/version.h"
+#include "server/tree/tree_history.h"
 
 #define HOST_COLUMNS    80u
 #define PROGRAM_COLUMNS 59u
@@ -16,6 +17,23 @@ static bool changes_data(const Wire__Op *op)
 {
     return op->body_case == WIRE__OP__BODY_WRITE || op->body_case == WIRE__OP__BODY_MULTI ||
            (op->body_case == WIRE__OP__BODY_CREATE && op->create->kind <= WIRE__KIND__KIND_FILE);
+}
+
+static bool changes_node(const Wire__Op *op)
+{
+    Wire__Op__BodyCase body = op->body_case;
+
+    return body == WIRE__OP__BODY_CREATE || body == WIRE__OP__BODY_SETATTR ||
+           body == WIRE__OP__BODY_REMOVE || body == WIRE__OP__BODY_RENAME ||
+           body == WIRE__OP__BODY_XATTR || body == WIRE__OP__BODY_LINK ||
+           body == WIRE__OP__BODY_STAMP;
+}
+
+/* A node stores the writer of its data, a history that of every change. */
+static bool is_writer_stored(const struct tree *tree, const Wire__Op *op)
+{
+    return tree_feature_level(tree) >= FEATURE_WRITERS &&
+           (changes_data(op) || (tree_has_histories(tree) && changes_node(op)));
 }
 
 /* Appends `word` with '?' for characters that could end the line or move a terminal's cursor. The host must not
@@ -69,7 +87,7 @@ ProtobufCBinaryData writer_of(const struct replica *replica, const struct client
     ProtobufCBinaryData program = change->program;
     size_t len = 0;
 
-    if (tree_feature_level(replica->tree) < FEATURE_WRITERS || !changes_data(change->op)) {
+    if (!is_writer_stored(replica->tree, change->op)) {
         return wire_bytes(NULL, 0);
     }
     program = program.len != 0 ? program : wire_bytes(own, strlen(own));

@@ -14,8 +14,8 @@
 #include "server/clients/client.h"
 #include "server/clients/command.h"
 
-/* Builds in `text` the writer for the identity of the change. The result is empty if the change writes no data, or
- * if the feature level is too low. Names that clients supply are sanitized to one line of text. */
+/* Builds in `text` the writer for the identity of the change. The result is empty if the tree would not
+ * store it. Names that clients supply are sanitized to one line of text. */
 ProtobufCBinaryData writer_of(const struct replica *replica, const struct client *client,
                               const struct change *change, char text[static WRITER_BYTES_MAX]);
 

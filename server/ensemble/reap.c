@@ -1,23 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The leader searches for containers and nodes with a time to live that are due, and proposes their removal. The
- * tree checks each node again when it applies the operation.
+ * tree checks each node again when it applies the operation. The leader also lets the old changes of histories expire.
  */
 #include "server/ensemble/reap.h"
 
 #include <stdlib.h>
 
 #include "common/version.h"
+#include "server/tree/tree_history.h"
 
 #define REAP_PAUSE_MS 20u /* between two parts of one search */
 #define FOLLOW_MS \
     1000u /* a follower notes the ensemble's age this often, to continue from it as leader */
 
+#define EXPIRE_MS 1000u /* between two looks at the histories */
+
 struct reaper {
-    uint64_t due_ms;      /* the next part of a search */
-    uint64_t after;       /* the search continues after this ino */
-    uint64_t age_ms;      /* the ensemble's age as last read from the tree */
-    uint64_t age_seen_ms; /* when that value was first seen; 0: not yet */
+    uint64_t expire_ms;     /* the next look at the histories */
+    uint64_t expire_ino;    /* that look begins here, so that all histories get their turn */
+    uint64_t expire_age_ms; /* of the ExpireOp that is on its way; 0: there is none */
+    uint64_t due_ms;        /* the next part of a search */
+    uint64_t after;         /* the search continues after this ino */
+    uint64_t age_ms;        /* the ensemble's age as last read from the tree */
+    uint64_t age_seen_ms;   /* when that value was first seen; 0: not yet */
 };
 
 struct reaper *reaper_new(void)
@@ -59,7 +65,37 @@ static int64_t date_now(const struct replica *replica)
     return replica->time_ns > applied_ns ? replica->time_ns : applied_ns;
 }
 
-void reaper_turn(const struct replica *replica)
+/* Proposes one ExpireOp at a time: the next when the tree has the age of the last one. */
+static void expire_histories(const struct replica *replica)
+{
+    struct reaper *reaper = replica->reaper;
+    Wire__ExpireOp expire = WIRE__EXPIRE_OP__INIT;
+    Wire__Op op = WIRE__OP__INIT;
+
+    if (replica->now_ms < reaper->expire_ms &&
+        (reaper->expire_age_ms == 0 || tree_age_ms(replica->tree) < reaper->expire_age_ms)) {
+        return;
+    }
+    reaper->expire_ms = replica->now_ms + EXPIRE_MS;
+    reaper->expire_age_ms = 0;
+    if (tree_feature_level(replica->tree) < FEATURE_HISTORY) {
+        return;
+    }
+    expire.age_ms = age_now(replica);
+    if (!replica->leader_ready ||
+        !tree_history_due(replica->tree, reaper->expire_ino, expire.age_ms, &expire.ino)) {
+        return;
+    }
+    expire.age_ms += expire.age_ms == reaper->age_ms ? 1 : 0; /* the tree's age must change */
+    op.body_case = WIRE__OP__BODY_EXPIRE;
+    op.expire = &expire;
+    if (replica_propose_op(replica, &op) == ERR_OK) {
+        reaper->expire_ino = expire.ino + 1;
+        reaper->expire_age_ms = expire.age_ms;
+    }
+}
+
+static void reap_nodes(const struct replica *replica)
 {
     struct reaper *reaper = replica->reaper;
     if (replica->options.reap_ms == 0 || replica->now_ms < reaper->due_ms) {
@@ -90,4 +126,10 @@ void reaper_turn(const struct replica *replica)
     }
     reaper->after = last;
     reaper->due_ms = replica->now_ms + (last != 0 ? REAP_PAUSE_MS : replica->options.reap_ms);
+}
+
+void reaper_turn(const struct replica *replica)
+{
+    reap_nodes(replica);
+    expire_histories(replica);
 }

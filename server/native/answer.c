@@ -9,6 +9,7 @@
 
 #include "server/base/state.h"
 #include "server/native/native.h"
+#include "server/tree/tree_history.h"
 
 void attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
 {
@@ -50,6 +51,7 @@ void attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
 
 void answer_send(struct replica *replica, struct client *client, Wire__Answer *answer)
 {
+    answer->histories = tree_has_histories(replica->tree);
     answer->quotas = tree_has_quotas(replica->tree);
     Wire__ToClient message = WIRE__TO_CLIENT__INIT;
     message.body_case = WIRE__TO_CLIENT__BODY_ANSWER;

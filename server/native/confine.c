@@ -115,7 +115,8 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
 
     message.body_case = WIRE__TO_CLIENT__BODY_ANSWER;
     message.answer = &answer;
-    answer.attr = answered(replica, client, whole->attr, &attr);
+    /* A node of the past was found by a path inside, wherever it is now. */
+    answer.attr = whole->past ? whole->attr : answered(replica, client, whole->attr, &attr);
     answer.parent_attr = answered(replica, client, whole->parent_attr, &parent_attr);
     answer.to_parent_attr = answered(replica, client, whole->to_parent_attr, &to_parent_attr);
     answer.replaced_attr = shown(replica, client, whole->replaced_attr, &replaced_attr);

@@ -22,6 +22,15 @@ Wire__Answer read_answer(const struct replica *replica, const Wire__Request *req
     return answer;
 }
 
+Wire__Answer read_node_answer(const struct replica *replica, struct client *client,
+                              const Wire__Request *request, const Wire__Address *at)
+{
+    bool is_past = at != NULL && at->zxid != 0;
+    Wire__Answer answer = read_answer(replica, request, is_past ? 0 : answer_grants(client));
+    answer.past = is_past;
+    return answer;
+}
+
 struct tree_address read_address(const Wire__Address *at)
 {
     struct tree_address address = {0};
@@ -31,6 +40,7 @@ struct tree_address read_address(const Wire__Address *at)
         address.ino = at->ino;
         address.name = at->name.data;
         address.name_len = at->name.len;
+        address.zxid = at->zxid;
     }
     return address;
 }
@@ -66,7 +76,7 @@ void read_quota(struct replica *replica, uint64_t ino, Wire__Quota *out, Wire__A
 static void read_lookup(struct replica *replica, struct client *client,
                         const Wire__Request *request)
 {
-    Wire__Answer answer = read_answer(replica, request, answer_grants(client));
+    Wire__Answer answer = read_node_answer(replica, client, request, request->lookup->at);
     struct tree_address at = read_address(request->lookup->at);
     struct tree_identity who = read_identity(client, request->identity);
     struct node_attr attr;
@@ -80,9 +90,8 @@ static void read_lookup(struct replica *replica, struct client *client,
         answer.attr = &wire_attr;
         answer_promise(replica, client, &answer, attr.ino);
         if (attr.kind == NODE_SYMLINK) {
-            struct tree_address self = {.ino = attr.ino};
             struct tree_identity trusted = {.trusted = true};
-            err = tree_read(replica->tree, &self, &trusted, 0, PATH_BYTES_MAX, &attr, &target);
+            err = tree_read(replica->tree, &at, &trusted, 0, PATH_BYTES_MAX, &attr, &target);
             answer.data = wire_bytes(target.data, target.len);
         }
     }
@@ -141,7 +150,7 @@ static uint64_t data_bytes_max(const Wire__DataRead *read)
 
 static void read_data(struct replica *replica, struct client *client, const Wire__Request *request)
 {
-    Wire__Answer answer = read_answer(replica, request, answer_grants(client));
+    Wire__Answer answer = read_node_answer(replica, client, request, request->data->at);
     struct tree_address at = read_address(request->data->at);
     struct tree_identity who = reader_of(replica, client, &at, request->identity);
     uint64_t bytes_max = data_bytes_max(request->data);
@@ -313,6 +322,9 @@ static const struct read {
     [WIRE__REQUEST__BODY_KEYS] = {read_keys, check_admin},
     [WIRE__REQUEST__BODY_SAVE] = {save_answer, check_admin},
     [WIRE__REQUEST__BODY_LOCKS] = {read_locks, check_nodes},
+    [WIRE__REQUEST__BODY_HISTORY] = {read_history, check_nodes},
+    [WIRE__REQUEST__BODY_LOG] = {read_log, check_nodes},
+    [WIRE__REQUEST__BODY_ROLLOUT] = {read_sync, check_nodes},
     [WIRE__REQUEST__BODY_SLOW] = {read_slow, check_admin},
 };
 

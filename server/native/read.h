@@ -14,6 +14,9 @@ struct tree_identity read_identity(const struct client *client, const Wire__Iden
 /* Starts the Answer of a read. `grant` is the number of its promises; 0: none. */
 Wire__Answer read_answer(const struct replica *replica, const Wire__Request *request,
                          uint64_t grant);
+/* Starts the Answer of a read of this node, with a grant of promises unless the node is one of the past. */
+Wire__Answer read_node_answer(const struct replica *replica, struct client *client,
+                              const Wire__Request *request, const Wire__Address *at);
 /* If a quota applies to the node, fills in `out` and attaches it to the answer. */
 void read_quota(struct replica *replica, uint64_t ino, Wire__Quota *out, Wire__Answer *answer);
 
@@ -25,6 +28,11 @@ void read_slow(struct replica *replica, struct client *client, const Wire__Reque
 /* ---- keys.c ---- */
 
 void read_keys(struct replica *replica, struct client *client, const Wire__Request *request);
+
+/* ---- read_history.c ---- */
+
+void read_history(struct replica *replica, struct client *client, const Wire__Request *request);
+void read_log(struct replica *replica, struct client *client, const Wire__Request *request);
 
 /* ---- read_lists.c ---- */
 

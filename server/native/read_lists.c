@@ -8,6 +8,7 @@
 #include "common/check.h"
 #include "server/clients/writer.h"
 #include "server/native/read.h"
+#include "server/tree/tree_history.h"
 
 #define CHILDREN_BYTES_DEFAULT (64u * KIB)
 #define ENTRY_BYTES_AROUND     160u /* approximate size of an Entry without its name */
@@ -70,7 +71,7 @@ out:
 
 void read_xattrs(struct replica *replica, struct client *client, const Wire__Request *request)
 {
-    Wire__Answer answer = read_answer(replica, request, answer_grants(client));
+    Wire__Answer answer = read_node_answer(replica, client, request, request->xattrs->at);
     struct tree_address at = read_address(request->xattrs->at);
     struct tree_identity who = read_identity(client, request->identity);
     struct xattrs xattrs = {.err = ERR_OK};
@@ -85,7 +86,10 @@ void read_xattrs(struct replica *replica, struct client *client, const Wire__Req
     enum err err = tree_xattrs(replica->tree, &at, &who, xattrs_add, &xattrs, &attr, &holder);
     err = err == ERR_OK ? xattrs.err : err;
     err = err == ERR_OK ? tree_acl(replica->tree, &at, &who, &attr, &acl, &is_of_mode) : err;
-    err = err == ERR_OK ? tree_path(replica->tree, attr.ino, &path) : err;
+    if (err == ERR_OK) {
+        err = answer.past ? buffer_append(&path, at.path, at.path_len)
+                          : tree_path(replica->tree, attr.ino, &path);
+    }
     /* This may fail: the kernel is given the POSIX ACLs even for a user who may not read the node. */
     if (err == ERR_OK &&
         tree_writer(replica->tree, &at, &who, &writer, &answer.written_ns) == ERR_OK) {
@@ -200,7 +204,7 @@ out:
 
 void read_children(struct replica *replica, struct client *client, const Wire__Request *request)
 {
-    Wire__Answer answer = read_answer(replica, request, answer_grants(client));
+    Wire__Answer answer = read_node_answer(replica, client, request, request->children->at);
     struct tree_address at = read_address(request->children->at);
     struct tree_identity who = read_identity(client, request->identity);
     uint32_t wanted = request->children->bytes_max;
@@ -209,8 +213,13 @@ void read_children(struct replica *replica, struct client *client, const Wire__R
                                                                   : READDIR_BYTES_MAX};
     struct node_attr attr;
     bool end = false;
-    enum err err = tree_children(replica->tree, &at, &who, request->children->cookie, page_add,
-                                 &page, &attr, &end);
+    uint64_t cookie = request->children->cookie;
+    enum err err = tree_children(replica->tree, &at, &who, answer.past ? UINT64_MAX : cookie,
+                                 page_add, &page, &attr, &end);
+    if (err == ERR_OK && answer.past) {
+        end = tree_past_children(replica->tree, &attr, &cookie, page_add, &page);
+        answer.next_cookie = cookie;
+    }
     err = err == ERR_OK ? page.err : err;
     Wire__Attr wire_attr;
     if (err == ERR_OK) {

@@ -137,6 +137,7 @@ struct tree *tree_new(const struct kv *kv)
         found(tree);
     }
     quotas_load(tree);
+    histories_load(tree);
     inherit_load(tree);
     sessions_load(tree);
     locks_load(tree);
@@ -152,6 +153,7 @@ void tree_free(struct tree *tree)
     }
     patch_drop(tree);
     multi_drop(tree);
+    histories_done(tree);
     wire_free(tree->command != NULL ? &tree->command->base : NULL);
     free(tree->absent);
     free(tree->parts);
@@ -271,6 +273,8 @@ enum err tree_lookup(struct tree *tree, const struct tree_address *at,
 
     if (parent_attr != NULL) {
         *parent_attr = (struct node_attr){.ino = UINT64_MAX};
+    }
+    if (parent_attr != NULL && at->zxid == 0) {
         if (err == ERR_OK) {
             place_load_parent(tree, place);
         }
@@ -423,6 +427,7 @@ enum err tree_children(struct tree *tree, const struct tree_address *at,
     *out_attr = place->node->attr;
     children.parent = place->node->attr.ino;
     if (cookie < UINT64_MAX) {
+        CHECK(at->zxid == 0); /* see tree_past_children */
         struct row_key key = key_of_children(children.parent, cookie + 1);
         row_scan(tree, &key, 9, child_found, &children);
     }

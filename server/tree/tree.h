@@ -104,6 +104,7 @@ struct tree_address {
     uint64_t ino;
     const uint8_t *name; /* name_len 0: the node `ino` itself */
     size_t name_len;
+    uint64_t zxid; /* not 0: the node that had the path after this entry (tree_history.h) */
 };
 
 /* The caller's identity: `trusted`, a ZooKeeper client (tree_acl.h), or a user whom the mode bits restrict. */

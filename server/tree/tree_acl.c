@@ -154,7 +154,7 @@ static struct tree_guard load(struct tree *tree, const struct node_attr *attr)
     struct row_key key = key_of_acl(attr->ino);
 
     if (attr->has_acl) {
-        CHECK(row_get(tree, &key, &tree->acl));
+        CHECK(past_row_get(tree, attr, &key, &tree->acl));
         guard.acl = tree->acl.data;
         guard.acl_len = tree->acl.len;
     }
@@ -237,9 +237,11 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
     bool differs = tree->feature_level >= FEATURE_GUARDS && attr->native && len != 0;
 
     if (differs || !acl_is_open(list, len)) {
+        past_keep(tree, attr, &key);
         row_put(tree, &key, list, len);
         attr->has_acl = true;
     } else if (attr->has_acl) {
+        past_keep(tree, attr, &key);
         row_remove(tree, &key);
         attr->has_acl = false;
     }

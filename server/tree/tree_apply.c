@@ -136,6 +136,7 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
     if (tree_waits(tree)) {
         tree->command = command;
     } else {
+        histories_end_entry(&apply);
         wire_free(&command->base);
     }
 }

@@ -224,6 +224,8 @@ static void change(struct apply *apply, struct node *node, const Wire__SetattrOp
     tree_event_add_each(apply, CHANGE_ATTR, node, /* truncated */ false);
     for (size_t i = first_change; i < tree->change_count; i++) {
         tree->changes[i].only_finished = only_finishes;
+        tree->changes[i].only_times =
+            !op->set_mode && !op->set_uid && !op->set_gid && !op->set_lifetime;
         tree->changes[i].closed = op->closes;
     }
 }

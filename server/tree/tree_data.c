@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "common/check.h"
+#include "common/plant.h"
 #include "server/tree/tree_internal.h"
 
 #define WINDOW_BYTES ((uint64_t)PATCH_CHUNKS * DATA_CHUNK_BYTES)
@@ -47,7 +48,10 @@ static const uint8_t *chunk_load(struct tree *tree, const struct node *node, uin
         *out_len = whole;
         return node_inline_data(node);
     }
-    (void)row_get(tree, &key, &tree->large);
+    (void)past_row_get(tree, &node->attr, &key, &tree->large);
+    if (node->attr.past_zxid != 0) {
+        tree->large.len = (size_t)least(tree->large.len, whole); /* an append keeps no chunk */
+    }
     CHECK_OP(tree->large.len, <=, whole);
     CHECK(at != 0 || tree->large.len == whole);
     *out_len = tree->large.len;
@@ -75,7 +79,7 @@ static size_t chunk_read(struct tree *tree, const struct node *node, uint64_t of
     const uint8_t *chunk = NULL;
     size_t stored = 0;
 
-    if (from == 0 && !node_data_is_inline(node->attr.data_bytes) &&
+    if (from == 0 && node->attr.past_zxid == 0 && !node_data_is_inline(node->attr.data_bytes) &&
         len == chunk_bytes(node->attr.data_bytes, offset)) {
         return chunk_copy(tree, node, offset, to);
     }
@@ -126,7 +130,12 @@ static void remove_chunks(struct tree *tree, const struct node *node, uint64_t a
 
 void data_remove(struct tree *tree, const struct node *node)
 {
-    if (!removed_keep(tree, node)) {
+    bool has_readers = removed_keep(tree, node);
+
+    if (past_keep_data(tree, &node->attr)) {
+        return;
+    }
+    if (!has_readers) {
         remove_chunks(tree, node, 0);
         return;
     }
@@ -143,6 +152,33 @@ void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *
 {
     CHECK(kept <= bytes && kept <= node->attr.data_bytes && bytes <= FILE_BYTES_LIMIT);
     *patch = (struct data_patch){.tree = tree, .node = node, .kept = kept, .bytes = bytes};
+    patch->overwrites = kept < node->attr.data_bytes;
+    patch->saved_at = patch->overwrites && past_history_of(tree, &node->attr) != NULL
+                          ? kept - kept % DATA_CHUNK_BYTES
+                          : UINT64_MAX;
+}
+
+/* Gives a chunk of the old data to the node's history, if any. */
+static void save_chunk(const struct data_patch *patch, uint64_t at)
+{
+    const struct node_attr *attr = &patch->node->attr;
+    struct row_key key = key_of_chunk_at(patch->node, at);
+
+    if (at < attr->data_bytes && !node_data_is_inline(attr->data_bytes) &&
+        PLANT(CHUNK_NOT_KEPT, false, patch->overwrites)) {
+        past_keep(patch->tree, attr, &key);
+    }
+}
+
+bool data_patch_save(struct data_patch *patch, size_t touched_max)
+{
+    for (; patch->saved_at < patch->node->attr.data_bytes; patch->saved_at += DATA_CHUNK_BYTES) {
+        if (patch->touched++ >= touched_max) {
+            return false;
+        }
+        save_chunk(patch, patch->saved_at);
+    }
+    return true;
 }
 
 /* Loads the old content of chunk `i` of the window, unless it is already loaded. */
@@ -192,6 +228,7 @@ static void window_store(struct data_patch *patch)
         size_t i = (size_t)((at - patch->at) / DATA_CHUNK_BYTES);
         struct row_key key = key_of_chunk_at(patch->node, at);
         if (patch->is_loaded[i]) {
+            save_chunk(patch, at);
             row_put(tree, &key, tree->data.data + (at - patch->at), chunk_bytes(patch->bytes, at));
         } else if (at >= patch->kept && at < patch->node->attr.data_bytes) {
             row_remove(tree, &key); /* it has become zeros */
@@ -259,6 +296,7 @@ void data_patch_write(struct data_patch *patch, uint64_t offset, const uint8_t *
         return;
     }
     CHECK_OP(end, <=, patch->bytes);
+    patch->overwrites = patch->overwrites || offset < patch->node->attr.data_bytes;
     if (offset < patch->at) {
         data += patch->at - offset;
         offset = patch->at;

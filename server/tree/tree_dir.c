@@ -236,6 +236,9 @@ enum err tree_remove(struct apply *apply, const void *message)
     if (err == ERR_OK) {
         err = check_remove(op, &at->node->attr);
     }
+    if (err == ERR_OK) {
+        err = history_check_removal(apply->tree, at->node->attr.ino);
+    }
     if (err != ERR_OK) {
         return err;
     }

@@ -64,8 +64,9 @@ struct node_name tree_event_name(struct tree *tree, struct node_name name)
     return (struct node_name){.len = name.len, .bytes = bytes};
 }
 
-struct tree_change *tree_event_add(struct apply *apply, enum change_kind kind,
-                                   const struct node *node)
+/* Appends a change under one name of the node. */
+static struct tree_change *add(struct apply *apply, enum change_kind kind, const struct node *node,
+                               const struct link_name *name)
 {
     struct tree *tree = apply->tree;
     struct tree_change *change = NULL;
@@ -78,13 +79,21 @@ struct tree_change *tree_event_add(struct apply *apply, enum change_kind kind,
     *change = (struct tree_change){
         .kind = kind,
         .zxid = apply->zxid,
-        .parent = node->attr.parent,
-        .name = tree_event_name(tree, node->name),
+        .parent = name->parent,
+        .name = tree_event_name(tree, name->name),
         .ino = node->attr.ino,
         .attr = node->attr,
         .moved = node->attr.moved,
     };
+    change->attr.parent = name->parent;
+    journal_note(tree, change);
     return change;
+}
+
+struct tree_change *tree_event_add(struct apply *apply, enum change_kind kind,
+                                   const struct node *node)
+{
+    return add(apply, kind, node, &(struct link_name){node->attr.parent, node->name});
 }
 
 void tree_event_add_each(struct apply *apply, enum change_kind kind, const struct node *node,
@@ -93,12 +102,7 @@ void tree_event_add_each(struct apply *apply, enum change_kind kind, const struc
     size_t count = link_names(apply->tree, node);
 
     for (size_t i = 0; i < count; i++) {
-        const struct link_name *name = link_name_at(apply->tree, i);
-        struct tree_change *change = tree_event_add(apply, kind, node);
-        change->truncated = truncated;
-        change->parent = name->parent;
-        change->name = tree_event_name(apply->tree, name->name);
-        change->attr.parent = name->parent;
+        add(apply, kind, node, link_name_at(apply->tree, i))->truncated = truncated;
     }
 }
 

@@ -22,7 +22,7 @@ static enum err measure(const Wire__WriteOp *op, const struct sources *sources, 
     uint64_t bytes_max = op->bytes_max != 0 ? op->bytes_max : FILE_BYTES_MAX;
 
     bytes_max = old_bytes > bytes_max ? old_bytes : bytes_max;
-    out->kept = bytes < old_bytes ? bytes : old_bytes;
+    *out = (struct lengths){.kept = bytes < old_bytes ? bytes : old_bytes};
     if (sources->from != NULL && sources->from->attr.data_bytes > bytes) {
         bytes = sources->from->attr.data_bytes;
     }
@@ -179,7 +179,7 @@ bool write_is_valid(const void *message)
 {
     const Wire__WriteOp *op = message;
 
-    return address_is_valid(op->at) && (op->from == NULL || address_is_valid(op->from)) &&
+    return address_is_valid(op->at) && (op->from == NULL || past_address_is_valid(op->from)) &&
            op->n_ranges <= PATCH_RANGES_MAX && null_is_valid(op) &&
            (op->stage == 0) == (op->stage_parts == 0) && op->bytes_max <= FILE_BYTES_LIMIT;
 }
@@ -225,6 +225,9 @@ enum err tree_file_write(struct apply *apply, const void *message)
     err = measure(op, &sources, at->node->attr.data_bytes, &lengths);
     if (err != ERR_OK) {
         return err;
+    }
+    if (past_history_of(tree, &at->node->attr) != NULL) {
+        lengths.saved = at->node->attr.data_bytes - lengths.kept;
     }
     growth = growth_of(at->node, &lengths);
     err = zk_quota_check_data(apply, at->node, growth);

@@ -15,7 +15,9 @@
 #include "server/tree/tree_event.h"
 #include "server/tree/tree_link.h"
 #include "server/tree/tree_node.h"
+#include "server/tree/tree_past.h"
 #include "server/tree/tree_place.h"
+#include "server/tree/tree_reap.h"
 #include "server/tree/tree_scope.h"
 #include "server/tree/tree_stage.h"
 #include "server/tree/tree_zk_quota.h"
@@ -60,6 +62,7 @@ struct tree {
     bool has_vacated;            /* there may be 'B' rows */
     uint64_t quotas[QUOTAS_MAX]; /* the inos with a 'Q' row, ascending */
     size_t quota_count;
+    struct histories histories;
     struct tree_zk_quota zk_quota;
     struct tree_quota_excess over; /* of this entry */
     struct lock_front locks_held;  /* for the most recently scanned sets */
@@ -68,13 +71,13 @@ struct tree {
     size_t zxid_base_count;
 
     /* Reusable scratch memory. */
-    uint8_t key[ROW_KEY_BYTES_MAX]; /* a full key, including its name */
-    struct buffer value;            /* of a small row that was just read */
-    struct buffer large;            /* of a 'D' row that was just read */
-    struct buffer data;             /* window of a patch, or new attributes of a node */
-    struct buffer part;             /* of a staged write */
-    struct buffer acl;              /* of the node just checked */
-    bool is_refused_by_mode;        /* tree_refused_by_mode */
+    uint8_t key[PAST_KEY_BYTES_MAX]; /* a full key, including its name */
+    struct buffer value;             /* of a small row that was just read */
+    struct buffer large;             /* of a 'D' row that was just read */
+    struct buffer data;              /* window of a patch, or new attributes of a node */
+    struct buffer part;              /* of a staged write */
+    struct buffer acl;               /* of the node just checked */
+    bool is_refused_by_mode;         /* tree_refused_by_mode */
     uint64_t refused_by;
     struct buffer gone_acls;  /* of the nodes that this entry has removed */
     struct buffer list;       /* be64 inos of nodes to remove */
@@ -211,14 +214,6 @@ void ephemeral_moved(struct tree *tree, struct node *node, const struct node_att
 enum err ephemeral_remove(struct apply *apply, uint64_t ino);
 /* On the upgrade to FEATURE_ZOOKEEPER, counts the existing ephemeral nodes and sets their `within`. */
 void ephemerals_count(struct tree *tree);
-
-/* ---- tree_reap.c ---- */
-
-/* Registers or unregisters a container or a node with a time to live. Ignores other nodes. */
-void reapable_added(struct tree *tree, const struct node_attr *attr);
-void reapable_removed(struct tree *tree, const struct node_attr *attr);
-/* Restarts the node's time to live, if any, after its data was written or its mtime set. */
-void reapable_lives(struct tree *tree, const struct node_attr *attr);
 
 /* ---- tree_quota.c ---- */
 

@@ -139,6 +139,32 @@ struct row_key key_of_vacated_name(uint64_t parent, struct node_name name)
     return key;
 }
 
+struct row_key key_of_history(uint64_t ino)
+{
+    return key_of_number('C', ino);
+}
+
+struct row_key key_of_past_data(uint64_t ino)
+{
+    return key_of_number('I', ino);
+}
+
+struct row_key key_of_journal(uint64_t ino, uint8_t kind, uint64_t number)
+{
+    struct row_key key = key_of_number('J', ino);
+
+    key.bytes[key.len++] = kind;
+    key_append_be64(&key, number);
+    return key;
+}
+
+struct row_key key_of_bytes(const uint8_t *bytes, size_t len)
+{
+    CHECK_OP(len, >, 0);
+    return (struct row_key){
+        .len = 1, .bytes = {bytes[0]}, .name = {.len = len - 1, .bytes = bytes + 1}};
+}
+
 struct row_key key_of_session(uint64_t session)
 {
     return key_of_number('S', session);

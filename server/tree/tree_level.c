@@ -61,6 +61,8 @@ static const struct news news[] = {
     {&wire__session_attach_op__descriptor, FEATURE_CLIENTS, 22, 0},
     {&wire__lock_op__descriptor, FEATURE_ZOOKEEPER, 2, WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS},
     {&wire__reap_op__descriptor, FEATURE_GUARDS, 2, 0},
+    {&wire__address__descriptor, FEATURE_HISTORY, 4, 0},
+    {&wire__remove_op__descriptor, FEATURE_SUBTREES, 6, 0},
 };
 
 struct run {

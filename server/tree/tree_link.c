@@ -77,6 +77,7 @@ void link_store_name(struct tree *tree, const struct node *node)
     row[LINK_KIND] = (uint8_t)node->attr.kind;
     put_be64(row + LINK_INO, node->attr.ino);
     put_be64(row + LINK_MOVED, node->attr.moved);
+    past_keep(tree, &node->attr, &key);
     row_put(tree, &key, row, sizeof(row));
     key = key_of_path_name(node->attr.ino, node->attr.parent, node->name);
     row_put(tree, &key, "", 0);
@@ -269,6 +270,7 @@ static void move_back(struct tree *tree, struct node *node)
     key = key_of_path_name(ino, last.parent, last.name);
     row_remove(tree, &key);
     key = key_of_linked(ino);
+    past_keep(tree, &node->attr, &key);
     row_remove(tree, &key);
     node->attr.parent = last.parent;
     node->attr.moved = link.moved;
@@ -342,6 +344,7 @@ static enum err check(struct apply *apply, const struct place *from, const struc
         return err;
     }
     if (node_shows_as_dir(attr) || attr->children != 0 ||
+        history_is_border(apply->tree, attr->ino) ||
         !may_be_linked_by(apply->tree, attr, &apply->who)) {
         return ERR_PERM;
     }
@@ -351,6 +354,9 @@ static enum err check(struct apply *apply, const struct place *from, const struc
     err = ephemeral_check_link(apply->tree, attr, &to->parent->attr);
     if (err == ERR_OK) {
         err = quota_check_move(apply->tree, attr->parent, to->parent->attr.ino);
+    }
+    if (err == ERR_OK) {
+        err = history_check_move(apply->tree, attr->parent, to->parent->attr.ino);
     }
     return err == ERR_OK ? zk_quota_check(apply, &step, 1) : err;
 }

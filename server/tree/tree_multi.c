@@ -67,6 +67,7 @@ static void roll_back(struct tree *tree, const struct counters *before)
 {
     draft_end(tree, /* keep */ false);
     count_as(tree, before);
+    past_forget_added(tree);
     tree_event_clear(tree);
 }
 

@@ -462,6 +462,7 @@ void node_store(struct tree *tree, struct node *node)
     keep_time_of_writer(&node->attr, &node->row);
     flags_encode(&node->attr, &node->row);
     attr_encode(&node->attr, node->row.data);
+    past_keep(tree, &node->attr, &key);
     row_put(tree, &key, node->row.data, node->row.len);
 }
 
@@ -488,6 +489,7 @@ void node_unlink(struct tree *tree, const struct node *node)
     if (node_may_have_children(&node->attr)) {
         path_cache_clear(tree);
     }
+    past_keep(tree, &node->attr, &key);
     row_remove(tree, &key);
     if (node_is_linked(&node->attr)) {
         key = key_of_path_name(node->attr.ino, node->attr.parent, node->name);
@@ -510,10 +512,12 @@ void node_remove(struct tree *tree, const struct node *node)
     quota_charge(tree, node->attr.parent, -1, -(int64_t)node->attr.data_bytes);
     if (node->attr.has_xattrs) {
         key = key_of_xattrs(node->attr.ino);
+        past_keep(tree, &node->attr, &key);
         row_remove(tree, &key);
     }
     if (node->attr.has_acl) {
         key = key_of_acl(node->attr.ino);
+        past_keep(tree, &node->attr, &key);
         row_remove(tree, &key);
     }
     CHECK(tree->node_count > 1 && tree->data_bytes >= node->attr.data_bytes);

@@ -31,6 +31,12 @@
  *     'K' be64(session)                    be64: number of the session's locks
  *     'K' be64(session) be64(owner) state space be64(ino) be64(start or ticket)   empty: index of 'L'
  *     'Q' be64(ino)                        quota of a directory
+ *     'C' be64(ino)                        history setting of a directory (tree_history.c)
+ *     'H' KEY be64(zxid)                   the row KEY before this entry overwrote it (tree_past.c)
+ *     'I' be64(ino)                        be64(data length) of a removed node whose 'D' rows belong to a history
+ *     'J' be64(ino) 'c' be64(zxid) be32(part)         the journal of a history (tree_journal.c)
+ *     'J' be64(ino) 'p' or 'r' be64(hash) be64(~zxid)   empty: its index by path
+ *     'J' be64(ino) 't' be64(age)          be64(zxid): a tick (tree_expire.c)
  *     'U', 'V'                             keys of clients (tree_client_key.c)
  *     'B' be64(ino)                        be64(directory) name: the name that an application's node vacated
  *     'B' be64(directory) name             be64(ino) be64(time): the reverse mapping (tree_inherit.c)
@@ -49,10 +55,12 @@
 
 #include "server/tree/tree.h"
 
-#define ROW_KEY_BYTES_MAX (1u + 8u + 8u + NAME_BYTES_MAX)
-#define ROW_HEAD_BYTES    72u /* of a key without the name of a node */
-#define COOKIE_MIN        16u /* smaller ones are left to the readers, for "." and the like */
-#define NONCE_BYTES       16u
+#define ROW_KEY_BYTES_MAX    (1u + 8u + 8u + NAME_BYTES_MAX)
+#define PAST_KEY_BYTES_MAX   (1u + ROW_KEY_BYTES_MAX + 8u) /* of an 'H' row */
+#define JOURNAL_PREFIX_BYTES 10u
+#define ROW_HEAD_BYTES       72u /* of a key without the name of a node */
+#define COOKIE_MIN           16u /* smaller ones are left to the readers, for "." and the like */
+#define NONCE_BYTES          16u
 
 /* From entry `from` on, ZooKeeper clients see zxids increased by `added`. */
 struct zxid_base {
@@ -95,6 +103,10 @@ struct row_key key_of_reapable(uint64_t ino);
 struct row_key key_of_quota(uint64_t ino);
 struct row_key key_of_vacated(uint64_t ino);
 struct row_key key_of_vacated_name(uint64_t parent, struct node_name name);
+struct row_key key_of_history(uint64_t ino);
+struct row_key key_of_past_data(uint64_t ino);
+struct row_key key_of_journal(uint64_t ino, uint8_t kind, uint64_t number);
+struct row_key key_of_bytes(const uint8_t *bytes, size_t len); /* any key; points into `bytes` */
 struct row_key key_of_session(uint64_t session);
 struct row_key key_of_nonce(const uint8_t *nonce);
 struct row_key key_of_answer(uint64_t session, uint64_t sequence);
@@ -133,7 +145,7 @@ void row_remove_apart(struct tree *tree, const struct row_key *key);
 /* Updates the digest as if the row were removed, but keeps the row on this replica. */
 void row_leave(struct tree *tree, const struct row_key *key);
 /* Calls each() in key order, starting at `from`, for the rows that share its first prefix_len bytes, until each()
- * returns false. each() must not write rows. */
+ * returns false. each() must not write rows, nor read any if `from` has a name. */
 typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                     size_t value_len);
 void row_scan(struct tree *tree, const struct row_key *from, size_t prefix_len, row_fn *each,
@@ -206,6 +218,8 @@ void data_remove(struct tree *tree, const struct node *node);
 bool removed_keep(struct tree *tree, const struct node *node);
 /* Drops the data of removed nodes that an earlier run left behind. */
 void removed_drop_all(struct tree *tree);
+/* Drops the data of a removed node that a history has held. Returns the number of its rows. */
+size_t removed_release(struct tree *tree, uint64_t ino);
 
 /* ---- patches, in tree_data.c ---- */
 
@@ -221,17 +235,22 @@ void removed_drop_all(struct tree *tree);
 struct data_patch {
     struct tree *tree;
     struct node *node;
-    uint64_t kept;  /* length of the old data that is preserved */
-    uint64_t bytes; /* new length */
-    uint64_t at;    /* of the window */
-    size_t len;     /* 0: between two windows */
-    size_t touched; /* number of chunks changed so far */
+    uint64_t kept;     /* length of the old data that is preserved */
+    uint64_t bytes;    /* new length */
+    uint64_t at;       /* of the window */
+    size_t len;        /* 0: between two windows */
+    size_t touched;    /* number of chunks changed so far */
+    uint64_t saved_at; /* the history has the old chunks from `kept` up to here */
+    bool overwrites;   /* the old data is not simply the beginning of the new */
     bool is_loaded[PATCH_CHUNKS];
 };
 
 /* `kept` must not exceed the old or the new length. Bytes that are neither kept nor written become zeros. */
 void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *node, uint64_t kept,
                       uint64_t bytes);
+/* Gives the chunks that the patch truncates to the node's history, if any, before the first window. Returns false if
+ * chunks are left when patch->touched reaches touched_max. */
+bool data_patch_save(struct data_patch *patch, size_t touched_max);
 /* Stores the current window and moves to the next. Returns false at the end: attr.data_bytes is then the new length,
  * and the caller must call node_store. */
 bool data_patch_next(struct data_patch *patch);

@@ -106,6 +106,13 @@ operation_apply tree_quota_set;
 operation_check reap_is_valid;
 operation_apply tree_reap;
 
+/* ---- tree_history.c, tree_expire.c ---- */
+
+operation_check history_is_valid;
+operation_apply tree_history_set;
+operation_check expire_is_valid;
+operation_apply tree_expire;
+
 /* ---- tree_session.c, tree_answer.c ---- */
 
 operation_check session_open_is_valid;

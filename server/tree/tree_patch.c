@@ -51,6 +51,9 @@ static bool write_windows(struct data_patch *data, const struct stage_part *part
 {
     const struct stage *stage = &sources->stage;
 
+    if (!data_patch_save(data, touched_max)) {
+        return false;
+    }
     while (data_patch_next(data)) {
         if (sources->from != NULL) {
             copy(data, sources->from);
@@ -141,7 +144,7 @@ bool patch_do(struct tree *tree, struct node *node, const Wire__WriteOp *op,
               const struct sources *sources, const struct lengths *lengths)
 {
     bool is_little = sources->stage.part_count == 0 &&
-                     lengths->bytes <= TURN_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
+                     lengths->bytes + lengths->saved <= TURN_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
 
     if (is_little || tree->draft != NULL) { /* a transaction does not pause within a part */
         do_at_once(tree, node, op, sources, lengths);

@@ -36,6 +36,11 @@ void place_done(struct place *place)
 
 bool address_is_valid(const Wire__Address *at)
 {
+    return past_address_is_valid(at) && at->zxid == 0;
+}
+
+bool past_address_is_valid(const Wire__Address *at)
+{
     return at != NULL && at->path.len <= PATH_BYTES_MAX + 1 && at->name.len <= PATH_BYTES_MAX;
 }
 
@@ -47,6 +52,7 @@ struct tree_address address_from_wire(const Wire__Address *at)
         .ino = at->ino,
         .name = at->name.data,
         .name_len = at->name.len,
+        .zxid = at->zxid,
     };
 }
 
@@ -69,6 +75,10 @@ enum err place_step(struct tree *tree, const struct tree_identity *who, struct p
     place->parent = dir;
     place->has_parent = true;
     place_set_name(place, (struct node_name){.len = name_len, .bytes = name});
+    if (dir->attr.past_zxid != 0) {
+        place->has_node = past_load_child(tree, &dir->attr, place->name, place->node);
+        return ERR_OK;
+    }
     place->has_node = node_load_child(tree, dir->attr.ino, name, name_len, place->node);
     if (!place->has_node && who->zookeeper_len == 0 &&
         node_load_short(tree, dir->attr.ino, name, name_len, place->node)) {
@@ -159,6 +169,22 @@ static enum err resolve_path(struct tree *tree, const struct tree_address *at,
     return ERR_OK;
 }
 
+static enum err resolve_past(struct tree *tree, const struct tree_address *at,
+                             const struct tree_identity *who, struct place *place)
+{
+    const char *name = NULL;
+    size_t name_len = 0;
+    size_t offset = 0;
+    enum err err = past_enter(tree, at, who, place, &offset);
+
+    while (err == ERR_OK &&
+           path_next((const char *)at->path, at->path_len, &offset, &name, &name_len)) {
+        err = place->has_node ? place_step(tree, who, place, (const uint8_t *)name, name_len)
+                              : ERR_NO_NODE;
+    }
+    return err;
+}
+
 static enum err resolve_ino(struct tree *tree, const struct tree_address *at,
                             const struct tree_identity *who, struct place *place)
 {
@@ -192,6 +218,9 @@ enum err place_resolve(struct tree *tree, const struct tree_address *at,
 
     place_init(out);
     tree->is_refused_by_mode = false;
+    if (at->zxid != 0) {
+        return at->path_len != 0 ? resolve_past(tree, at, who, out) : ERR_INVALID;
+    }
     err = at->path_len != 0 ? resolve_path(tree, at, who, out) : resolve_ino(tree, at, who, out);
     if (who->zookeeper_len != 0 &&
         (err == ERR_NOT_DIR || err == ERR_BAD_NAME || err == ERR_NAME_TOO_LONG)) {

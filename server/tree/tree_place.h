@@ -53,6 +53,8 @@ enum err place_split(const struct tree *tree, const Wire__Address *at, struct tr
 enum err place_find_dir(const struct apply *apply, const struct tree_address *dir_at,
                         uint32_t perms, struct place *at);
 bool address_is_valid(const Wire__Address *at);
+/* Like address_is_valid, but allows a zxid. */
+bool past_address_is_valid(const Wire__Address *at);
 struct tree_address address_from_wire(const Wire__Address *at);
 
 #endif

@@ -74,6 +74,22 @@ uint64_t tree_age_ms(struct tree *tree)
     return get_age(tree, key_of_age(), &age_ms) ? age_ms : 0;
 }
 
+uint64_t age_raise(struct tree *tree, uint64_t age_ms)
+{
+    uint64_t recorded_ms = tree_age_ms(tree);
+
+    if (age_ms <= recorded_ms) {
+        return recorded_ms;
+    }
+    put_age(tree, key_of_age(), age_ms);
+    return age_ms;
+}
+
+bool age_is_due(struct tree *tree, uint64_t age_ms)
+{
+    return age_ms > tree_age_ms(tree) + AGE_RECORD_MS;
+}
+
 void reapable_lives(struct tree *tree, const struct node_attr *attr)
 {
     uint64_t birthday_ms = 0;
@@ -127,15 +143,8 @@ enum err tree_reap(struct apply *apply, const void *message)
     const Wire__ReapOp *op = message;
     struct tree *tree = apply->tree;
     struct place *at = &tree->at;
-    uint64_t age_ms = 0;
+    uint64_t age_ms = tree->feature_level >= FEATURE_GUARDS ? age_raise(tree, op->age_ms) : 0;
 
-    if (tree->feature_level >= FEATURE_GUARDS) {
-        age_ms = tree_age_ms(tree);
-        if (op->age_ms > age_ms) {
-            age_ms = op->age_ms;
-            put_age(tree, key_of_age(), age_ms);
-        }
-    }
     for (size_t i = 0; i < op->n_inos; i++) {
         enum due due = DUE_NOT;
         place_init(at);
@@ -178,8 +187,7 @@ uint64_t tree_due(struct tree *tree, uint64_t after, size_t count_max, int64_t n
 {
     struct row_key key = key_of_reapable(after + 1);
     struct look look = {.inos = &tree->list, .count_max = count_max};
-    bool is_age_due =
-        tree->feature_level >= FEATURE_GUARDS && (uint64_t)now > tree_age_ms(tree) + AGE_RECORD_MS;
+    bool is_age_due = tree->feature_level >= FEATURE_GUARDS && age_is_due(tree, (uint64_t)now);
     uint64_t last = 0;
 
     buffer_clear(look.inos);

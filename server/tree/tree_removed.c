@@ -9,7 +9,8 @@
  * Invariants:
  *   1. A removed node whose rows are kept has a 'Z' row, and only such rows are ever dropped. A node that a rollback
  *      restored has no 'Z' row.
- *   2. A new tree drops all kept rows, because its removal hook knows of none.
+ *   2. Rows that a history holds too (an 'I' row) go when both have released them.
+ *   3. A new tree drops all kept rows, because its removal hook knows of none.
  */
 #include "common/check.h"
 #include "server/tree/tree_internal.h"
@@ -40,21 +41,42 @@ enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint
     return data_read(tree, &node, offset, len, out);
 }
 
+/* Removes the chunks of a node in one of the ways of tree_row.c, and returns their number. */
+static size_t drop_chunks(struct tree *tree, uint64_t ino, uint64_t bytes,
+                          void (*drop)(struct tree *tree, const struct row_key *key))
+{
+    uint32_t chunk = 0;
+
+    for (; (uint64_t)chunk * DATA_CHUNK_BYTES < bytes; chunk++) {
+        struct row_key key = key_of_chunk(ino, chunk);
+        drop(tree, &key);
+    }
+    return chunk;
+}
+
 void tree_removed_drop(struct tree *tree, uint64_t ino)
 {
-    struct row_key key = key_of_removed(ino);
-    uint64_t bytes = 0;
+    const struct row_key key = key_of_removed(ino);
+    const struct row_key held = key_of_past_data(ino);
+    uint64_t bytes = row_count(tree, &key);
 
-    if (!row_get(tree, &key, &tree->value)) {
+    if (bytes == 0) {
         return;
     }
-    CHECK_OP(tree->value.len, ==, 8);
-    bytes = get_be64(tree->value.data);
     row_remove_apart(tree, &key);
-    for (uint64_t at = 0; at < bytes; at += DATA_CHUNK_BYTES) {
-        key = key_of_chunk(ino, (uint32_t)(at / DATA_CHUNK_BYTES));
-        row_remove_apart(tree, &key);
+    if (row_count(tree, &held) == 0) {
+        (void)drop_chunks(tree, ino, bytes, row_remove_apart);
     }
+}
+
+size_t removed_release(struct tree *tree, uint64_t ino)
+{
+    const struct row_key key = key_of_removed(ino);
+    const struct row_key held = key_of_past_data(ino);
+    uint64_t bytes = row_count(tree, &held);
+
+    row_remove(tree, &held);
+    return drop_chunks(tree, ino, bytes, row_count(tree, &key) != 0 ? row_leave : row_remove);
 }
 
 static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,

@@ -168,10 +168,16 @@ static enum err check(struct apply *apply, const Wire__RenameOp *op)
         err = quota_check_move(tree, from->parent->attr.ino, to->parent->attr.ino);
     }
     if (err == ERR_OK) {
+        err = history_check_move(tree, from->parent->attr.ino, to->parent->attr.ino);
+    }
+    if (err == ERR_OK) {
         err = check_zk_quotas(apply, from, to, op->exchange);
     }
     if (err == ERR_OK && to->has_node && !op->exchange) {
         err = check_replace(&from->node->attr, &to->node->attr);
+    }
+    if (err == ERR_OK && to->has_node && !op->exchange) {
+        err = history_check_removal(tree, to->node->attr.ino);
     }
     return err;
 }
@@ -336,6 +342,7 @@ static enum err rename_node(struct apply *apply, const void *message)
     if (to->has_node) {
         change->replaced_attr = to->node->attr;
     }
+    journal_note_target(apply->tree, change);
     zk_quota_charge(apply, steps, ZK_QUOTA_STEPS_MAX);
     fill_in(from, to, apply->out);
     return op->whiteout ? leave_whiteout(apply, op, from->parent->attr.ino, old_name) : ERR_OK;

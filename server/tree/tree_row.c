@@ -169,7 +169,7 @@ void row_count_set(struct tree *tree, const struct row_key *key, uint64_t count)
 struct merge {
     const struct omap *draft;
     const struct omap_entry *next; /* of the draft; NULL: there are no more with the prefix */
-    const struct row_key *from;
+    const uint8_t *from;
     size_t prefix_len;
     row_fn *each;
     void *arg;
@@ -179,7 +179,7 @@ struct merge {
 static void merge_move(struct merge *merge, const struct omap_entry *next)
 {
     bool has_prefix = next != NULL && next->key_len >= merge->prefix_len &&
-                      memcmp(next->key, merge->from->bytes, merge->prefix_len) == 0;
+                      memcmp(next->key, merge->from, merge->prefix_len) == 0;
 
     merge->next = has_prefix ? next : NULL;
 }
@@ -215,16 +215,19 @@ static bool merge_row(void *arg, const uint8_t *key, size_t key_len, const uint8
 void row_scan(struct tree *tree, const struct row_key *from, size_t prefix_len, row_fn *each,
               void *arg)
 {
-    struct merge merge = {
-        .draft = tree->draft, .from = from, .prefix_len = prefix_len, .each = each, .arg = arg};
+    const struct node_name first = whole(tree, from);
+    struct merge merge = {.draft = tree->draft,
+                          .from = first.bytes,
+                          .prefix_len = prefix_len,
+                          .each = each,
+                          .arg = arg};
 
-    CHECK_OP(from->name.len, ==, 0u);
     if (tree->draft == NULL) {
-        tree->kv.scan(tree->kv.context, from->bytes, from->len, prefix_len, each, arg);
+        tree->kv.scan(tree->kv.context, first.bytes, first.len, prefix_len, each, arg);
         return;
     }
-    merge_move(&merge, omap_seek(tree->draft, from->bytes, from->len));
-    tree->kv.scan(tree->kv.context, from->bytes, from->len, prefix_len, merge_row, &merge);
+    merge_move(&merge, omap_seek(tree->draft, first.bytes, first.len));
+    tree->kv.scan(tree->kv.context, first.bytes, first.len, prefix_len, merge_row, &merge);
     merge_draft(&merge, NULL, 0);
 }
 

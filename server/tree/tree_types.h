@@ -64,7 +64,8 @@ struct node_attr {
     uint64_t mzxid;
     uint64_t pzxid;
     uint64_t azxid;
-    uint64_t moved; /* zxid of the newest rename or link that gave it its name; 0: none has */
+    uint64_t moved;     /* zxid of the newest rename or link that gave it its name; 0: none has */
+    uint64_t past_zxid; /* not 0: the node was read as it was after this entry */
     uint32_t version;
     uint32_t cversion;
     uint32_t aversion;
@@ -129,11 +130,17 @@ struct tree_change {
     bool replaced;
     bool exchanged;
     bool only_finished;             /* ATTR: as in wire.proto */
+    bool only_times;                /* ATTR: no permission and no extended attribute was set */
+    bool only_xattr;                /* ATTR: an extended attribute was set that is no ACL */
     bool closed;                    /* the same */
     bool truncated;                 /* DATA: the length was set first */
     struct node_attr replaced_attr; /* exchanged: afterwards; replaced: as of a removed node */
-    size_t acl_at;  /* REMOVED, or replaced: offset of its ACL in tree_result.acls */
-    size_t acl_len; /* 0: it had none */
+    size_t acl_at;         /* REMOVED, or replaced: offset of its ACL in tree_result.acls */
+    size_t acl_len;        /* 0: it had none */
+    bool is_logged;        /* a history applies, and the next three are set (tree_journal.c) */
+    uint64_t history;      /* ino of its directory */
+    struct node_name path; /* relative to that directory */
+    struct node_name to_path;
 };
 
 /* True if the change is an automatic update of a zookeeper_stats node (tree_zk_quota.c), not a client's write. */

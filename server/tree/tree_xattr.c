@@ -68,7 +68,7 @@ static void load(struct tree *tree, const struct node_attr *attr)
         buffer_clear(&tree->large);
         return;
     }
-    CHECK(row_get(tree, &key, &tree->large));
+    CHECK(past_row_get(tree, attr, &key, &tree->large));
     CHECK_OP(tree->large.len, >, XATTRS_FIRST);
     CHECK_OP(tree->large.data[XATTRS_VERSION_OF_FORMAT], ==, XATTRS_FORMAT);
 }
@@ -205,6 +205,7 @@ static void replace(struct tree *tree, struct node_attr *attr, size_t count)
 {
     struct row_key key = key_of_xattrs(attr->ino);
 
+    past_keep(tree, attr, &key);
     if (count != 0) {
         row_put(tree, &key, tree->data.data, tree->data.len);
     } else {
@@ -342,12 +343,17 @@ static void take_mode(const struct apply *apply, struct node_attr *attr, uint32_
     }
 }
 
-static void changed(struct apply *apply, struct node *node)
+static void changed(struct apply *apply, struct node *node, bool sets_acl)
 {
+    size_t first_change = apply->tree->change_count;
+
     node->attr.ctime_ns = apply->now_ns;
     node->attr.azxid = apply->zxid;
     node_store(apply->tree, node);
     tree_event_add_each(apply, CHANGE_ATTR, node, /* truncated */ false);
+    for (size_t i = first_change; i < apply->tree->change_count; i++) {
+        apply->tree->changes[i].only_xattr = !sets_acl;
+    }
     apply->out->ino = node->attr.ino;
     apply->out->has_attr = true;
     apply->out->attr = node->attr;
@@ -489,6 +495,6 @@ enum err tree_xattr_set(struct apply *apply, const void *message)
     if (sets_mode) {
         take_mode(apply, &at->node->attr, permissions, op->kill_sgid);
     }
-    changed(apply, at->node);
+    changed(apply, at->node, is_acl(&new));
     return ERR_OK;
 }

@@ -12,6 +12,8 @@
 #include <cmocka.h>
 
 #include "common/version.h"
+#include "fs/client/request.h"
+#include "tests/lib/history_check.h"
 #include "tests/lib/kv_memory.h"
 #include "tests/lib/messages.h"
 
@@ -391,8 +393,9 @@ void fixture_recount(struct tree_fixture *fixture)
     assert_int_equal(rows['P'], count.nodes - 1);
     assert_int_equal(rows['F'], check_links(fixture, &count));
     assert_int_equal(rows['p'], count.linked.len / 8);
-    assert_int_equal(rows['D'], count.large);
-    assert_true(rows['d'] <= count.chunks);
+    assert_int_equal(rows['D'], count.large + rows['I']);
+    assert_true(rows['d'] <= count.chunks || rows['I'] != 0);
+    history_recount(fixture);
     assert_int_equal(rows['X'], count.with_xattrs);
     assert_int_equal(rows['A'], count.with_acl);
     assert_true(check_stages(fixture) <= sessions);
@@ -422,6 +425,7 @@ enum err fixture_apply_bytes(struct tree_fixture *fixture, const uint8_t *bytes,
         .data = bytes,
         .len = len,
     };
+    struct omap *before = history_rows_copy(fixture);
 
     while (!tree_apply(fixture->tree, &entry, &fixture->result)) {
         if (fixture->between_turns != NULL) {
@@ -429,6 +433,7 @@ enum err fixture_apply_bytes(struct tree_fixture *fixture, const uint8_t *bytes,
         }
     }
     assert_int_equal(tree_applied_index(fixture->tree), entry.index);
+    history_rows_expect_kept(fixture, before);
     if (fixture->result.err != ERR_OK && fixture->result.err != ERR_CANCELED) {
         assert_int_equal(fixture->result.change_count, 0);
     }
@@ -625,6 +630,20 @@ enum err fixture_xattr(struct tree_fixture *fixture, const char *path, Wire__Xat
 {
     op->at = AT(path);
     return fixture_apply(fixture, OP(XATTR, xattr, op));
+}
+
+enum err fixture_history(struct tree_fixture *fixture, const char *path, Wire__HistoryOp *op)
+{
+    op->at = AT_PATH(path, strlen(path));
+    return fixture_apply(fixture, WIRE(Op, op, .body_case = WIRE__OP__BODY_HISTORY, .history = op));
+}
+
+enum err fixture_expire(struct tree_fixture *fixture, uint64_t ino, uint64_t age_ms)
+{
+    Wire__Op *op = WIRE(Op, op, .body_case = WIRE__OP__BODY_EXPIRE,
+                        .expire = WIRE(ExpireOp, expire_op, .ino = ino, .age_ms = age_ms));
+
+    return fixture_apply_command(fixture, WIRE(Command, command, .op = op));
 }
 
 enum err fixture_quota(struct tree_fixture *fixture, const char *path, Wire__QuotaOp *op)

@@ -80,6 +80,9 @@ enum err fixture_stage(struct tree_fixture *fixture, uint64_t stage, uint32_t pa
                        Wire__StageOp *op);
 enum err fixture_xattr(struct tree_fixture *fixture, const char *path, Wire__XattrOp *op);
 
+enum err fixture_history(struct tree_fixture *fixture, const char *path, Wire__HistoryOp *op);
+/* Applies the leader's ExpireOp. */
+enum err fixture_expire(struct tree_fixture *fixture, uint64_t ino, uint64_t age_ms);
 enum err fixture_quota(struct tree_fixture *fixture, const char *path, Wire__QuotaOp *op);
 
 enum {

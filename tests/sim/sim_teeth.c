@@ -81,6 +81,10 @@ static const struct tooth teeth[PLANT_COUNT] = {
     [PLANT_MATCH_KEPT] = {"match-kept", "a leader counts on what an old copy no longer has"},
     [PLANT_END_NOT_WRITTEN] = {"end-not-written", "the end of the log is in no second place"},
     [PLANT_END_NOT_CUT] = {"end-not-cut", "the second place names entries that were removed"},
+    [PLANT_NEW_NAME_NOT_KEPT] = {"new-name-not-kept", "the past shows a name before its time"},
+    [PLANT_CHUNK_NOT_KEPT] = {"chunk-not-kept", "a history does not keep overwritten large data"},
+    [PLANT_HORIZON_STAYS] = {"horizon-stays", "a history serves a state whose rows have expired"},
+    [PLANT_EXPIRY_BY_DATE] = {"expiry-by-date", "a clock that jumps ahead empties a history"},
 };
 
 /* ---- one seed ---- */

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Answers the reads of a history: its setting, the state at a time, and its log.
+ */
+#include <obstack.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/clients/writer.h"
+#include "server/native/read.h"
+#include "server/tree/tree_history.h"
+
+#define obstack_chunk_alloc malloc
+#define obstack_chunk_free  free
+
+#define LOG_PAGE_BYTES (64u * KIB) /* of paths */
+
+/* The history that applies to the path of a request. */
+struct found {
+    struct tree_history history;
+    struct node_name dir;   /* its directory; empty: the root */
+    struct node_name below; /* the rest of the path */
+    Wire__History wire;
+};
+
+/* Attaches the history to the answer, if the path has a setting above it. */
+static enum err find(struct replica *replica, const struct tree_identity *who,
+                     const Wire__Address *at, struct found *out, Wire__Answer *answer)
+{
+    const struct tree_history *history = &out->history;
+    size_t dir_len = 0;
+
+    if (at == NULL || at->path.len == 0) {
+        return ERR_INVALID;
+    }
+    const struct node_name path = {.len = at->path.len, .bytes = at->path.data};
+    enum err err = tree_history_find(replica->tree, path, who, &out->history, &dir_len);
+    if (err != ERR_OK && (err != ERR_NO_HISTORY || history->ino == UINT64_MAX)) {
+        return err;
+    }
+    out->dir = (struct node_name){.len = dir_len, .bytes = path.bytes};
+    out->below = (struct node_name){.len = path.len > 1 ? path.len - dir_len : 0,
+                                    .bytes = path.bytes + dir_len};
+    wire__history__init(&out->wire);
+    out->wire.path = wire_bytes(path.bytes, dir_len != 0 ? dir_len : 1);
+    out->wire.ino = history->ino;
+    out->wire.none = !history->is_on;
+    if (history->is_on) {
+        out->wire.keep_ms = history->keep_ms;
+        out->wire.bytes_max = history->bytes_max;
+        out->wire.bytes = history->bytes;
+        out->wire.since_zxid = history->since_zxid;
+        out->wire.since_ns = history->since_ns;
+    }
+    answer->history = &out->wire;
+    return err;
+}
+
+void read_history(struct replica *replica, struct client *client, const Wire__Request *request)
+{
+    Wire__Answer answer = read_answer(replica, request, 0);
+    const struct tree_identity who = read_identity(client, request->identity);
+    int64_t time_ns = request->history->time_ns;
+    struct found found;
+    enum err err = find(replica, &who, request->history->at, &found, &answer);
+
+    if (err == ERR_OK && time_ns != 0) {
+        err = time_ns > replica->time_ns && time_ns > tree_applied_time_ns(replica->tree)
+                  ? ERR_HISTORY_FUTURE
+                  : tree_history_zxid_at(replica->tree, &found.history, time_ns,
+                                         &found.wire.found_zxid);
+    }
+    answer.err = (int32_t)err;
+    answer_send(replica, client, &answer);
+}
+
+/* ---- the log ---- */
+
+/* A page of the log being collected. */
+struct page {
+    struct replica *replica;
+    const struct client *client;
+    struct tree_identity who;
+    struct found found;
+    size_t count_max;
+    size_t examined; /* changes, including those that the client may not see */
+    size_t bytes;
+    struct obstack memory; /* of the changes and their texts */
+    size_t count;
+    Wire__LoggedChange *changes[LOG_PAGE_MAX];
+};
+
+static uint8_t *copy(struct page *page, const uint8_t *bytes, size_t len)
+{
+    return memcpy(obstack_alloc(&page->memory, (int)len), bytes, len);
+}
+
+static ProtobufCBinaryData absolute(struct page *page, struct node_name below)
+{
+    struct node_name dir = page->found.dir;
+    size_t len = dir.len + below.len;
+    uint8_t *path = obstack_alloc(&page->memory, (int)len + 1);
+
+    path[0] = '/';
+    memcpy(path, dir.bytes, dir.len);
+    memcpy(path + dir.len, below.bytes, below.len);
+    page->bytes += len;
+    return wire_bytes(path, len != 0 ? len : 1);
+}
+
+static bool could_list(struct page *page, ProtobufCBinaryData path, uint64_t zxid)
+{
+    const uint8_t *slash = memrchr(path.data, '/', path.len);
+    size_t len = path.len > page->found.dir.len ? (size_t)(slash - path.data) : path.len;
+    const struct tree_address at = {.path = path.data, .path_len = len > 0 ? len : 1, .zxid = zxid};
+    struct node_attr attr;
+    bool end = false;
+
+    return tree_children(page->replica->tree, &at, &page->who, /* past the last child */ UINT64_MAX,
+                         NULL, NULL, &attr, &end) == ERR_OK;
+}
+
+/* True if the client could list the directory of this name, before or after the change. A client whose key is bound to
+ * a directory gets the path of that directory in place of an ancestor's. */
+static bool may_see(struct page *page, ProtobufCBinaryData *path, uint64_t zxid)
+{
+    const uint8_t *bytes = path->data;
+    size_t len = path->len;
+
+    if (!page->who.trusted && !could_list(page, *path, zxid) &&
+        !could_list(page, *path, zxid - 1)) {
+        return false;
+    }
+    if (!tree_scope_cut(page->replica->tree, page->client->origin.key, &bytes, &len)) {
+        return false;
+    }
+    *path = wire_bytes(copy(page, bytes, len), len);
+    return true;
+}
+
+/* Hides the paths that the client may not see: half a rename becomes a removal or a creation. False: none is left. */
+static bool filter(struct page *page, Wire__LoggedChange *change)
+{
+    bool is_rename = change->kind == WIRE__EVENT_KIND__EVENT_RENAMED;
+    bool sees_from = may_see(page, &change->path, change->zxid);
+    bool sees_to = is_rename && may_see(page, &change->to_path, change->zxid);
+
+    if (is_rename && sees_from != sees_to) {
+        change->kind = sees_from && !change->exchanged ? WIRE__EVENT_KIND__EVENT_REMOVED
+                                                       : WIRE__EVENT_KIND__EVENT_CREATED;
+        change->path = sees_from ? change->path : change->to_path;
+        change->to_path = wire_bytes(NULL, 0);
+        change->replaced = false;
+        change->exchanged = false;
+    }
+    return sees_from || sees_to;
+}
+
+static bool page_add(void *arg, const struct tree_logged *logged)
+{
+    struct page *page = arg;
+    Wire__LoggedChange *change = obstack_alloc(&page->memory, sizeof *change);
+    const struct buffer writer = {.data = copy(page, logged->writer.bytes, logged->writer.len),
+                                  .len = logged->writer.len};
+
+    wire__logged_change__init(change);
+    change->zxid = logged->zxid;
+    change->time_ns = logged->time_ns;
+    change->writer = writer_shown(page->client, &writer);
+    change->kind = (Wire__EventKind)logged->kind;
+    change->path = absolute(page, logged->path);
+    if (logged->kind == CHANGE_RENAMED) {
+        change->to_path = absolute(page, logged->to_path);
+    }
+    change->ino = logged->ino;
+    change->node_kind = (Wire__Kind)logged->node_kind;
+    change->data_bytes = logged->data_bytes;
+    change->mode = logged->mode;
+    change->uid = logged->uid;
+    change->gid = logged->gid;
+    change->replaced = logged->replaced;
+    change->exchanged = logged->exchanged;
+    change->rights = logged->rights;
+    if (filter(page, change)) {
+        page->changes[page->count++] = change;
+    }
+    return page->count < page->count_max && ++page->examined < LOG_PAGE_MAX &&
+           page->bytes < LOG_PAGE_BYTES;
+}
+
+void read_log(struct replica *replica, struct client *client, const Wire__Request *request)
+{
+    const Wire__LogRead *read = request->log;
+    Wire__Answer answer = read_answer(replica, request, 0);
+    struct page page = {
+        .replica = replica,
+        .client = client,
+        .who = read_identity(client, request->identity),
+        .count_max = read->count_max != 0 ? read->count_max : LOG_PAGE_MAX,
+    };
+    struct tree_log_cursor cursor = {.zxid = read->zxid != 0 ? read->zxid : UINT64_MAX,
+                                     .skip = read->skip};
+    enum err err = find(replica, &page.who, read->at, &page.found, &answer);
+
+    obstack_init(&page.memory);
+    if (err == ERR_OK) {
+        answer.end = tree_history_log(replica->tree, &page.found.history, page.found.below, &cursor,
+                                      page_add, &page);
+        answer.n_changes = page.count;
+        answer.changes = page.changes;
+        answer.next_zxid = cursor.zxid;
+        answer.next_skip = cursor.skip;
+    }
+    answer.err = (int32_t)err;
+    answer_send(replica, client, &answer);
+    obstack_free(&page.memory, NULL);
+}

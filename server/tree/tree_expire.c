@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Drops the oldest entries of a history, by age and by size. An entry that overfills a history drops a batch itself;
+ * the leader's ExpireOp does the rest.
+ *
+ * Age is that of the ensemble (tree_reap.c), so that a wrong clock drops nothing. Changes do not carry the age.
+ * Instead an ExpireOp writes a "tick": all entries up to this zxid existed at this age. They expire when the tick is
+ * keep_ms old, so never early, and late by at most the distance between two ticks.
+ *
+ * Invariant: every state from since_zxid on is complete. So since_zxid passes an entry before its first row goes.
+ */
+#include <string.h>
+
+#include "common/check.h"
+#include "common/plant.h"
+#include "server/tree/tree_operation.h"
+
+#define TICKS       256u /* in the time that a history keeps */
+#define BATCH_ROWS  512u /* rows that one entry removes, roughly */
+#define BATCH_PARTS 128u /* rows of the journal among them */
+#define BATCH_BYTES (256u * KIB)
+#define SLACK_DIVISOR \
+    64u /* a full history frees this part of its limit, so that few entries have to */
+
+/* ---- the journal ---- */
+
+/* The first rows of a journal, each as its key, be32(length) and its value. */
+struct batch {
+    struct buffer rows;
+    size_t count;
+};
+
+#define JOURNAL_KEY_BYTES (JOURNAL_PREFIX_BYTES + 8u + 4u)
+
+static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                   size_t value_len)
+{
+    struct batch *batch = arg;
+
+    CHECK_OP(key_len, ==, JOURNAL_KEY_BYTES);
+    CHECK(buffer_append(&batch->rows, key, key_len) == ERR_OK &&
+          buffer_append_be32(&batch->rows, (uint32_t)value_len) == ERR_OK &&
+          buffer_append(&batch->rows, value, value_len) == ERR_OK);
+    return ++batch->count < 2 || (batch->count < BATCH_PARTS && batch->rows.len < BATCH_BYTES);
+}
+
+/* Removes a row of the journal and the rows that it lists. Returns their number. */
+static size_t drop_part(struct tree *tree, struct history *history, struct journal_part *part)
+{
+    struct row_key key = journal_key(history->shown.ino, part->zxid, part->number);
+    size_t count = 1;
+
+    if (PLANT(HORIZON_STAYS, false, part->zxid > history->shown.since_zxid)) {
+        history->shown.since_zxid = part->zxid;
+        history->shown.since_ns = part->time_ns;
+    }
+    history->due_zxid = part->zxid > history->due_zxid ? part->zxid : history->due_zxid;
+    CHECK_OP(history->shown.bytes, >=, part->bytes);
+    history->shown.bytes -= part->bytes;
+    row_remove(tree, &key);
+    for (; journal_next_key(part, &key); count++) {
+        if (key.bytes[0] == 'I') {
+            count += removed_release(tree, get_be64(key.name.bytes));
+        } else {
+            row_remove(tree, &key);
+        }
+    }
+    return count;
+}
+
+static bool has_expired(const struct history *history)
+{
+    return history->oldest_zxid != 0 && (history->oldest_zxid <= history->due_zxid ||
+                                         history->shown.bytes > history->shown.bytes_max);
+}
+
+void expire_batch(struct tree *tree, struct history *history)
+{
+    /* RocksDB is slow at passing removed rows, so the scan begins at the first one that is left. */
+    const struct row_key from = journal_key(history->shown.ino, history->oldest_zxid, 0);
+    uint64_t bytes_max = history->shown.bytes_max;
+    struct batch batch = {.count = 0};
+    size_t rows = 0;
+
+    if (!has_expired(history)) {
+        return;
+    }
+    bytes_max -= history->shown.bytes > bytes_max ? bytes_max / SLACK_DIVISOR : 0;
+    row_scan(tree, &from, JOURNAL_PREFIX_BYTES, gather, &batch);
+    for (size_t at = 0; at < batch.rows.len && rows < BATCH_ROWS;) {
+        const uint8_t *key = batch.rows.data + at;
+        size_t len = get_be32(key + JOURNAL_KEY_BYTES);
+        struct journal_part part = journal_part_of(key, key + JOURNAL_KEY_BYTES + 4, len);
+        history->oldest_zxid = part.zxid;
+        if (part.zxid > history->due_zxid && history->shown.bytes <= bytes_max) {
+            break;
+        }
+        rows += drop_part(tree, history, &part);
+        at += JOURNAL_KEY_BYTES + 4 + len;
+    }
+    if (history->shown.bytes == 0) {
+        history->oldest_zxid = 0;
+    }
+    buffer_done(&batch.rows);
+}
+
+/* ---- ticks ---- */
+
+static struct row_key tick_key(const struct history *history, uint64_t age_ms)
+{
+    return key_of_journal(history->shown.ino, 't', age_ms);
+}
+
+struct tick {
+    uint64_t age_ms; /* NO_TICK: there is none */
+    uint64_t zxid;
+};
+
+static bool take_tick(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                      size_t value_len)
+{
+    CHECK(key_len == JOURNAL_PREFIX_BYTES + 8 && value_len == 8);
+    *(struct tick *)arg = (struct tick){get_be64(key + JOURNAL_PREFIX_BYTES), get_be64(value)};
+    return false;
+}
+
+static bool is_tick_due(const struct history *history, uint64_t age_ms)
+{
+    return history->oldest_tick_ms != NO_TICK &&
+           (!history->shown.is_on || age_ms >= history->oldest_tick_ms + history->shown.keep_ms);
+}
+
+static bool needs_tick(const struct history *history, uint64_t age_ms)
+{
+    return history->shown.is_on && history->newest_zxid > history->tick_zxid &&
+           age_ms >= history->tick_ms + history->shown.keep_ms / TICKS;
+}
+
+/* Removes the ticks that are old enough, and lets their entries expire. */
+static void pass_ticks(struct tree *tree, struct history *history, uint64_t age_ms)
+{
+    for (size_t count = 0; count < TICKS && history->oldest_tick_ms != NO_TICK; count++) {
+        struct row_key key = tick_key(history, history->oldest_tick_ms);
+        struct tick tick = {.age_ms = NO_TICK};
+        row_scan(tree, &key, JOURNAL_PREFIX_BYTES, take_tick, &tick);
+        history->oldest_tick_ms = tick.age_ms;
+        if (!is_tick_due(history, age_ms)) {
+            return;
+        }
+        key = tick_key(history, tick.age_ms);
+        row_remove(tree, &key);
+        history->due_zxid = tick.zxid > history->due_zxid ? tick.zxid : history->due_zxid;
+    }
+}
+
+static void add_tick(struct tree *tree, struct history *history, uint64_t age_ms)
+{
+    struct row_key key = tick_key(history, age_ms);
+    uint8_t zxid[8];
+
+    put_be64(zxid, history->newest_zxid);
+    row_put(tree, &key, zxid, sizeof(zxid));
+    history->tick_zxid = history->newest_zxid;
+    history->tick_ms = age_ms;
+    history->oldest_tick_ms = history->oldest_tick_ms != NO_TICK ? history->oldest_tick_ms : age_ms;
+}
+
+/* ---- the operation ---- */
+
+bool expire_is_valid(const void *message)
+{
+    const Wire__ExpireOp *op = message;
+
+    return op->age_ms <= INT64_MAX;
+}
+
+enum err tree_expire(struct apply *apply, const void *message)
+{
+    const Wire__ExpireOp *op = message;
+    struct tree *tree = apply->tree;
+    struct history *history = history_get(tree, op->ino);
+    uint64_t age_ms = age_raise(tree, op->age_ms);
+
+    if (history == NULL) {
+        return ERR_OK;
+    }
+    pass_ticks(tree, history, age_ms);
+    if (needs_tick(history, age_ms)) {
+        add_tick(tree, history, age_ms);
+    }
+    if (PLANT(EXPIRY_BY_DATE,
+              apply->now_ns / 1000000 >
+                  history->shown.since_ns / 1000000 + (int64_t)history->shown.keep_ms,
+              false)) {
+        history->due_zxid = history->newest_zxid;
+    }
+    expire_batch(tree, history);
+    history_store(tree, history);
+    return ERR_OK;
+}
+
+bool tree_history_due(struct tree *tree, uint64_t ino, uint64_t age_ms, uint64_t *out_ino)
+{
+    const struct histories *all = &tree->histories;
+    bool is_age_due = all->count != 0 && age_is_due(tree, age_ms);
+    bool is_found = false;
+
+    for (size_t i = 0; i < all->count; i++) {
+        const struct history *history = &all->settings[i];
+        bool is_due = has_expired(history) || is_tick_due(history, age_ms) ||
+                      needs_tick(history, age_ms) || history->is_removed ||
+                      (is_age_due && history->oldest_tick_ms != NO_TICK);
+        if (is_due && (!is_found || (*out_ino < ino && history->shown.ino >= ino))) {
+            *out_ino = history->shown.ino;
+            is_found = true;
+        }
+    }
+    return is_found;
+}

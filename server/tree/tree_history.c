@@ -1,0 +1,496 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The history settings of directories. The nearest setting at or above a node applies to it. All settings are in
+ * memory, so a tree without histories pays nothing.
+ *
+ * Invariants:
+ *   1. Between two entries, tree->histories.settings equal the 'C' rows.
+ *   2. No rename moves a node to another history, and all names of a file belong to the same one.
+ *   3. The past of a history does not show the directories below that have a setting of their own.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/check.h"
+#include "common/path.h"
+#include "server/tree/tree_operation.h"
+
+#define SETTING_FORMAT 1u
+
+/* A 'C' row: the format, the state, and the numbers below as be64. */
+enum setting_state {
+    STATE_ON = 1,
+    STATE_NONE = 2,
+    STATE_REMOVED = 3,
+};
+
+static const size_t numbers[] = {
+    offsetof(struct history, shown.keep_ms),  offsetof(struct history, shown.bytes_max),
+    offsetof(struct history, shown.bytes),    offsetof(struct history, shown.since_zxid),
+    offsetof(struct history, shown.since_ns), offsetof(struct history, start_zxid),
+    offsetof(struct history, oldest_zxid),    offsetof(struct history, newest_zxid),
+    offsetof(struct history, due_zxid),       offsetof(struct history, tick_zxid),
+    offsetof(struct history, tick_ms),        offsetof(struct history, oldest_tick_ms),
+};
+
+#define NUMBER_COUNT      (sizeof(numbers) / sizeof(numbers[0]))
+#define SETTING_ROW_BYTES (2u + 8u * NUMBER_COUNT)
+
+/* ---- rows, and the settings in memory ---- */
+
+static bool load_one(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                     size_t value_len)
+{
+    struct histories *all = arg;
+    struct history *history = &all->settings[all->count];
+
+    CHECK(key_len == 9 && value_len == SETTING_ROW_BYTES && value[0] == SETTING_FORMAT);
+    CHECK_OP(all->count, <, HISTORIES_MAX);
+    *history = (struct history){.shown = {.ino = get_be64(key + 1), .is_on = value[1] == STATE_ON},
+                                .is_removed = value[1] == STATE_REMOVED};
+    for (size_t i = 0; i < NUMBER_COUNT; i++) {
+        uint64_t number = get_be64(value + 2 + 8 * i);
+        memcpy((char *)history + numbers[i], &number, sizeof(number));
+    }
+    all->count++;
+    all->on_count += history->shown.is_on;
+    return true;
+}
+
+void histories_load(struct tree *tree)
+{
+    struct row_key key = key_of_history(0);
+
+    row_scan(tree, &key, 1, load_one, &tree->histories);
+}
+
+void histories_done(struct tree *tree)
+{
+    past_forget_added(tree);
+    buffer_done(&tree->histories.row);
+}
+
+/* The index at which the setting of this ino stands, or would stand. */
+static size_t position(const struct histories *all, uint64_t ino)
+{
+    size_t low = 0;
+    size_t high = all->count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (all->settings[middle].shown.ino < ino) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+struct history *history_get(struct tree *tree, uint64_t ino)
+{
+    struct histories *all = &tree->histories;
+    size_t at = position(all, ino);
+
+    return at < all->count && all->settings[at].shown.ino == ino ? &all->settings[at] : NULL;
+}
+
+/* Adds a setting that has no effect yet. */
+static struct history *insert(struct histories *all, uint64_t ino)
+{
+    size_t at = position(all, ino);
+    struct history *history = &all->settings[at];
+
+    CHECK_OP(all->count, <, HISTORIES_MAX);
+    memmove(history + 1, history, (all->count - at) * sizeof(*history));
+    all->count++;
+    *history = (struct history){.shown.ino = ino, .is_removed = true, .oldest_tick_ms = NO_TICK};
+    return history;
+}
+
+void history_store(struct tree *tree, struct history *history)
+{
+    struct histories *all = &tree->histories;
+    struct row_key key = key_of_history(history->shown.ino);
+    uint8_t row[SETTING_ROW_BYTES] = {SETTING_FORMAT, STATE_NONE};
+
+    CHECK(tree->draft == NULL);
+    if (history->is_removed && history->oldest_zxid == 0 && history->oldest_tick_ms == NO_TICK) {
+        row_remove(tree, &key);
+        all->count--;
+        memmove(history, history + 1,
+                (size_t)(all->settings + all->count - history) * sizeof(*history));
+        return;
+    }
+    if (history->shown.is_on || history->is_removed) {
+        row[1] = history->shown.is_on ? STATE_ON : STATE_REMOVED;
+    }
+    for (size_t i = 0; i < NUMBER_COUNT; i++) {
+        uint64_t number = 0;
+        memcpy(&number, (const char *)history + numbers[i], sizeof(number));
+        put_be64(row + 2 + 8 * i, number);
+    }
+    row_put(tree, &key, row, sizeof(row));
+}
+
+/* ---- the setting that applies ---- */
+
+bool tree_has_histories(const struct tree *tree)
+{
+    return tree->histories.on_count != 0;
+}
+
+bool tree_history_next(const struct tree *tree, uint64_t ino, struct tree_history *out)
+{
+    const struct histories *all = &tree->histories;
+
+    for (size_t at = position(all, ino); at < all->count; at++) {
+        if (all->settings[at].shown.is_on) {
+            *out = all->settings[at].shown;
+            return true;
+        }
+    }
+    return false;
+}
+
+bool history_is_border(struct tree *tree, uint64_t ino)
+{
+    const struct history *history = history_get(tree, ino);
+
+    return history != NULL && !history->is_removed;
+}
+
+/* Leaves tree->value alone, unlike node_parent: it runs in the middle of any write of a row. */
+struct history *history_of_dir(struct tree *tree, uint64_t dir)
+{
+    struct buffer *row = &tree->histories.row;
+    struct history *history = NULL;
+
+    if (!tree_has_histories(tree)) {
+        return NULL;
+    }
+    for (uint64_t steps = 0; !history_is_border(tree, dir); steps++) {
+        struct row_key key = key_of_path(dir);
+        if (dir == ROOT_INO) {
+            return NULL;
+        }
+        CHECK_OP(steps, <=, tree->node_count);
+        CHECK(row_get(tree, &key, row) && row->len > 8);
+        dir = get_be64(row->data);
+    }
+    history = history_get(tree, dir);
+    return history->shown.is_on ? history : NULL;
+}
+
+enum err history_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir)
+{
+    return from_dir == to_dir || history_of_dir(tree, from_dir) == history_of_dir(tree, to_dir)
+               ? ERR_OK
+               : ERR_CROSS_HISTORY;
+}
+
+enum err history_check_removal(struct tree *tree, uint64_t ino)
+{
+    const struct history *history = history_get(tree, ino);
+
+    return history != NULL && history->shown.is_on ? ERR_HAS_HISTORY : ERR_OK;
+}
+
+enum err history_find(struct tree *tree, const struct tree_address *at,
+                      const struct tree_identity *who, struct place *place, struct history **out,
+                      size_t *out_dir_len)
+{
+    const char *path = (const char *)at->path;
+    const char *name = path;
+    size_t name_len = 0;
+    size_t offset = 0;
+    enum err err = path_check(path, at->path_len, tree_name_bytes_max(tree));
+
+    *out = NULL;
+    *out_dir_len = 0;
+    if (err != ERR_OK) {
+        return err;
+    }
+    place_init(place);
+    place->has_node = node_load(tree, ROOT_INO, place->node);
+    while (err == ERR_OK && place->has_node) {
+        size_t len = (size_t)(name - path) + name_len;
+        if (history_is_border(tree, place->node->attr.ino)) {
+            /* The history above may have had another node at this path. */
+            if (*out != NULL && past_has_path(tree, *out, at, *out_dir_len, len)) {
+                break;
+            }
+            *out = history_get(tree, place->node->attr.ino);
+            *out_dir_len = len;
+        }
+        if (!path_next(path, at->path_len, &offset, &name, &name_len)) {
+            break;
+        }
+        err = place_step(tree, who, place, (const uint8_t *)name, name_len);
+    }
+    /* Below the directory with the history, the permissions of the past apply. */
+    if (*out != NULL && (*out)->shown.is_on) {
+        return ERR_OK;
+    }
+    return err == ERR_ACCESS ? err : ERR_NO_HISTORY;
+}
+
+enum err tree_history_find(struct tree *tree, struct node_name path,
+                           const struct tree_identity *who, struct tree_history *out,
+                           size_t *out_dir_len)
+{
+    const struct tree_address at = {.path = path.bytes, .path_len = path.len};
+    struct history *history = NULL;
+    enum err err = history_find(tree, &at, who, &tree->at, &history, out_dir_len);
+
+    *out = history != NULL ? history->shown : (struct tree_history){.ino = UINT64_MAX};
+    return err;
+}
+
+/* ---- a new border ---- */
+
+/* The nodes below a directory, without the subtrees that have a setting of their own. */
+struct survey {
+    struct tree *tree;
+    uint64_t since_zxid;   /* of the history above; UINT64_MAX: there is none */
+    struct buffer dirs;    /* be64 inos of the directories with children */
+    struct buffer changed; /* be64 inos of the nodes that changed after since_zxid */
+    struct omap *names;    /* be64(ino) -> be64: names of a hard-linked file not yet met */
+    uint64_t count;
+};
+
+static void count_name(struct omap *names, const struct node_attr *attr)
+{
+    uint8_t ino[8];
+    uint8_t left[8];
+    const struct omap_entry *known = NULL;
+
+    put_be64(ino, attr->ino);
+    known = omap_get(names, ino, sizeof(ino));
+    put_be64(left, (known != NULL ? get_be64(known->value) : attr->links) - 1);
+    if (get_be64(left) == 0) {
+        omap_remove(names, ino, sizeof(ino));
+    } else {
+        CHECK(omap_put(names, ino, sizeof(ino), left, sizeof(left)) == ERR_OK);
+    }
+}
+
+static bool survey_child(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                         size_t value_len)
+{
+    struct survey *survey = arg;
+    struct node_attr attr;
+
+    (void)key_len;
+    link_child_attr(survey->tree, get_be64(key + 1), value, value_len, &attr);
+    if (history_is_border(survey->tree, attr.ino)) {
+        return true;
+    }
+    if (node_is_linked(&attr)) {
+        count_name(survey->names, &attr);
+    }
+    if (attr.children != 0) {
+        CHECK(buffer_append_be64(&survey->dirs, attr.ino) == ERR_OK);
+    }
+    if (attr.azxid > survey->since_zxid) {
+        CHECK(buffer_append_be64(&survey->changed, attr.ino) == ERR_OK);
+    }
+    return ++survey->count <= QUOTA_COUNT_MAX;
+}
+
+/* Separates a subtree from `outer`, the history that applied to it; may be NULL. A node that has changed may have had
+ * a name outside the subtree, where `outer` would go on showing it. ERR_LIMIT, ERR_CROSS_HISTORY. */
+static enum err draw_border(struct tree *tree, uint64_t dir, const struct history *outer)
+{
+    struct survey survey = {.tree = tree,
+                            .since_zxid = outer != NULL ? outer->shown.since_zxid : UINT64_MAX,
+                            .names = omap_new()};
+    enum err err = ERR_OK;
+
+    CHECK(survey.names != NULL && buffer_append_be64(&survey.dirs, dir) == ERR_OK);
+    for (size_t i = 0; i < survey.dirs.len && survey.count <= QUOTA_COUNT_MAX; i += 8) {
+        struct row_key key = key_of_children(get_be64(survey.dirs.data + i), 0);
+        row_scan(tree, &key, 9, survey_child, &survey);
+    }
+    if (survey.count > QUOTA_COUNT_MAX) {
+        err = ERR_LIMIT;
+    } else if (omap_count(survey.names) != 0) {
+        err = ERR_CROSS_HISTORY;
+    } else if (outer != NULL) {
+        past_hide(tree, outer, dir);
+        for (size_t i = 0; i < survey.changed.len; i += 8) {
+            past_hide(tree, outer, get_be64(survey.changed.data + i));
+        }
+    }
+    omap_free(survey.names);
+    buffer_done(&survey.dirs);
+    buffer_done(&survey.changed);
+    return err;
+}
+
+/* ---- the operation ---- */
+
+/* Makes the current entry the oldest state. The rows of the earlier ones expire in batches. */
+static void forget(const struct apply *apply, struct history *history)
+{
+    history->shown.since_zxid = apply->zxid;
+    history->shown.since_ns = apply->now_ns;
+    history->due_zxid = apply->zxid;
+}
+
+static void switch_to(const struct apply *apply, struct history *history, enum setting_state state)
+{
+    struct histories *all = &apply->tree->histories;
+    bool is_on = state == STATE_ON;
+
+    if (history->shown.is_on != is_on) {
+        forget(apply, history);
+        history->start_zxid = apply->zxid;
+        history->shown.keep_ms = HISTORY_KEEP_MS_DEFAULT;
+        history->shown.bytes_max = HISTORY_BYTES_DEFAULT;
+        all->on_count = is_on ? all->on_count + 1 : all->on_count - 1;
+    }
+    history->shown.is_on = is_on;
+    history->is_removed = state == STATE_REMOVED;
+}
+
+/* Gives a directory a history, or excludes it. */
+static enum err set(const struct apply *apply, const struct node_attr *attr,
+                    const Wire__HistoryOp *op)
+{
+    struct tree *tree = apply->tree;
+    struct history *history = history_get(tree, attr->ino);
+    const struct history *before = history_of_dir(tree, attr->ino);
+    bool is_on = op->action == WIRE__HISTORY_ACTION__HISTORY_KEEP;
+
+    if (attr->owner != 0 || attr->within != 0 || attr->container || attr->ttl_ms != 0) {
+        return ERR_INVALID;
+    }
+    if (history == NULL && tree->histories.count == HISTORIES_MAX) {
+        return ERR_LIMIT;
+    }
+    if (before == NULL ? is_on : before != history) {
+        enum err err = draw_border(tree, attr->ino, before);
+        if (err != ERR_OK) {
+            return err;
+        }
+    }
+    if (history == NULL) {
+        history = insert(&tree->histories, attr->ino);
+    }
+    switch_to(apply, history, is_on ? STATE_ON : STATE_NONE);
+    history->shown.keep_ms = op->keep_ms != 0 ? op->keep_ms : history->shown.keep_ms;
+    history->shown.bytes_max = op->bytes_max != 0 ? op->bytes_max : history->shown.bytes_max;
+    expire_batch(tree, history);
+    history_store(tree, history);
+    return ERR_OK;
+}
+
+/* Removes the setting of a directory. ERR_LIMIT, ERR_CROSS_HISTORY: as for a new history. */
+static enum err inherit(const struct apply *apply, const struct node_attr *attr)
+{
+    struct tree *tree = apply->tree;
+    struct history *history = history_get(tree, attr->ino);
+    const struct history *outer = NULL;
+
+    if (!history_is_border(tree, attr->ino)) {
+        return ERR_OK;
+    }
+    outer = attr->ino != ROOT_INO ? history_of_dir(tree, attr->parent) : NULL;
+    if (outer != NULL) {
+        /* An excluded subtree may share files with another one. */
+        enum err err = history->shown.is_on ? ERR_OK : draw_border(tree, attr->ino, NULL);
+        if (err != ERR_OK) {
+            return err;
+        }
+        past_hide(tree, outer, attr->ino);
+    }
+    switch_to(apply, history, STATE_REMOVED);
+    history_store(tree, history);
+    return ERR_OK;
+}
+
+static enum err forget_past(const struct apply *apply, uint64_t ino)
+{
+    struct history *history = history_get(apply->tree, ino);
+
+    if (history == NULL || !history->shown.is_on) {
+        return ERR_NO_HISTORY;
+    }
+    forget(apply, history);
+    expire_batch(apply->tree, history);
+    history_store(apply->tree, history);
+    return ERR_OK;
+}
+
+bool history_is_valid(const void *message)
+{
+    const Wire__HistoryOp *op = message;
+
+    return address_is_valid(op->at) && op->keep_ms <= HISTORY_KEEP_MS_MAX &&
+           (op->action == WIRE__HISTORY_ACTION__HISTORY_KEEP ||
+            (op->keep_ms == 0 && op->bytes_max == 0));
+}
+
+enum err tree_history_set(struct apply *apply, const void *message)
+{
+    const Wire__HistoryOp *op = message;
+    struct place *at = &apply->tree->at;
+    struct tree_address address = address_from_wire(op->at);
+    enum err err = place_find(apply->tree, &address, &apply->who, at);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    const struct node_attr *attr = &at->node->attr;
+    if (!apply->who.trusted && apply->who.uid != 0) {
+        return ERR_PERM;
+    }
+    if (!node_shows_as_dir(attr) && !history_is_border(apply->tree, attr->ino)) {
+        return ERR_NOT_DIR;
+    }
+    if (op->action == WIRE__HISTORY_ACTION__HISTORY_FORGET) {
+        return forget_past(apply, attr->ino);
+    }
+    return op->action == WIRE__HISTORY_ACTION__HISTORY_INHERIT ? inherit(apply, attr)
+                                                               : set(apply, attr, op);
+}
+
+/* ---- the end of an entry ---- */
+
+static void write_journals(const struct apply *apply)
+{
+    struct tree *tree = apply->tree;
+    const struct omap_entry *row = omap_seek(tree->histories.added, NULL, 0);
+
+    while (row != NULL) {
+        struct history *history = history_get(tree, get_be64(row->key));
+        uint8_t next[8];
+        put_be64(next, history->shown.ino + 1);
+        journal_write(apply, history);
+        if (history->shown.bytes > history->shown.bytes_max) {
+            expire_batch(tree, history);
+        }
+        history_store(tree, history);
+        row = omap_seek(tree->histories.added, next, sizeof(next));
+    }
+    past_forget_added(tree);
+}
+
+void histories_end_entry(const struct apply *apply)
+{
+    struct tree *tree = apply->tree;
+
+    if (tree->histories.added != NULL) {
+        write_journals(apply);
+    }
+    for (size_t i = 0; i < tree->change_count && tree->histories.count != 0; i++) {
+        const struct tree_change *change = &tree->changes[i];
+        uint64_t ino = change->replaced ? change->replaced_attr.ino : change->ino;
+        if ((change->kind == CHANGE_REMOVED || change->replaced) && history_is_border(tree, ino)) {
+            struct history *history = history_get(tree, ino);
+            switch_to(apply, history, STATE_REMOVED);
+            history_store(tree, history);
+        }
+    }
+}

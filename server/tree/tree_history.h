@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads the histories of directories. Nodes of the past are read with the functions of tree.h, by
+ * an address with a zxid.
+ */
+#ifndef QUORUMFS_TREE_HISTORY_H
+#define QUORUMFS_TREE_HISTORY_H
+
+#include "server/tree/tree.h"
+
+/* The setting of a directory, and the state of its history. */
+struct tree_history {
+    uint64_t ino;
+    bool is_on; /* false: no past is kept at and below the directory */
+    uint64_t keep_ms;
+    uint64_t bytes_max;
+    uint64_t bytes;
+    uint64_t since_zxid; /* the oldest state that can be read */
+    int64_t since_ns;
+};
+
+/* True if any directory keeps a history. */
+bool tree_has_histories(const struct tree *tree);
+
+/* Gets the history with the lowest ino that is at least `ino`. False: there is none. */
+bool tree_history_next(const struct tree *tree, uint64_t ino, struct tree_history *out);
+
+/* Finds the nearest directory with a setting at or above an absolute path, which need not exist. The first
+ * *out_dir_len bytes of the path name that directory; 0: the root. ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG.
+ * ERR_NO_HISTORY: out->ino is the directory that excludes the path, or UINT64_MAX. */
+enum err tree_history_find(struct tree *tree, struct node_name path,
+                           const struct tree_identity *who, struct tree_history *out,
+                           size_t *out_dir_len);
+
+/* Finds the zxid of the state at a time. ERR_HISTORY_EXPIRED. */
+enum err tree_history_zxid_at(struct tree *tree, const struct tree_history *history,
+                              int64_t time_ns, uint64_t *out);
+
+/* Like tree_children for a directory that it has found in the past, with a cookie of UINT64_MAX. Examines a limited
+ * number of names, of which none may have existed then, and advances *cookie past them. Returns true at the end. */
+bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t *cookie,
+                        tree_child_fn *each, void *arg);
+
+/* A change in a history; the fields are those of wire.proto's LoggedChange. Paths are relative to the directory with
+ * the history: empty for the directory itself, else with a slash before each name. */
+struct tree_logged {
+    uint64_t zxid;
+    int64_t time_ns;
+    struct node_name writer;
+    enum change_kind kind;
+    struct node_name path;
+    struct node_name to_path;
+    uint64_t ino;
+    enum node_kind node_kind;
+    uint64_t data_bytes;
+    uint32_t mode;
+    uint32_t uid;
+    uint32_t gid;
+    bool replaced;
+    bool exchanged;
+    bool rights;
+};
+
+/* A position in a history: before change number `skip` of the entry `zxid`, counted from 0. Older entries follow. */
+struct tree_log_cursor {
+    uint64_t zxid;
+    uint32_t skip;
+};
+
+/* Calls each() for the changes at and below a relative path, and for the renames of directories above it, from the
+ * cursor on. Stops after a change for which each() returns false, or after a turn's share of work, and advances the
+ * cursor. Returns true at the end. The change is valid during the call; each() may read the tree. Checks no
+ * permissions. */
+typedef bool tree_logged_fn(void *arg, const struct tree_logged *change);
+bool tree_history_log(struct tree *tree, const struct tree_history *history, struct node_name path,
+                      struct tree_log_cursor *cursor, tree_logged_fn *each, void *arg);
+
+/* The zxid of the newest change that tree_history_log lists for this path; that of the start of the history
+ * if there is none. */
+uint64_t tree_history_newest(struct tree *tree, const struct tree_history *history,
+                             struct node_name path);
+
+/* For the leader: finds a history that needs an ExpireOp at this age of the ensemble. The search begins at `ino`
+ * and wraps around. False: there is none. */
+bool tree_history_due(struct tree *tree, uint64_t ino, uint64_t age_ms, uint64_t *out_ino);
+
+#endif

@@ -1,0 +1,494 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The journal of a history: for each entry its time and writer, its changes, and the keys of the rows that expire
+ * with it. An index by path lets a reader find the changes of one file among millions.
+ *
+ * A row of the journal (numbers big-endian):
+ *     format, be64(time), be64(bytes), byte(length) writer, and at most PART_RECORDS records:
+ *     'c' kind node_kind flags be64(ino) be64(data bytes) be16(mode) be32(uid) be32(gid) TEXT(path) TEXT(to_path)
+ *     'k' TEXT(key)
+ * TEXT is be16(length) and the bytes. All changes of an entry come before its keys.
+ */
+#include <string.h>
+
+#include "common/check.h"
+#include "server/tree/tree_internal.h"
+
+#define JOURNAL_FORMAT 1u
+#define PART_RECORDS   64u
+#define INDEX_DEPTH    8u   /* the index knows this many levels; readers filter the deeper paths */
+#define TURN_ENTRIES   256u /* entries that one call of tree_history_log examines */
+
+enum part_offset {
+    PART_TIME = 1,
+    PART_BYTES = 9,
+    PART_WRITER_LEN = 17,
+    PART_WRITER = 18,
+};
+
+enum record_offset {
+    RECORD_KIND = 1,
+    RECORD_NODE_KIND = 2,
+    RECORD_FLAGS = 3,
+    RECORD_INO = 4,
+    RECORD_DATA_BYTES = 12,
+    RECORD_MODE = 20,
+    RECORD_UID = 22,
+    RECORD_GID = 26,
+    RECORD_PATHS = 30,
+};
+
+enum record_flag {
+    FLAG_REPLACED = 1,
+    FLAG_EXCHANGED = 2,
+    FLAG_RIGHTS = 4,
+};
+
+enum index_kind {
+    INDEX_BELOW = 'p',  /* the entry changed something at or below the path */
+    INDEX_RENAME = 'r', /* the entry renamed a directory from or to the path */
+};
+
+/* ---- keys and paths ---- */
+
+struct row_key journal_key(uint64_t dir, uint64_t zxid, uint32_t number)
+{
+    struct row_key key = key_of_journal(dir, 'c', zxid);
+
+    put_be32(key.bytes + key.len, number);
+    key.len += 4;
+    return key;
+}
+
+/* Newer entries sort first. */
+static struct row_key index_key(uint64_t dir, enum index_kind kind, struct node_name path,
+                                uint64_t zxid)
+{
+    struct row_key key = key_of_journal(dir, (uint8_t)kind, digest_with(0, path.bytes, path.len));
+
+    key_append_be64(&key, ~zxid);
+    return key;
+}
+
+/* The first `depth` names of a path, or all that it has. */
+static struct node_name path_head(struct node_name path, size_t depth)
+{
+    size_t len = 0;
+
+    for (; depth > 0 && len < path.len; depth--) {
+        const uint8_t *slash = memchr(path.bytes + len + 1, '/', path.len - len - 1);
+        len = slash != NULL ? (size_t)(slash - path.bytes) : path.len;
+    }
+    return (struct node_name){.len = len, .bytes = path.bytes};
+}
+
+static bool is_at_or_below(struct node_name path, struct node_name top)
+{
+    return path.len >= top.len && (top.len == 0 || memcmp(path.bytes, top.bytes, top.len) == 0) &&
+           (path.len == top.len || path.bytes[top.len] == '/');
+}
+
+static void prepend(struct buffer *path, const uint8_t *name, size_t len)
+{
+    CHECK(buffer_reserve(path, len + 1) != NULL);
+    memmove(path->data + len + 1, path->data, path->len);
+    path->data[0] = '/';
+    memcpy(path->data + 1, name, len);
+    path->len += len + 1;
+    path->len = path->len < PATH_BYTES_MAX ? path->len : PATH_BYTES_MAX; /* renames can exceed it */
+}
+
+/* The path of a name relative to the directory `top`, in the memory for this entry's results. */
+static struct node_name path_below(struct tree *tree, uint64_t top, uint64_t dir,
+                                   struct node_name name)
+{
+    struct buffer *row = &tree->histories.row;
+    struct buffer path = {0};
+    struct node_name result;
+
+    prepend(&path, name.bytes, name.len);
+    for (; dir != top; dir = get_be64(row->data)) {
+        struct row_key key = key_of_path(dir);
+        CHECK(row_get(tree, &key, row));
+        prepend(&path, row->data + 8, row->len - 8);
+    }
+    result = tree_event_name(tree, (struct node_name){.len = path.len, .bytes = path.data});
+    buffer_done(&path);
+    return result;
+}
+
+/* ---- writing ---- */
+
+void journal_note(struct tree *tree, struct tree_change *change)
+{
+    const struct history *history = past_history_of(tree, &change->attr);
+
+    if (history == NULL) {
+        return;
+    }
+    bool is_top = change->ino == history->shown.ino;
+    change->is_logged = !is_top || change->kind != CHANGE_RENAMED;
+    change->history = history->shown.ino;
+    if (!is_top) {
+        change->path = path_below(tree, change->history, change->parent, change->name);
+    }
+}
+
+void journal_note_target(struct tree *tree, struct tree_change *change)
+{
+    if (!change->is_logged && change->attr.within == 0) {
+        journal_note(tree, change); /* the node may have left an ephemeral directory */
+    }
+    if (change->is_logged) {
+        change->to_path = path_below(tree, change->history, change->to_parent, change->to_name);
+    }
+}
+
+static bool is_listed(const struct tree_change *change, const struct history *history)
+{
+    return change->is_logged && change->history == history->shown.ino && !change->only_times &&
+           (change->attr.within == 0 || change->kind == CHANGE_RENAMED) &&
+           !tree_change_is_count(change);
+}
+
+static void index_path(struct tree *tree, const struct history *history, struct node_name path,
+                       bool moves_subtree)
+{
+    uint64_t dir = history->shown.ino;
+    struct node_name head = {.len = SIZE_MAX};
+
+    for (size_t depth = 0; depth <= INDEX_DEPTH && head.len != path.len; depth++) {
+        head = path_head(path, depth);
+        const struct row_key key = index_key(dir, INDEX_BELOW, head, tree->index);
+        past_add(tree, history, &key, "", 0);
+    }
+    if (moves_subtree && head.len == path.len) {
+        const struct row_key key = index_key(dir, INDEX_RENAME, path, tree->index);
+        past_add(tree, history, &key, "", 0);
+    }
+}
+
+/* The row of the journal that is being built. */
+struct writer {
+    const struct apply *apply;
+    struct history *history;
+    struct buffer row;
+    uint32_t number;
+    size_t records;
+    uint64_t bytes; /* of the rows that it lists */
+};
+
+static void append(struct buffer *row, const void *bytes, size_t len)
+{
+    CHECK(buffer_append(row, bytes, len) == ERR_OK);
+}
+
+static void append_text(struct buffer *row, const uint8_t *bytes, size_t len)
+{
+    CHECK(buffer_append_be16(row, (uint16_t)len) == ERR_OK);
+    append(row, bytes, len);
+}
+
+static void part_store(struct writer *writer)
+{
+    struct history *history = writer->history;
+    struct row_key key = journal_key(history->shown.ino, writer->apply->zxid, writer->number++);
+    uint64_t bytes = writer->bytes + key.len + writer->row.len;
+
+    put_be64(writer->row.data + PART_BYTES, bytes);
+    row_put(writer->apply->tree, &key, writer->row.data, writer->row.len);
+    history->shown.bytes += bytes;
+    buffer_clear(&writer->row);
+    writer->records = 0;
+    writer->bytes = 0;
+}
+
+static void record_begin(struct writer *writer)
+{
+    const struct tree_identity *who = &writer->apply->who;
+    uint8_t head[PART_WRITER] = {JOURNAL_FORMAT};
+
+    if (writer->records == PART_RECORDS) {
+        part_store(writer);
+    }
+    if (writer->records++ == 0) {
+        CHECK_OP(who->writer_len, <=, WRITER_BYTES_MAX);
+        put_be64(head + PART_TIME, (uint64_t)writer->apply->now_ns);
+        head[PART_WRITER_LEN] = (uint8_t)who->writer_len;
+        append(&writer->row, head, sizeof(head));
+        append(&writer->row, who->writer, who->writer_len);
+    }
+}
+
+static void write_change(struct writer *writer, const struct tree_change *change)
+{
+    const struct node_attr *attr = &change->attr;
+    bool is_rename = change->kind == CHANGE_RENAMED;
+    bool moves_subtree = is_rename && (node_may_have_children(attr) || change->exchanged);
+    uint8_t record[RECORD_PATHS] = {'c', (uint8_t)change->kind};
+
+    record[RECORD_NODE_KIND] = (uint8_t)(node_shows_as_dir(attr) ? NODE_DIR : attr->kind);
+    record[RECORD_FLAGS] =
+        (uint8_t)((change->replaced ? FLAG_REPLACED : 0) |
+                  (change->exchanged ? FLAG_EXCHANGED : 0) |
+                  (change->kind == CHANGE_ATTR && !change->only_xattr ? FLAG_RIGHTS : 0));
+    put_be64(record + RECORD_INO, attr->ino);
+    put_be64(record + RECORD_DATA_BYTES, attr->data_bytes);
+    put_be16(record + RECORD_MODE, (uint16_t)attr->mode);
+    put_be32(record + RECORD_UID, attr->uid);
+    put_be32(record + RECORD_GID, attr->gid);
+    record_begin(writer);
+    append(&writer->row, record, sizeof(record));
+    append_text(&writer->row, change->path.bytes, change->path.len);
+    append_text(&writer->row, change->to_path.bytes, change->to_path.len);
+    index_path(writer->apply->tree, writer->history, change->path, moves_subtree);
+    if (is_rename) {
+        index_path(writer->apply->tree, writer->history, change->to_path, moves_subtree);
+    }
+}
+
+void journal_write(const struct apply *apply, struct history *history)
+{
+    const struct tree *tree = apply->tree;
+    struct writer writer = {.apply = apply, .history = history};
+    uint8_t dir[8];
+
+    for (size_t i = 0; i < tree->change_count; i++) {
+        if (is_listed(&tree->changes[i], history)) {
+            write_change(&writer, &tree->changes[i]);
+        }
+    }
+    put_be64(dir, history->shown.ino);
+    for (const struct omap_entry *row = omap_seek(tree->histories.added, dir, sizeof(dir));
+         row != NULL && memcmp(row->key, dir, sizeof(dir)) == 0;
+         row = omap_next(tree->histories.added, row)) {
+        record_begin(&writer);
+        append(&writer.row, "k", 1);
+        append_text(&writer.row, row->key + sizeof(dir), row->key_len - sizeof(dir));
+        writer.bytes += get_be64(row->value);
+    }
+    CHECK(writer.records != 0);
+    part_store(&writer);
+    buffer_done(&writer.row);
+    history->oldest_zxid = history->oldest_zxid != 0 ? history->oldest_zxid : apply->zxid;
+    history->newest_zxid = apply->zxid;
+}
+
+/* ---- reading a row ---- */
+
+static const uint8_t *take(struct node_name *rest, size_t len)
+{
+    const uint8_t *bytes = rest->bytes;
+
+    CHECK_OP(len, <=, rest->len);
+    *rest = (struct node_name){.len = rest->len - len, .bytes = bytes + len};
+    return bytes;
+}
+
+static struct node_name take_text(struct node_name *rest)
+{
+    size_t len = get_be16(take(rest, 2));
+
+    return (struct node_name){.len = len, .bytes = take(rest, len)};
+}
+
+struct journal_part journal_part_of(const uint8_t *key, const uint8_t *value, size_t value_len)
+{
+    struct node_name rest = {.len = value_len, .bytes = value};
+    const uint8_t *head = take(&rest, PART_WRITER);
+    const uint8_t *writer = take(&rest, head[PART_WRITER_LEN]);
+
+    CHECK_OP(head[0], ==, JOURNAL_FORMAT);
+    return (struct journal_part){
+        .zxid = get_be64(key + JOURNAL_PREFIX_BYTES),
+        .number = get_be32(key + JOURNAL_PREFIX_BYTES + 8),
+        .time_ns = (int64_t)get_be64(head + PART_TIME),
+        .bytes = get_be64(head + PART_BYTES),
+        .writer = {.len = head[PART_WRITER_LEN], .bytes = writer},
+        .records = rest,
+    };
+}
+
+/* Takes the next change from part->records. False: there are no more. */
+static bool next_change(struct journal_part *part, struct tree_logged *out)
+{
+    if (part->records.len == 0 || part->records.bytes[0] != 'c') {
+        return false;
+    }
+    const uint8_t *record = take(&part->records, RECORD_PATHS);
+    *out = (struct tree_logged){
+        .zxid = part->zxid,
+        .time_ns = part->time_ns,
+        .writer = part->writer,
+        .kind = (enum change_kind)record[RECORD_KIND],
+        .ino = get_be64(record + RECORD_INO),
+        .node_kind = (enum node_kind)record[RECORD_NODE_KIND],
+        .data_bytes = get_be64(record + RECORD_DATA_BYTES),
+        .mode = get_be16(record + RECORD_MODE),
+        .uid = get_be32(record + RECORD_UID),
+        .gid = get_be32(record + RECORD_GID),
+        .replaced = (record[RECORD_FLAGS] & FLAG_REPLACED) != 0,
+        .exchanged = (record[RECORD_FLAGS] & FLAG_EXCHANGED) != 0,
+        .rights = (record[RECORD_FLAGS] & FLAG_RIGHTS) != 0,
+    };
+    out->path = take_text(&part->records);
+    out->to_path = take_text(&part->records);
+    return true;
+}
+
+bool journal_next_key(struct journal_part *part, struct row_key *out)
+{
+    struct tree_logged change;
+
+    while (next_change(part, &change)) {
+    }
+    if (part->records.len == 0) {
+        return false;
+    }
+    CHECK_OP(*take(&part->records, 1), ==, 'k');
+    struct node_name key = take_text(&part->records);
+    *out = key_of_bytes(key.bytes, key.len);
+    return true;
+}
+
+/* ---- finding a time ---- */
+
+static bool take_part(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                      size_t value_len)
+{
+    (void)key_len;
+    *(struct journal_part *)arg = journal_part_of(key, value, value_len);
+    return false;
+}
+
+enum err tree_history_zxid_at(struct tree *tree, const struct tree_history *history,
+                              int64_t time_ns, uint64_t *out)
+{
+    uint64_t low = history->since_zxid;
+    uint64_t high = tree->index;
+
+    if (time_ns < history->since_ns) {
+        return ERR_HISTORY_EXPIRED;
+    }
+    while (low < high) {
+        uint64_t middle = high - (high - low) / 2;
+        struct row_key from = journal_key(history->ino, middle, 0);
+        struct journal_part next = {.zxid = UINT64_MAX};
+        row_scan(tree, &from, JOURNAL_PREFIX_BYTES, take_part, &next);
+        if (next.zxid <= high && next.time_ns <= time_ns) {
+            low = next.zxid;
+        } else {
+            high = middle - 1;
+        }
+    }
+    *out = low;
+    return ERR_OK;
+}
+
+/* ---- the log of a path ---- */
+
+static bool take_newer(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                       size_t value_len)
+{
+    uint64_t *newest = arg;
+    uint64_t zxid = ~get_be64(key + key_len - 8);
+
+    (void)value;
+    (void)value_len;
+    *newest = zxid > *newest ? zxid : *newest;
+    return false;
+}
+
+/* The newest entry up to `zxid` that the index has for this path; 0: there is none. */
+static uint64_t index_find(struct tree *tree, uint64_t dir, struct node_name path, uint64_t zxid)
+{
+    struct row_key from = index_key(dir, INDEX_BELOW, path_head(path, INDEX_DEPTH), zxid);
+    uint64_t newest = 0;
+
+    row_scan(tree, &from, from.len - 8, take_newer, &newest);
+    for (size_t depth = 1; depth < INDEX_DEPTH && path_head(path, depth).len < path.len; depth++) {
+        from = index_key(dir, INDEX_RENAME, path_head(path, depth), zxid);
+        row_scan(tree, &from, from.len - 8, take_newer, &newest);
+    }
+    return newest;
+}
+
+static bool concerns(const struct tree_logged *change, struct node_name path)
+{
+    return is_at_or_below(change->path, path) ||
+           (change->kind == CHANGE_RENAMED &&
+            (is_at_or_below(change->to_path, path) || is_at_or_below(path, change->path) ||
+             is_at_or_below(path, change->to_path)));
+}
+
+/* A call of tree_history_log. */
+struct reader {
+    uint64_t dir;
+    struct node_name path;
+    tree_logged_fn *each;
+    void *arg;
+    struct buffer row;
+};
+
+/* Reads the entry at the cursor. False: each() has stopped the reader. */
+static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log_cursor *cursor)
+{
+    /* Changes come first, so every part before the last change is full of them. */
+    for (uint32_t number = cursor->skip / PART_RECORDS;; number++) {
+        struct row_key key = journal_key(reader->dir, cursor->zxid, number);
+        uint32_t position = number * PART_RECORDS;
+        struct tree_logged change;
+        if (!row_get(tree, &key, &reader->row)) {
+            return true;
+        }
+        struct journal_part part = journal_part_of(key.bytes, reader->row.data, reader->row.len);
+        while (next_change(&part, &change)) {
+            if (position++ >= cursor->skip && concerns(&change, reader->path) &&
+                !reader->each(reader->arg, &change)) {
+                cursor->skip = position;
+                return false;
+            }
+        }
+        if (part.records.len != 0) {
+            return true;
+        }
+    }
+}
+
+bool tree_history_log(struct tree *tree, const struct tree_history *history, struct node_name path,
+                      struct tree_log_cursor *cursor, tree_logged_fn *each, void *arg)
+{
+    struct reader reader = {.dir = history->ino, .path = path, .each = each, .arg = arg};
+    bool is_at_end = false;
+
+    for (size_t count = 0; count < TURN_ENTRIES; count++) {
+        uint64_t zxid = index_find(tree, history->ino, path, cursor->zxid);
+        is_at_end = zxid <= history->since_zxid;
+        if (zxid != cursor->zxid) {
+            *cursor = (struct tree_log_cursor){.zxid = zxid};
+        }
+        if (is_at_end || !read_entry(tree, &reader, cursor)) {
+            break;
+        }
+        *cursor = (struct tree_log_cursor){.zxid = zxid - 1};
+    }
+    buffer_done(&reader.row);
+    return is_at_end;
+}
+
+static bool take_zxid(void *arg, const struct tree_logged *change)
+{
+    *(uint64_t *)arg = change->zxid;
+    return false;
+}
+
+uint64_t tree_history_newest(struct tree *tree, const struct tree_history *history,
+                             struct node_name path)
+{
+    struct tree_log_cursor cursor = {.zxid = tree->index};
+    uint64_t zxid = 0;
+
+    while (zxid == 0 && !tree_history_log(tree, history, path, &cursor, take_zxid, &zxid)) {
+    }
+    return zxid != 0 ? zxid : history_get(tree, history->ino)->start_zxid;
+}

@@ -1,0 +1,401 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps the rows that an entry overwrites below a history, and reads nodes as they were after an earlier entry.
+ *
+ * A row as of a zxid is its first 'H' row with a higher zxid, or else today's row. An empty 'H' row says that the row
+ * did not exist. Nodes of the past are found by path, so 'P' rows are not kept.
+ *
+ * Invariants:
+ *   1. An entry keeps a row at most once, before its first write.
+ *   2. The directory with the history keeps its own row under an 'F' key, since its name belongs to the directory above.
+ *   3. A node whose rows may have been overwritten without being kept is never shown: an ephemeral node, a directory
+ *      with a setting, and a node with an 'H' 'P' row (past_hide).
+ */
+#include <string.h>
+
+#include "common/check.h"
+#include "common/path.h"
+#include "common/plant.h"
+#include "server/tree/tree_internal.h"
+
+#define ZXID_BYTES 8u
+#define PAGE_NAMES 192u /* names that one page of a listing examines; each costs up to four seeks */
+
+/* ---- keys ---- */
+
+/* The bytes of an 'H' key. */
+struct past_key {
+    size_t len;
+    uint8_t bytes[PAST_KEY_BYTES_MAX];
+};
+
+static void key_add(struct past_key *key, const uint8_t *bytes, size_t len)
+{
+    CHECK_OP(key->len + len, <=, sizeof(key->bytes));
+    if (len != 0) {
+        memcpy(key->bytes + key->len, bytes, len);
+    }
+    key->len += len;
+}
+
+/* The first byte of a zxid is zero, which no name contains: so the versions of one row are adjacent. */
+static struct row_key key_of_version(struct past_key *out, const struct row_key *row, uint64_t zxid)
+{
+    uint8_t number[ZXID_BYTES] = {0};
+
+    out->bytes[0] = 'H';
+    out->len = 1;
+    key_add(out, row->bytes, row->len);
+    key_add(out, row->name.bytes, row->name.len);
+    if (row->bytes[0] == 'D' && row->len == 9) {
+        key_add(out, number, 4); /* chunk 0, whose key is a prefix of the others */
+    }
+    put_be64(number, zxid);
+    key_add(out, number, sizeof(number));
+    return key_of_bytes(out->bytes, out->len);
+}
+
+/* ---- keeping ---- */
+
+/* The key of a row in histories.added. */
+struct added_key {
+    size_t len;
+    uint8_t bytes[8 + PAST_KEY_BYTES_MAX];
+};
+
+/* True if the current entry has not yet added this row. */
+static bool is_new(const struct tree *tree, const struct history *history,
+                   const struct row_key *key, struct added_key *out)
+{
+    put_be64(out->bytes, history->shown.ino);
+    memcpy(out->bytes + 8, key->bytes, key->len);
+    if (key->name.len != 0) {
+        memcpy(out->bytes + 8 + key->len, key->name.bytes, key->name.len);
+    }
+    out->len = 8 + key->len + key->name.len;
+    return tree->histories.added == NULL ||
+           omap_get(tree->histories.added, out->bytes, out->len) == NULL;
+}
+
+static void note_added(struct tree *tree, const struct added_key *key, uint64_t value_bytes)
+{
+    struct histories *all = &tree->histories;
+    uint8_t bytes[8];
+
+    if (all->added == NULL) {
+        all->added = omap_new();
+    }
+    put_be64(bytes, key->len - 8 + value_bytes);
+    CHECK(all->added != NULL &&
+          omap_put(all->added, key->bytes, key->len, bytes, sizeof(bytes)) == ERR_OK);
+}
+
+void past_add(struct tree *tree, const struct history *history, const struct row_key *key,
+              const void *value, size_t len)
+{
+    struct added_key added;
+
+    if (is_new(tree, history, key, &added)) {
+        note_added(tree, &added, len);
+        row_put(tree, key, value, len);
+    }
+}
+
+void past_forget_added(struct tree *tree)
+{
+    omap_free(tree->histories.added);
+    tree->histories.added = NULL;
+}
+
+struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
+{
+    /* A node that was moved into an ephemeral directory has a past outside it. */
+    if (!tree_has_histories(tree) || attr->owner != 0 || (attr->within != 0 && attr->moved == 0)) {
+        return NULL;
+    }
+    return history_of_dir(tree, history_is_border(tree, attr->ino) ? attr->ino : attr->parent);
+}
+
+/* True if a directory is stored only because a child without a past has come or gone. Locks would else fill the
+ * history. Any other child has had its row kept before. */
+static bool counts_hidden_child(const struct tree *tree, const struct node_attr *attr,
+                                const struct row_key *key, const struct buffer *old_row)
+{
+    struct node_attr old;
+
+    if (tree->histories.added != NULL || attr->pzxid != tree->index || old_row->len == 0 ||
+        (key->bytes[0] != 'N' && key->bytes[0] != 'R')) {
+        return false;
+    }
+    node_attr_decode(old_row->data, old_row->len, attr->parent, &old);
+    return old.children != attr->children && old.face == attr->face;
+}
+
+void past_keep(struct tree *tree, const struct node_attr *attr, const struct row_key *key)
+{
+    const struct history *history = past_history_of(tree, attr);
+    struct buffer *row = &tree->histories.row;
+    bool is_name = key->bytes[0] == 'N' || key->bytes[0] == 'R';
+    struct past_key bytes;
+    struct added_key added;
+
+    if (history == NULL || (!is_name && attr->czxid == tree->index)) {
+        return;
+    }
+    const struct row_key own = key_of_linked(attr->ino);
+    const struct row_key version = key_of_version(
+        &bytes, is_name && attr->ino == history->shown.ino ? &own : key, tree->index);
+    if (!is_new(tree, history, &version, &added)) {
+        return;
+    }
+    if (key->bytes[0] == 'N' && absent_is(tree, key)) {
+        buffer_clear(row);
+    } else {
+        (void)row_get(tree, key, row);
+    }
+    if (counts_hidden_child(tree, attr, key, row) ||
+        PLANT(NEW_NAME_NOT_KEPT, row->len == 0, false)) {
+        return;
+    }
+    note_added(tree, &added, row->len);
+    row_put(tree, &version, row->data, row->len);
+}
+
+bool past_keep_data(struct tree *tree, const struct node_attr *attr)
+{
+    const struct history *history = past_history_of(tree, attr);
+    struct row_key key = key_of_past_data(attr->ino);
+    struct added_key added;
+    uint8_t bytes[8];
+
+    if (history == NULL || node_data_is_inline(attr->data_bytes)) {
+        return false;
+    }
+    CHECK(is_new(tree, history, &key, &added));
+    note_added(tree, &added, attr->data_bytes);
+    put_be64(bytes, attr->data_bytes);
+    row_put(tree, &key, bytes, sizeof(bytes));
+    return true;
+}
+
+void past_hide(struct tree *tree, const struct history *history, uint64_t ino)
+{
+    const struct row_key path = key_of_path(ino);
+    struct past_key bytes;
+    const struct row_key key = key_of_version(&bytes, &path, tree->index);
+
+    past_add(tree, history, &key, "", 0);
+}
+
+/* ---- reading a row ---- */
+
+struct first_version {
+    bool is_found;
+    struct buffer *out;
+};
+
+static bool take_version(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                         size_t value_len)
+{
+    struct first_version *first = arg;
+
+    (void)key;
+    (void)key_len;
+    first->is_found = true;
+    buffer_clear(first->out);
+    CHECK(buffer_append(first->out, value, value_len) == ERR_OK);
+    return false;
+}
+
+/* Replaces *out with the row as of `zxid`. False, and *out is unchanged: no later entry has kept the row. */
+static bool version_get(struct tree *tree, const struct row_key *key, uint64_t zxid,
+                        struct buffer *out)
+{
+    struct first_version first = {.out = out};
+    struct past_key bytes;
+    const struct row_key from = key_of_version(&bytes, key, zxid + 1);
+
+    row_scan(tree, &from, bytes.len - ZXID_BYTES + 1, take_version, &first);
+    return first.is_found;
+}
+
+bool past_row_get(struct tree *tree, const struct node_attr *attr, const struct row_key *key,
+                  struct buffer *out)
+{
+    if (attr->past_zxid != 0 && version_get(tree, key, attr->past_zxid, out)) {
+        return out->len != 0;
+    }
+    return row_get(tree, key, out);
+}
+
+/* ---- reading a node ---- */
+
+enum err past_enter(struct tree *tree, const struct tree_address *at,
+                    const struct tree_identity *who, struct place *place, size_t *out_dir_len)
+{
+    struct history *history = NULL;
+    enum err err = history_find(tree, at, who, place, &history, out_dir_len);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (at->zxid < history->shown.since_zxid) {
+        return ERR_HISTORY_EXPIRED;
+    }
+    if (at->zxid > tree->index) {
+        return ERR_HISTORY_FUTURE;
+    }
+    const struct row_key own = key_of_linked(history->shown.ino);
+    place_init(place);
+    struct node *node = place->node;
+    place->has_node = node_load(tree, history->shown.ino, node);
+    CHECK(place->has_node);
+    if (version_get(tree, &own, at->zxid, &node->row)) {
+        node_attr_decode(node->row.data, node->row.len, node->attr.parent, &node->attr);
+    }
+    node->attr.past_zxid = at->zxid;
+    return ERR_OK;
+}
+
+static bool is_hidden(struct tree *tree, const struct node_attr *attr)
+{
+    const struct row_key path = key_of_path(attr->ino);
+
+    return attr->owner != 0 || attr->within != 0 || history_is_border(tree, attr->ino) ||
+           version_get(tree, &path, attr->past_zxid, &tree->histories.row);
+}
+
+bool past_load_child(struct tree *tree, const struct node_attr *dir, struct node_name name,
+                     struct node *out)
+{
+    struct row_key key = key_of_child(dir->ino, name.bytes, name.len);
+    struct link_row link;
+
+    if (!past_row_get(tree, dir, &key, &out->row)) {
+        return false;
+    }
+    if (link_row_decode(out->row.data, out->row.len, &link)) {
+        key = key_of_linked(link.ino);
+        out->attr = (struct node_attr){.ino = link.ino, .past_zxid = dir->past_zxid};
+        if (is_hidden(tree, &out->attr) || !past_row_get(tree, dir, &key, &out->row)) {
+            return false;
+        }
+    }
+    node_attr_decode(out->row.data, out->row.len, dir->ino, &out->attr);
+    out->attr.past_zxid = dir->past_zxid;
+    node_set_name(out, name);
+    return !is_hidden(tree, &out->attr);
+}
+
+bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,
+                   size_t dir_len, size_t len)
+{
+    struct node_attr dir = {.ino = history->shown.ino, .past_zxid = at->zxid};
+    const char *name = NULL;
+    size_t name_len = 0;
+    bool is_there = history->shown.is_on && at->zxid >= history->shown.since_zxid;
+
+    while (is_there && path_next((const char *)at->path, len, &dir_len, &name, &name_len)) {
+        is_there = past_load_child(tree, &dir, (struct node_name){name_len, (const uint8_t *)name},
+                                   &tree->walker);
+        dir = tree->walker.attr;
+    }
+    return is_there;
+}
+
+/* ---- listing a directory ---- */
+
+/* A position in the names of a directory, among today's rows or among the kept ones. */
+struct cursor {
+    size_t head_len; /* of the key before the cookie */
+    size_t tail_len; /* after the name */
+    bool is_at_end;
+    struct past_key key; /* up to the end of the name */
+};
+
+static bool take_name(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                      size_t value_len)
+{
+    struct cursor *cursor = arg;
+
+    (void)value;
+    (void)value_len;
+    cursor->is_at_end = false;
+    cursor->key.len = 0;
+    key_add(&cursor->key, key, key_len - cursor->tail_len);
+    return false;
+}
+
+/* Moves to the first name that is not below the cursor's key. */
+static void cursor_seek(struct tree *tree, struct cursor *cursor)
+{
+    const struct row_key from = key_of_bytes(cursor->key.bytes, cursor->key.len);
+
+    cursor->is_at_end = true;
+    row_scan(tree, &from, cursor->head_len, take_name, cursor);
+}
+
+static void cursor_open(struct tree *tree, const struct row_key *from, bool is_kept,
+                        struct cursor *out)
+{
+    out->head_len = is_kept ? 10 : 9;
+    out->tail_len = is_kept ? ZXID_BYTES : 0;
+    out->key.len = 0;
+    key_add(&out->key, (const uint8_t *)"H", is_kept ? 1 : 0);
+    key_add(&out->key, from->bytes, from->len);
+    cursor_seek(tree, out);
+}
+
+/* Skips all versions of the current name. */
+static void cursor_next(struct tree *tree, struct cursor *cursor)
+{
+    key_add(&cursor->key, (const uint8_t *)"\1", 1);
+    cursor_seek(tree, cursor);
+}
+
+/* Orders two cursors by cookie and name; one at its end comes last. */
+static int cursor_compare(const struct cursor *a, const struct cursor *b)
+{
+    if (a->is_at_end || b->is_at_end) {
+        return a->is_at_end - b->is_at_end;
+    }
+    return omap_compare(a->key.bytes + a->head_len, a->key.len - a->head_len,
+                        b->key.bytes + b->head_len, b->key.len - b->head_len);
+}
+
+bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t *cookie,
+                        tree_child_fn *each, void *arg)
+{
+    const struct row_key from = key_of_children(dir->ino, *cookie + 1);
+    struct node *child = &tree->walker;
+    struct cursor today;
+    struct cursor kept;
+
+    if (*cookie == UINT64_MAX) {
+        return true;
+    }
+    cursor_open(tree, &from, /* is_kept */ false, &today);
+    cursor_open(tree, &from, /* is_kept */ true, &kept);
+    for (size_t count = 0; !today.is_at_end || !kept.is_at_end; count++) {
+        int order = cursor_compare(&today, &kept);
+        const struct cursor *first = order <= 0 ? &today : &kept;
+        const uint8_t *at = first->key.bytes + first->head_len;
+        const struct node_name name = {first->key.len - first->head_len - 8, at + 8};
+        bool same = get_be64(at) == *cookie;
+        if (!same && count >= PAGE_NAMES) {
+            return false;
+        }
+        if (past_load_child(tree, dir, name, child) &&
+            !each(arg, name.bytes, name.len, get_be64(at), same, &child->attr)) {
+            return false;
+        }
+        *cookie = get_be64(at);
+        if (order <= 0) {
+            cursor_next(tree, &today);
+        }
+        if (order >= 0) {
+            cursor_next(tree, &kept);
+        }
+    }
+    return true;
+}

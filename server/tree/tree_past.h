@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The functions behind the histories of directories. Private to server/tree.
+ *
+ * Below a directory with a history, an entry keeps each row of a node that it overwrites (tree_past.c), and lists its
+ * changes and the kept rows in a journal (tree_journal.c). The oldest entries of the journal expire with their rows
+ * (tree_expire.c). tree_history.c holds the settings.
+ */
+#ifndef QUORUMFS_TREE_PAST_H
+#define QUORUMFS_TREE_PAST_H
+
+#include "common/omap.h"
+#include "server/tree/tree_history.h"
+#include "server/tree/tree_place.h"
+
+#define NO_TICK UINT64_MAX
+
+/* The setting of a directory: its 'C' row. */
+struct history {
+    struct tree_history shown;
+    bool is_removed;         /* the setting has no effect, and goes when its journal is empty */
+    uint64_t start_zxid;     /* of the entry that started the history */
+    uint64_t oldest_zxid;    /* of the first entry in the journal; 0: the journal is empty */
+    uint64_t newest_zxid;    /* of the last one */
+    uint64_t due_zxid;       /* the entries up to here have expired */
+    uint64_t tick_zxid;      /* of the newest tick (tree_expire.c) */
+    uint64_t tick_ms;        /* its age */
+    uint64_t oldest_tick_ms; /* NO_TICK: there is none */
+};
+
+struct histories {
+    size_t count;
+    size_t on_count;
+    /* The rows that the current entry has added to histories: be64(directory) key -> be64(bytes). NULL: none. */
+    struct omap *added;
+    struct buffer row; /* valid within one function of these modules */
+    struct history
+        settings[HISTORIES_MAX]; /* ascending by ino; never changed inside a transaction */
+};
+
+/* ---- tree_history.c ---- */
+
+void histories_load(struct tree *tree);
+void histories_done(struct tree *tree);
+/* The setting of this directory, even a removed one; NULL: there is none. */
+struct history *history_get(struct tree *tree, uint64_t ino);
+/* True if the node has a setting that is in effect. */
+bool history_is_border(struct tree *tree, uint64_t ino);
+/* The history that applies to the names in a directory; NULL: there is none. */
+struct history *history_of_dir(struct tree *tree, uint64_t dir);
+/* Writes the row of a setting, or removes a removed setting whose rows are gone. Pointers to settings are then invalid. */
+void history_store(struct tree *tree, struct history *history);
+/* Checks that a name may move between these directories, or a node have a name in each. ERR_CROSS_HISTORY. */
+enum err history_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir);
+/* Checks that a client may remove this node. ERR_HAS_HISTORY. */
+enum err history_check_removal(struct tree *tree, uint64_t ino);
+/* As tree_history_find; overwrites *place. */
+enum err history_find(struct tree *tree, const struct tree_address *at,
+                      const struct tree_identity *who, struct place *place, struct history **out,
+                      size_t *out_dir_len);
+/* Ends an entry: writes its journals, and removes the settings of the directories that it has removed. */
+void histories_end_entry(const struct apply *apply);
+
+/* ---- tree_past.c ---- */
+
+/* The history that keeps the rows of this node; NULL: there is none. */
+struct history *past_history_of(struct tree *tree, const struct node_attr *attr);
+/* Keeps a row of this node, if a history applies. Call it before every write of an N, R, F, D, X or A row. */
+void past_keep(struct tree *tree, const struct node_attr *attr, const struct row_key *key);
+/* Hands the large data of a node that is being removed to its history. False: the node has none. */
+bool past_keep_data(struct tree *tree, const struct node_attr *attr);
+/* Hides a node in all earlier states of a history, which cannot keep the node's rows any longer. */
+void past_hide(struct tree *tree, const struct history *history, uint64_t ino);
+/* Writes a row that expires with the current entry, unless the entry has written it already. */
+void past_add(struct tree *tree, const struct history *history, const struct row_key *key,
+              const void *value, size_t len);
+/* Forgets the rows that the current entry has added, at its end or after a rollback. */
+void past_forget_added(struct tree *tree);
+/* Like row_get, for a row of this node in the state that the node was read from. */
+bool past_row_get(struct tree *tree, const struct node_attr *attr, const struct row_key *key,
+                  struct buffer *out);
+/* Loads the directory with the history for an address with a zxid, as it was then. *out_dir_len as in
+ * tree_history_find. Also ERR_HISTORY_EXPIRED, ERR_HISTORY_FUTURE. */
+enum err past_enter(struct tree *tree, const struct tree_address *at,
+                    const struct tree_identity *who, struct place *place, size_t *out_dir_len);
+/* True if the history, whose directory has the first dir_len bytes of the path, shows a node at its first `len` bytes,
+ * as of the address's zxid. */
+bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,
+                   size_t dir_len, size_t len);
+/* Like node_load_child, for a directory of the past. */
+bool past_load_child(struct tree *tree, const struct node_attr *dir, struct node_name name,
+                     struct node *out);
+
+/* ---- tree_journal.c ---- */
+
+/* Notes the history and the path of a change, while its directory still exists. */
+void journal_note(struct tree *tree, struct tree_change *change);
+/* Notes the new path of a rename that is complete. */
+void journal_note_target(struct tree *tree, struct tree_change *change);
+/* Writes the changes and the added rows of the current entry to the journal of a history. */
+void journal_write(const struct apply *apply, struct history *history);
+
+/* One row of a journal. */
+struct journal_part {
+    uint64_t zxid;
+    uint32_t number;
+    int64_t time_ns;
+    uint64_t bytes; /* of this row and the rows that it lists */
+    struct node_name writer;
+    struct node_name records;
+};
+
+struct row_key journal_key(uint64_t dir, uint64_t zxid, uint32_t number);
+/* Decodes a row of a journal; the result points into `value`. */
+struct journal_part journal_part_of(const uint8_t *key, const uint8_t *value, size_t value_len);
+/* Takes the next key of an added row from part->records. False: there are no more. */
+bool journal_next_key(struct journal_part *part, struct row_key *out);
+
+/* ---- tree_expire.c ---- */
+
+/* Drops a batch of the oldest entries that have expired or do not fit. The caller stores the setting. */
+void expire_batch(struct tree *tree, struct history *history);
+
+#endif

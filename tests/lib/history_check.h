@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Checks the rows of histories in the tree's fixture, without the tree's own code for them.
+ */
+#ifndef QUORUMFS_TESTS_HISTORY_CHECK_H
+#define QUORUMFS_TESTS_HISTORY_CHECK_H
+
+#include "tests/lib/tree_fixture.h"
+
+/* Copies the rows of all nodes below a history, before an entry. NULL: there is no history. */
+struct omap *history_rows_copy(struct tree_fixture *fixture);
+/* Fails the test if the entry has overwritten one of these rows without keeping it. Frees them. */
+void history_rows_expect_kept(struct tree_fixture *fixture, struct omap *before);
+/* Fails the test unless the journals list exactly the rows of the past, and the histories count their bytes. */
+void history_recount(struct tree_fixture *fixture);
+
+#endif
