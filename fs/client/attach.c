@@ -665,7 +665,7 @@ const struct link_events attach_link_events = {
 
 /* ---- time ---- */
 
-/* The time at which a silent replica is doubted or, if it already is, left. */
+/* The time at which a silent replica becomes suspect or, if it already is, is left. */
 static uint64_t silence_due_ms(const struct client *client)
 {
     uint64_t limit_ms = pong_limit_ms(client);

@@ -13,7 +13,7 @@
 #include "common/check.h"
 #include "common/parse.h"
 
-#define LINK_FULL_BYTES (4u * MIB) /* unsent bytes above which calls are held back */
+#define LINK_FULL_BYTES (4u * MIB) /* unsent bytes above which calls wait */
 
 struct link {
     struct stream *stream;

@@ -4,7 +4,7 @@
  * (docs/consensus.md, "Without a leader"). The client switches to the probe's link if that server knows a leader, and
  * otherwise stays with its replica.
  *
- * Invariant: a probe exists only while our link is welcomed and its replica knows no leader or is doubted (its pong is
+ * Invariant: a probe exists only while our link is welcomed and its replica knows no leader or is suspect (its pong is
  * overdue).
  */
 #include "fs/client/client_internal.h"

@@ -11,6 +11,7 @@
 
 #include "common/key_file.h"
 #include "common/limits.h"
+#include "fs/client/request.h"
 #include "fs/ctl/ctl.h"
 
 #define READ_BYTES 65536u
@@ -139,6 +140,18 @@ enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
         (void)uv_run(&ctl->loop, UV_RUN_ONCE);
     }
     return question.err;
+}
+
+enum err ctl_require_level(struct ctl *ctl, uint32_t level)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
+
+    if (err == ERR_OK && answer->status != NULL && answer->status->feature_level < level) {
+        err = ERR_OLD_REPLICAS;
+    }
+    ctl_free(answer);
+    return err;
 }
 
 void ctl_free(Wire__Answer *answer)

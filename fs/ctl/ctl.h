@@ -165,6 +165,9 @@ void ctl_pause(struct ctl *ctl);
 /* Sends a request and waits. With ERR_OK *out is a copy of the answer, for ctl_free; else NULL. `out` may be NULL. */
 enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
 
+/* ERR_OLD_REPLICAS if the ensemble is below this feature level; otherwise as ctl_ask. */
+enum err ctl_require_level(struct ctl *ctl, uint32_t level);
+
 /* Copies an answer into *out, for ctl_free. ERR_MEMORY: *out is NULL. */
 enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out);
 void ctl_free(Wire__Answer *answer); /* NULL is fine */

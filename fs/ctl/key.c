@@ -24,19 +24,6 @@ enum {
 
 /* ---- feature level ---- */
 
-/* An older replica ends the connection when it is asked for keys. */
-static enum err check_level(struct ctl *ctl)
-{
-    Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
-
-    if (err == ERR_OK && answer->status != NULL && answer->status->feature_level < FEATURE_KEYS) {
-        err = ERR_OLD_REPLICAS;
-    }
-    ctl_free(answer);
-    return err;
-}
-
 /* ---- add ---- */
 
 /* Makes an empty output file private to its owner, for `quorumctl key add web > web.key`. */
@@ -232,7 +219,8 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     if (!ctl_open(ctl, ctl->given[PATH] ? ctl->value[PATH] : "/", /* session */ !lists)) {
         return CTL_FAILED;
     }
-    enum err err = check_level(ctl);
+    /* An older replica ends the connection when it is asked for keys. */
+    enum err err = ctl_require_level(ctl, FEATURE_KEYS);
     if (err != ERR_OK) {
         return ctl_fail(ctl, NULL, err);
     }

@@ -79,19 +79,6 @@ static void end_progress(void)
 
 /* ---- the target ---- */
 
-static enum err check_level(struct ctl *ctl)
-{
-    Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
-
-    if (err == ERR_OK && answer->status != NULL &&
-        answer->status->feature_level < FEATURE_WRITERS) {
-        err = ERR_OLD_REPLICAS;
-    }
-    ctl_free(answer);
-    return err;
-}
-
 static size_t parent_len(const struct ctl *ctl)
 {
     const char *name = NULL;
@@ -257,7 +244,7 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
         return complain(restore->to, "the root cannot be replaced: restore to another path");
     }
     ctl_catch_signals(ctl);
-    err = check_level(ctl);
+    err = ctl_require_level(ctl, FEATURE_WRITERS);
     if (err == ERR_OK && !check_target(restore)) {
         return CTL_FAILED;
     }

@@ -17,12 +17,12 @@
 #include "common/limits.h"
 #include "common/omap.h"
 
-#define BATCH_PARTS 400u /* changes in one transaction: about 10 ms */
-#define BATCH_BYTES (512u * KIB)
-#define SHORT_BYTES (64u * KIB) /* longer data has requests of its own */
-#define FLIGHTS_MAX 4u          /* transactions in flight */
-#define PAGE_MAX    1000u       /* children that are read at once */
-#define STAGE       1u          /* only one stage is used at a time */
+#define BATCH_PARTS      400u /* changes in one transaction: about 10 ms */
+#define BATCH_BYTES      (512u * KIB)
+#define SHORT_BYTES      (64u * KIB) /* longer data has requests of its own */
+#define TRANSACTIONS_MAX 4u          /* transactions in flight */
+#define PAGE_MAX         1000u       /* children that are read at once */
+#define STAGE            1u          /* only one stage is used at a time */
 
 static const struct tree_identity everything = {.trusted = true};
 
@@ -50,7 +50,7 @@ struct transaction {
 
 struct work {
     struct restore_copy *copy;
-    struct transaction flights[FLIGHTS_MAX];
+    struct transaction transactions[TRANSACTIONS_MAX];
     size_t in_flight;
     enum err failed;      /* the first error of a transaction */
     struct buffer packed; /* the next transaction */
@@ -114,9 +114,9 @@ static enum err wait_for_transactions(struct work *work, size_t max)
     bool is_canceled = false;
 
     while (work->in_flight > max) {
-        for (size_t i = 0; ctl->interrupted && !is_canceled && i < FLIGHTS_MAX; i++) {
-            if (work->flights[i].call != NULL) {
-                client_cancel(ctl->client, work->flights[i].call);
+        for (size_t i = 0; ctl->interrupted && !is_canceled && i < TRANSACTIONS_MAX; i++) {
+            if (work->transactions[i].call != NULL) {
+                client_cancel(ctl->client, work->transactions[i].call);
             }
         }
         is_canceled = ctl->interrupted;
@@ -129,10 +129,10 @@ static struct transaction *free_transaction(struct work *work)
 {
     size_t i = 0;
 
-    while (work->flights[i].call != NULL) {
+    while (work->transactions[i].call != NULL) {
         i++;
     }
-    return &work->flights[i];
+    return &work->transactions[i];
 }
 
 /* Sends the current batch. */
@@ -140,7 +140,8 @@ static enum err flush(struct work *work)
 {
     struct ctl *ctl = work->copy->ctl;
     ProtobufCMessage *message = NULL;
-    enum err err = work->parts != 0 ? wait_for_transactions(work, FLIGHTS_MAX - 1) : work->failed;
+    enum err err =
+        work->parts != 0 ? wait_for_transactions(work, TRANSACTIONS_MAX - 1) : work->failed;
 
     if (err != ERR_OK || work->parts == 0) {
         return err;
@@ -598,8 +599,8 @@ enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *fro
         err = drain(&work);
     }
     (void)wait_for_transactions(&work, 0); /* Their callbacks point to `work`. */
-    for (size_t i = 0; i < FLIGHTS_MAX; i++) {
-        buffer_done(&work.flights[i].askers);
+    for (size_t i = 0; i < TRANSACTIONS_MAX; i++) {
+        buffer_done(&work.transactions[i].askers);
     }
     buffer_done(&work.packed);
     buffer_done(&work.askers);

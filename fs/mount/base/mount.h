@@ -87,7 +87,7 @@ struct mount {
 
     /* changes.c */
     uint64_t change_count; /* changes seen; a logical clock for delayed answers */
-    bool reclaiming;       /* promises are being reclaimed: answers are held back */
+    bool reclaiming;       /* promises are being reclaimed: answers wait */
     bool events_missing;   /* no replica pushes changes at the moment */
 
     /* device.c */

@@ -186,7 +186,7 @@ struct publishes {
     uint64_t sent_bytes;    /* of patches sent and not answered */
     uint64_t progress_ms;   /* loop time of the last progress of any of them */
     struct timer *appends;
-    uint64_t patch_bytes; /* held in all patches */
+    uint64_t patch_bytes; /* of all patches */
     uint64_t lost_closes; /* publishes at RELEASE that failed for good */
     uint64_t last_stage;  /* send.c: last id of a staged write */
     /* Called when the ensemble refuses a change made under this lock. Set by modules.c. */

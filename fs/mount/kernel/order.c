@@ -2,7 +2,7 @@
  *
  * Queues invalidations (inval.c) and holds answers back until they have taken effect.
  *
- * Invariant 1: held tasks are in the order of their tickets.
+ * Invariant 1: waiting tasks are in the order of their tickets.
  * Invariant 2: no answer waits for the invalidation of a name, because the kernel may hold the directory lock for the
  * very operation that waits. A new epoch, which needs no lock, overtakes pending name invalidations. They stay queued
  * all the same: a listing in progress in the kernel gives its names the new epoch, and only the directory lock waits
@@ -195,7 +195,7 @@ void order_progress(struct mount *mount)
 {
     struct order *order = mount->order;
     if (order == NULL || mount->inval == NULL) {
-        return; /* Nothing is mounted yet, and nothing held. */
+        return; /* Nothing is mounted yet, and nothing waits. */
     }
     uint64_t done = inval_inodes_done(mount->inval);
     while (order->waiters != NULL && order->waiters->ticket <= done) {

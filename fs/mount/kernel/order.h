@@ -71,9 +71,9 @@ bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool a
 void order_leave(struct order_waiter *waiter);
 
 /* Call when invalidations have finished, while one is running, and after promises have been reclaimed. An invalidation
- * is stuck if it lasts longer than any of our answers can take. All held answers are then sent, those to lock requests
- * with EIO. If that does not help, the FUSE connection is aborted so that no process waits for ever (holder.h then
- * mounts again). */
+ * is stuck if it lasts longer than any of our answers can take. All waiting answers are then sent, those to lock
+ * requests with EIO. If that does not help, the FUSE connection is aborted so that no process waits for ever (holder.h
+ * then mounts again). */
 void order_progress(struct mount *mount);
 
 /* Makes the kernel look up every cached name again. Takes no lock, so it may be called within an operation. */

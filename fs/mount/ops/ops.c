@@ -58,6 +58,17 @@ struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)
     return inode;
 }
 
+void ops_reply_xattr(fuse_req_t req, const void *bytes, size_t len, size_t size)
+{
+    if (size == 0) {
+        (void)fuse_reply_xattr(req, len);
+    } else if (size < len) {
+        (void)fuse_reply_err(req, ERANGE);
+    } else {
+        (void)fuse_reply_buf(req, bytes, len);
+    }
+}
+
 bool ops_name_fits(fuse_req_t req, const char *name)
 {
     if (strlen(name) > NAME_BYTES_SHOWN) {
@@ -141,7 +152,7 @@ static double learn_name(struct named_task *named)
     struct mount *mount = named->task.mount;
     struct inode *inode = named->task.inode;
     const struct inode *parent = named->parent;
-    /* While the answer was held back, the name may have changed again. */
+    /* While the answer waited, the name may have changed again. */
     bool fresh = parent->promised && parent->names_mark <= named->task.mark;
     if (fresh && !named->is_data) {
         names_learn(mount, named->parent, named->name, named->name_len,

@@ -68,6 +68,9 @@ bool ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t node
 void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
                               uint64_t nodeid);
 
+/* Answers GETXATTR or LISTXATTR. `size` is that of the caller's buffer; 0 asks only for the length. */
+void ops_reply_xattr(fuse_req_t req, const void *bytes, size_t len, size_t size);
+
 /* True if the name is not too long. Otherwise answers ENAMETOOLONG. */
 bool ops_name_fits(fuse_req_t req, const char *name);
 

@@ -275,7 +275,7 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
         fill_add(fill, child->name, &entry, cookie);
         return;
     }
-    /* Check for room first: an inode that is created but never held would give up its promise. */
+    /* Check for room first: an inode that is created but never referenced would give up its promise. */
     struct inode *inode = fill_has_room(fill, child->name)
                               ? inode_take(mount, &child->attr, listing->grant, true /* make */)
                               : NULL;

@@ -204,23 +204,11 @@ static const Wire__XattrOp *find(const struct inode *inode, const char *name)
     return xattr;
 }
 
-/* Size 0 asks for the length only. */
-static void reply_bytes(fuse_req_t req, const void *bytes, size_t len, size_t size)
-{
-    if (size == 0) {
-        (void)fuse_reply_xattr(req, len);
-    } else if (size < len) {
-        (void)fuse_reply_err(req, ERANGE);
-    } else {
-        (void)fuse_reply_buf(req, bytes, len);
-    }
-}
-
 static void unnamed_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size)
 {
     const Wire__XattrOp *xattr = find(ops_inode(req, nodeid, NULL), name);
     if (xattr != NULL) {
-        reply_bytes(req, xattr->value.data, xattr->value.len, size);
+        ops_reply_xattr(req, xattr->value.data, xattr->value.len, size);
     } else {
         (void)fuse_reply_err(req, ENODATA);
     }
@@ -239,7 +227,7 @@ static void unnamed_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
         }
     }
     if (err == ERR_OK) {
-        reply_bytes(req, names.data, names.len, size);
+        ops_reply_xattr(req, names.data, names.len, size);
     } else {
         (void)fuse_reply_err(req, ENOMEM);
     }

@@ -75,13 +75,7 @@ static struct xattr_task *xattr_of(struct task *task)
 /* Replies with a value or a list. Size 0 asks for the length only. */
 static void reply_bytes(struct task *task, const void *bytes, size_t len)
 {
-    if (xattr_of(task)->size == 0) {
-        (void)fuse_reply_xattr(task->req, len);
-    } else if (len > xattr_of(task)->size) {
-        (void)fuse_reply_err(task->req, ERANGE);
-    } else {
-        (void)fuse_reply_buf(task->req, bytes, len);
-    }
+    ops_reply_xattr(task->req, bytes, len, xattr_of(task)->size);
     task_end(task);
 }
 
