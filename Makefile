@@ -214,8 +214,10 @@ cluster-tests: ## run the tests that start replicas
 mixed-tests:
 	$(call run_tests,all $(BUILD)/tests/cluster/free_ports,mixed)
 
-soak: ## run the tests that are too slow for `check`: faults, sanitizers, upgrade, Debian 13, arm64
+soak: export SOAK := 1
+soak: ## run `check` strictly and the slow tests: faults, sanitizers, upgrade, Debian 13, arm64
 	@packaging/deps.sh soak
+	@$(MAKE) check
 	@$(MAKE) soak-faults
 	@$(MAKE) SAN=address,undefined mount-tests
 	@tests/upgrade.sh

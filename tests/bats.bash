@@ -1,20 +1,20 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-#   bats.bash [-f WORD] [-t TAG] FILE...
+#   bats.bash [-f WORD] [-t TAG,!TAG...] FILE...
 #
-# Runs the tests of bats files as bats does, those whose name matches the word and that have the tag, and writes
-# TAP. It needs few processes, which are most of what a short test costs: bats starts thirty for each.
+# Runs the tests of bats files as bats does, and writes TAP. -f selects tests by name, -t by the tags that they have or,
+# after `!`, do not have. Starting processes is the main cost of a short test, and bats itself starts thirty for each.
 #
 # shellcheck disable=SC2034,SC2317 # the files use it
 set -eE
 
 word=
-tag=
+wanted_tags=()
 while getopts f:t: option; do
     case $option in
     f) word=$OPTARG ;;
-    t) tag=$OPTARG ;;
+    t) IFS=, read -ra wanted_tags <<<"$OPTARG" ;;
     *) exit 2 ;;
     esac
 done
@@ -23,7 +23,7 @@ work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-bats.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 exec 3>&1
 
-# ---- what the files use of bats ----
+# ---- the functions of bats that the files use ----
 
 load()
 {
@@ -71,7 +71,20 @@ skip()
 
 # ---- a file ----
 
-# The tests become the functions test_0, test_1..., the names of those that are selected the array `names`.
+# has_wanted_tags TAG,TAG...
+has_wanted_tags()
+{
+    local tag
+    for tag in "${wanted_tags[@]}"; do
+        if [[ $tag == '!'* ]]; then
+            [[ ,$1, != *",${tag#!},"* ]] || return 1
+        else
+            [[ ,$1, == *",$tag,"* ]] || return 1
+        fi
+    done
+}
+
+# Defines the tests as the functions test_0, test_1... and puts the names of the selected tests into the array `names`.
 read_file()
 {
     local line name count=0 file_tags='' test_tags='' pattern='^@test "(.*)" \{$'
@@ -79,7 +92,7 @@ read_file()
     while IFS= read -r line; do
         if [[ $line =~ $pattern ]]; then
             name=${BASH_REMATCH[1]}
-            if [[ $name =~ $word && (-z $tag || ",$file_tags,$test_tags," == *",$tag,"*) ]]; then
+            if [[ $name =~ $word ]] && has_wanted_tags "$file_tags,$test_tags"; then
                 names[count]=$name
             fi
             line="test_$((count++)) () {"
@@ -93,7 +106,7 @@ read_file()
     . "$work/${1##*/}"
 }
 
-# note_failure LINE COMMAND: also from where its function was called.
+# note_failure LINE COMMAND: records the command and the call stack.
 note_failure()
 {
     local at=$1 i
@@ -124,7 +137,7 @@ run_test()
     BATS_TEST_COMPLETED=1
 }
 
-# tell STATUS NAME: one line with its seconds, and what a failed test has said.
+# tell STATUS NAME: prints the result and its seconds, and the output of a failed test.
 tell()
 {
     local result=ok remark=" ($((SECONDS - begin)) s)"
@@ -170,7 +183,7 @@ run_file()
         : >"$work/trace"
         BATS_TEST_TMPDIR=$work/$i
         begin=$SECONDS
-        set +e # not `||`, behind which no failure would end the test
+        set +e # not `||`, after which no failure would end the test
         (set -e; run_test "$i") >"$work/output" 2>&1
         status=$?
         set -e

@@ -9,13 +9,16 @@
 # tests passed, that runs fewer tests than it planned, or that needs more than its time counts as
 # one failure more. Tests that skip themselves are listed and counted as neither.
 #
-# A file that failed runs once more at the end, alone. If it passes then, the run is green and says
-# `unstable: NAME`: the cause is still a bug, in the test or in the product.
+# Files run side by side. Tests with the tag `timed` judge by seconds, so they run after all others, one at a time,
+# as `FILE+timed`.
 #
-# The kind `mount@6.1` runs tests of the mount a second time with QUORUMFS_KERNEL=6.1: the mount then uses only
-# what that kernel offers. Older kernels differ in two things: they keep no names, and they cannot map a file that
-# is read without their pages. What depends on that has the tag `kernel`. The kind `kernel` runs some tests on that
-# kernel itself.
+# A file that failed runs once more at the end, alone. If it passes then, the last line but one says `unstable: NAME...`:
+# the cause is still a bug, in the test or in the product. With SOAK=1, which `make soak` sets, such a file counts as a
+# failure, and tests run in their longer forms.
+#
+# The kind `mount@6.1` runs the mount tests with the tag `kernel` a second time with QUORUMFS_KERNEL=6.1: the mount then
+# uses only the features of that kernel. Older kernels differ in two ways: they cache no names, and they cannot map a
+# file that is read past the page cache. The kind `kernel` runs some tests on that kernel itself.
 #
 # The kind `mixed` is no part of `make check`: it needs a second build (tests/mixed/ensemble.bats).
 #
@@ -26,12 +29,13 @@ cd "$(dirname "$0")/.." || exit 1
 : "${BUILD:=build/release}"
 kinds=${*:-unit raft fuzz kernel sim clients cluster mount mount@6.1 tidy}
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # most of the long ones wait for three quarters of their time
-# They begin first, so that none runs alone at the end.
-longest='kernel/debian tidy clients/import cluster/containers cluster/packages clients/differential cluster/turns
-    mount/files. mount/remote mount/recipes
-    mount/programs. mount/lifetimes mount/failover mount/large. cluster/watch clients/words clients/kazoo cluster/replica
-    mount/examples cluster/disk clients/pipeline cluster/members cluster/ensemble cluster/network cluster/lock. sim/sim
-    cluster/soak mount/locks clients/config cluster/freeze cluster/demo cluster/faults'
+# These files start first, so that no long one runs alone at the end.
+longest='kernel/debian tidy cluster/containers cluster/packages clients/differential clients/import mount/posix
+    mount/programs. mount/reading mount/remote cluster/turns mount/recipes mount/failover mount/files. cluster/health
+    mount/removed cluster/replica mount/lifetimes mount/inotify cluster/network cluster/pings cluster/members
+    mount/large. cluster/watch clients/words mount/counted mount/replay mount/locks cluster/lock. clients/kazoo
+    cluster/freeze cluster/disk cluster/damage mount/rights mount/examples clients/pipeline mount/mapped mount/publish
+    mount/faces clients/config cluster/ensemble cluster/recover mount/recover cluster/faults mount/xattr sim/sim'
 
 # Sanitizers and emulators make programs several times slower: fewer files run at once, and time limits are longer.
 if [ -n "${QUORUMFS_SAN:-}${QUORUMFS_EMULATOR:-}" ]; then
@@ -39,18 +43,22 @@ if [ -n "${QUORUMFS_SAN:-}${QUORUMFS_EMULATOR:-}" ]; then
     export SLOWNESS="${SLOWNESS:-4}"
 fi
 
+if [ -n "${SOAK:-}" ]; then
+    export CROWD_READS="${CROWD_READS:-100000}"
+fi
+
 # Seconds that a file may take.
 limit_of()
 {
     case $1 in
-    *.bats | *.bats@* | */sim/sim | */kernel/*) seconds=1800 ;;
+    *.bats* | */sim/sim | */kernel/*) seconds=1800 ;;
     *tidy.sh) seconds=2700 ;;
     *) seconds=300 ;;
     esac
     echo $((seconds * ${SLOWNESS:-1}))
 }
 
-# For a second pass with another kernel one replica will do, but for tests that kill one of several.
+# One replica is enough for the pass with another kernel, except for tests that kill one of several.
 replicas_of()
 {
     case $1 in
@@ -59,15 +67,33 @@ replicas_of()
     esac
 }
 
-# Runs one file into $results, of the simulator an eighth of the seeds of `make sim`; called for itself by xargs.
+# select_tests FILE[@KERNEL][+timed]: sets `source`, `tags` and the environment for tests/bats.bash.
+select_tests()
+{
+    source=${1%%[@+]*}
+    case $1 in
+    *+timed) tags=timed ;;
+    *) tags='!timed' ;;
+    esac
+    case $1 in
+    *@*)
+        tags=$tags,kernel
+        kernel=${1##*@}
+        REPLICAS=$(replicas_of "$1")
+        export REPLICAS QUORUMFS_KERNEL="${kernel%+timed}"
+        ;;
+    esac
+}
+
+# Runs one file into $results. The simulator gets an eighth of the seeds of `make sim`.
 run_file()
 {
     name=$(printf '%s' "$1" | tr '/' '-')
     begin=$(date +%s)
     case $1 in
-    *.bats) set -- "$1" tests/bats.bash "$1" ;;
-    *.bats@*)
-        set -- "$1" env REPLICAS="$(replicas_of "$1")" QUORUMFS_KERNEL="${1##*@}" tests/bats.bash -t kernel "${1%@*}"
+    *.bats*)
+        select_tests "$1"
+        set -- "$1" tests/bats.bash -t "$tags" "$source"
         ;;
     */sim/sim) set -- "$1" "$1" "$((${SEEDS:-400} / 8))" "${FIRST:-1}" ;;
     *.sh) set -- "$1" "$1" ;;
@@ -85,7 +111,8 @@ run_file()
     judge "$name" "$file" "$status" $(($(date +%s) - begin))
 }
 
-# Reads TAP and what `times` says: how many tests passed, failed, were skipped, planned; processor seconds.
+# Reads TAP and the output of `times`. Prints the numbers of passed, failed, skipped and planned tests, and the
+# processor seconds.
 # shellcheck disable=SC2016 # the dollars are awk's
 count_tests='
     # cmocka writes `not ok N # SKIP`, ours is `ok N name # skip`.
@@ -133,6 +160,31 @@ COUNTS
     fi
 }
 
+# bats_files SUFFIX FILE...: prints FILE SUFFIX if the file has tests without the tag `timed`, and FILE SUFFIX+timed if
+# it has tests with it. With a suffix, only tests with the tag `kernel` count.
+bats_files()
+{
+    suffix=$1
+    shift
+    for source; do
+        [ ! -e "$source" ] || echo "$source"
+    done | xargs -r awk -F = -v suffix="$suffix" "$list_passes"
+}
+
+# shellcheck disable=SC2016 # the dollars are awk's
+list_passes='
+    FNR == 1 { of_file = "" }
+    $1 == "# bats file_tags" { of_file = $2 }
+    $1 == "# bats test_tags" { of_test = $2 }
+    /^@test / {
+        tags = "," of_file "," of_test ","
+        of_test = ""
+        pass = FILENAME suffix (tags ~ /,timed,/ ? "+timed" : "")
+        if ((suffix == "" || tags ~ /,kernel,/) && !seen[pass]++) {
+            print pass
+        }
+    }'
+
 # The files of one kind, one a line.
 files_of()
 {
@@ -154,9 +206,9 @@ files_of()
         done
         [ -e tests/sim/sim_main.c ] && echo "$BUILD/tests/sim/sim"
         ;;
-    cluster) ls tests/*.bats tests/cluster/*.bats 2>/dev/null ;;
-    clients | mixed | mount) ls tests/"$1"/*.bats 2>/dev/null ;;
-    mount@*) files_of mount | xargs -r grep -l '^# bats .*_tags=kernel$' | sed "s/$/@${1#mount@}/" ;;
+    cluster) bats_files '' tests/*.bats tests/cluster/*.bats ;;
+    clients | mixed | mount) bats_files '' tests/"$1"/*.bats ;;
+    mount@*) bats_files "${1#mount}" tests/mount/*.bats ;;
     kernel) [ -n "${QUORUMFS_SAN:-}" ] || [ "$(uname -m)" != x86_64 ] || echo tests/kernel/debian.sh ;;
     tidy) [ -n "${QUORUMFS_SAN:-}" ] || echo tests/tidy.sh ;;
     *) echo "run.sh: no such kind of test: $1" >&2 ;;
@@ -193,7 +245,10 @@ files_of_all()
     done | grep -F -e "$(printf '%s' "${ONLY:-}" | xargs -n 1)" | longest_first
 }
 
-# Unit tests first: they say most precisely what is wrong. The others do not wait for the last of them.
+# run_files JOBS: runs the files on standard input, so many at a time.
+run_files() { tr '\n' '\0' | xargs -0 -r -n 1 -P "$1" "$0" --file "$results"; }
+
+# Unit tests start first, because their failures are the most precise.
 long=
 short=
 for kind in $kinds; do
@@ -203,24 +258,23 @@ for kind in $kinds; do
     esac
 done
 # shellcheck disable=SC2086 # words are wanted
-{ files_of_all $short; files_of_all $long; } | tee "$results/files" | tr '\n' '\0' |
-    xargs -0 -r -n 1 -P "$jobs" "$0" --file "$results"
+{ files_of_all $short; files_of_all $long; } >"$results/files"
+grep -v '+timed$' "$results/files" | run_files "$jobs"
+grep '+timed$' "$results/files" | run_files 1
 
-# The second chance of files that failed.
+unstable=
 for count in "$results"/*.count; do
     read -r _ failed _ _ file <"$count" || continue
     [ "$failed" -ne 0 ] || continue
     echo "once more, alone: $file"
     "$0" --file "$results" "$file"
     read -r _ failed _ <"$count"
-    [ "$failed" -ne 0 ] || unstable="${unstable:-}unstable: ${file#"$BUILD"/}
-"
+    [ "$failed" -ne 0 ] || unstable="$unstable ${file#"$BUILD"/}"
 done
-printf %s "${unstable:-}"
 
 # A file without a count (no space for its output, say) has failed too.
 lost=$(($(wc -l <"$results/files") - $(find "$results" -name '*.count' | wc -l)))
-counts=$(cat "$results"/*.count 2>/dev/null | awk -v failed="$lost" '
+counts=$(cat "$results"/*.count 2>/dev/null | awk -v failed="$lost" -v unstable="$unstable" -v soak="${SOAK:-}" '
     { passed += $1; failed += $2; skipped += $3; seconds += $4 }
     END {
         if (passed + failed == 0) {
@@ -231,6 +285,10 @@ counts=$(cat "$results"/*.count 2>/dev/null | awk -v failed="$lost" '
             print skipped " skipped"
         }
         printf "processor: %d s\n", seconds
+        if (unstable != "") {
+            print "unstable:" unstable
+            failed += soak ? split(unstable, names, " ") : 0
+        }
         print passed + 0 " passed, " failed + 0 " failed"
     }')
 echo "$counts"

@@ -421,6 +421,7 @@ check_next()
     is_gone "$program"
 }
 
+# bats test_tags=timed
 @test "lock: the ensemble is silent: TERM when the lease ends, KILL before the session does" {
     under lock --session-timeout 8 /l -- bash -c \
         'trap "date +%s%N >\"\$1\"" TERM; echo $$ >"$0"; while :; do : >"$2"; sleep 0.01; done' \

@@ -87,6 +87,7 @@ others_are_served()
     [ "$quick" -ge "$1" ]
 }
 
+# bats test_tags=timed
 @test "while one client reads from a slow disk, others are served" {
     local load
     start_on_slow_disk
@@ -100,6 +101,7 @@ others_are_served()
     cat "$T/load"
 }
 
+# bats test_tags=timed
 @test "while a mount reads from a slow disk, others are served" {
     local begin reads
     start_on_slow_disk

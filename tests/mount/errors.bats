@@ -76,6 +76,7 @@ signal.setitimer(signal.ITIMER_REAL, 0)
     [ -d "$A/d" ]
 }
 
+# bats test_tags=timed
 @test "a signal that ends a program ends its wait for a busy replica" {
     local signal pid end
     kill -STOP "${PIDS[1]}"

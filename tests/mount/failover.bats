@@ -257,6 +257,7 @@ fails()
 
 write_x() { sh -c "echo '$1' > '$A/f'"; }
 
+# bats test_tags=timed
 @test "two of three down: reads at once, writes EROFS after timeo and then at once; one back: writes work" {
     OPTIONS="-o timeo=3" mount_tree a 3 1 2
     echo before >"$A/f"
@@ -291,6 +292,7 @@ write_x() { sh -c "echo '$1' > '$A/f'"; }
     [ "$took" -lt 5000 ]
 }
 
+# bats test_tags=timed
 @test "no replica answers: what is known is read at once, also on old kernels; writes EROFS; lookups wait side by side" {
     local kernel i waiting=()
     for kernel in "" 6.1; do

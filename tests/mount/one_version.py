@@ -103,7 +103,7 @@ def in_place(path, data):
 def case_each_file_once():
     changes = [(A, write), (B, write), (B, by_truncate), (B, in_place)]
     cases = [(way, lengths, change) for way in WAYS for lengths in LENGTHS for change in changes]
-    for name, (way, (old, new), (host, change)) in enumerate(cases):
+    for name, (way, (old, new), (host, change)) in enumerate(cases[::NUMBER]):
         def meanwhile():
             change(f'{host}/{name}', b'n' * new)
             sync()

@@ -15,7 +15,7 @@ teardown()
 one_version() { timeout 900 python3 "$BATS_TEST_DIRNAME/one_version.py" "$1" "$A" "$B" "$T" "${2:-0}"; }
 
 @test "one version: every way to read keeps the old content of a file that is changed once, by any host" {
-    one_version each_file_once
+    one_version each_file_once "${CASE_STEP:-1}"
 }
 
 @test "one version: a reader through a bind mount keeps its content, and the next one gets the new" {
@@ -23,7 +23,7 @@ one_version() { timeout 900 python3 "$BATS_TEST_DIRNAME/one_version.py" "$1" "$A
 }
 
 @test "one version: no read is mixed while both hosts rewrite files with other lengths" {
-    one_version crowd "${CROWD_READS:-100000}"
+    one_version crowd "${CROWD_READS:-8000}"
 }
 
 @test "one version: a reader sees appended bytes at once" {
