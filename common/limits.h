@@ -48,6 +48,14 @@
 #define REMOVE_NODES_MAX        1000u /* nodes that one recursive RemoveOp removes */
 #define REAP_MAX                1000u /* nodes named in one ReapOp */
 
+/* Rollouts. */
+#define WATCHED_PATH_BYTES_MAX 1024u /* of a report or pin, below the directory with the history */
+#define REPORTS_KEPT_MAX       SESSIONS_MAX /* with more reports, those of absent hosts go early */
+#define PINS_MAX               128u         /* each reload of a host reads them all */
+#define PINS_PER_HISTORY_MAX   32u
+#define PIN_PATTERNS_BYTES_MAX 1024u /* matched against each host that is counted */
+#define OUTPUT_NODES_MAX       1000u /* nodes checked before a user sees the output of a failed reload */
+
 /* Log entries and messages. */
 #define COMMAND_BYTES_MAX   (FILE_BYTES_MAX + 64u * KIB) /* data plus the rest of the command */
 #define FRAME_BYTES_MAX     (4u * MIB)   /* one frame: some entries, or one answer */

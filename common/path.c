@@ -93,3 +93,9 @@ void path_split(const char *path, size_t len, size_t *out_parent_len, const char
     *out_name = slash + 1;
     *out_name_len = len - slash_at - 1;
 }
+
+bool path_is_within(const void *path, size_t len, const void *top, size_t top_len)
+{
+    return top_len <= 1 || (len >= top_len && memcmp(path, top, top_len) == 0 &&
+                            (len == top_len || ((const char *)path)[top_len] == '/'));
+}

@@ -6,6 +6,7 @@
 #ifndef QUORUMFS_COMMON_PATH_H
 #define QUORUMFS_COMMON_PATH_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -25,5 +26,8 @@ int path_next(const char *path, size_t len, size_t *offset, const char **out_nam
  * name. */
 void path_split(const char *path, size_t len, size_t *out_parent_len, const char **out_name,
                 size_t *out_name_len);
+
+/* True if `path` is `top` or lies below it. The root may be given as "/" or as empty. */
+bool path_is_within(const void *path, size_t len, const void *top, size_t top_len);
 
 #endif

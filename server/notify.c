@@ -34,6 +34,9 @@ void notify_begin(struct replica *replica, uint64_t index, const struct tree_res
     replica->loop->notifier = (struct notifier){
         .index = index, .result = *result, .maker = native_maker(replica, result)};
     note_directories(replica, result);
+    if (result->pin_path.len != 0) {
+        recent_changes_add_pin(replica->recent_changes, index, result->pin_path);
+    }
     zk_events_begin(replica, result);
 }
 

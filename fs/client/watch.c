@@ -99,10 +99,10 @@ void client_watch_end(struct client_watch *watch)
 
 static void send_watch(struct client *client, struct client_watch *watch)
 {
-    Wire__Watch *wish =
-        WIRE(Watch, watch, .watch = watch->number, .path = wire_bytes(watch->path, watch->path_len),
-             .recursive = watch->options.recursive, .has_since = watch->has_position,
-             .since_zxid = watch->zxid, .since_skip = watch->skip);
+    Wire__Watch *wish = WIRE(
+        Watch, watch, .watch = watch->number, .path = wire_bytes(watch->path, watch->path_len),
+        .recursive = watch->options.recursive, .rollouts = watch->options.rollouts,
+        .has_since = watch->has_position, .since_zxid = watch->zxid, .since_skip = watch->skip);
 
     message_send(client->link, TO_REPLICA(WATCH, watch, wish));
     watch->asked = true;

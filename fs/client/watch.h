@@ -17,8 +17,9 @@ struct client_watch;
 struct client_watch_options {
     const char *path; /* absolute path in the tree (path_check), copied; need not exist */
     size_t path_len;
-    bool recursive;      /* path itself and all below; false: path itself and its direct children */
-    bool has_since;      /* false: start at the first call of `progress` */
+    bool recursive; /* path itself and all below; false: path itself and its direct children */
+    bool rollouts;  /* also deliver a change with `rollout` set when a pin of the path changes */
+    bool has_since; /* false: start at the first call of `progress` */
     uint64_t since_zxid; /* deliver all changes with a greater zxid */
     uint32_t since_skip; /* but skip this many changes of entry since_zxid + 1 */
     /* Delivers the next changes, at least one, in commit order; valid during the callback. A rename

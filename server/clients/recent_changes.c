@@ -389,6 +389,23 @@ void recent_changes_add(struct recent_changes *recent, struct tree *tree,
     }
 }
 
+void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct node_name path)
+{
+    struct change_record *record = malloc(sizeof *record + path.len);
+
+    if (record == NULL) {
+        lose(recent, zxid);
+        return;
+    }
+    *record = (struct change_record){.zxid = zxid,
+                                     .number = 1,
+                                     .kind = CHANGE_ATTR,
+                                     .path_len = (uint16_t)path.len,
+                                     .is_pin = true};
+    memcpy(record->bytes, path.bytes, path.len);
+    put(recent, record);
+}
+
 const struct change_record *recent_changes_newest(const struct recent_changes *recent)
 {
     return recent->first < recent->end ? recent->ring[(recent->end - 1) % recent->slots] : NULL;

@@ -33,6 +33,7 @@ struct change_record {
     uint16_t path_len;
     uint16_t to_path_len; /* 0 unless renamed */
     bool exchanged;
+    bool is_pin;     /* no node has changed: the pin of the path was set or removed */
     bool truncated;  /* a path was longer than PATH_BYTES_MAX and was cut */
     uint8_t bytes[]; /* path, then to_path */
 };
@@ -47,6 +48,9 @@ void recent_changes_free(struct recent_changes *recent);
  * runs out, the list becomes empty and begins after this entry. */
 void recent_changes_add(struct recent_changes *recent, struct tree *tree,
                         const struct tree_change *changes, size_t count, size_t at);
+
+/* Adds the record of an entry that has set or removed the pin of a path. */
+void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct node_name path);
 
 /* The record of the change that was added last. NULL: memory ran out for this change or an earlier one. */
 const struct change_record *recent_changes_newest(const struct recent_changes *recent);

@@ -34,7 +34,8 @@ struct feed {
     struct client *client;
     uint64_t watch; /* the stream's number, chosen by the client */
     bool recursive;
-    bool wanted; /* a WatchMore came */
+    bool rollouts; /* as in Watch */
+    bool wanted;   /* a WatchMore came */
     struct change_position at;
     uint64_t sent_zxid;
     uint64_t recorded_ms;
@@ -143,6 +144,7 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
     feed->client = client;
     feed->watch = watch->watch;
     feed->recursive = watch->recursive;
+    feed->rollouts = watch->rollouts;
     feed->at = watch->has_since ? (struct change_position){watch->since_zxid, watch->since_skip}
                                 : (struct change_position){replica->applied_index, 0};
     feed->path_len = len;
@@ -194,16 +196,9 @@ void feeds_client_closed(struct replica *replica, struct client *client)
 
 /* ---- matching ---- */
 
-/* True if `path` is `top` or lies below it. */
-static bool is_below(const uint8_t *path, size_t len, const uint8_t *top, size_t top_len)
-{
-    return len >= top_len && memcmp(path, top, top_len) == 0 &&
-           (len == top_len || path[top_len] == '/');
-}
-
 static bool path_matches(const struct feed *feed, const uint8_t *path, size_t len)
 {
-    if (!is_below(path, len, feed->path, feed->path_len)) {
+    if (!path_is_within(path, len, feed->path, feed->path_len)) {
         return false;
     }
     return feed->recursive || len <= feed->path_len + 1 ||
@@ -213,7 +208,7 @@ static bool path_matches(const struct feed *feed, const uint8_t *path, size_t le
 /* True if a rename of `path` moves the watched path with it. */
 static bool moves_whole(const struct feed *feed, const uint8_t *path, size_t len)
 {
-    return is_below(feed->path, feed->path_len, path, len);
+    return path_is_within(feed->path, feed->path_len, path, len);
 }
 
 static bool matches(const struct feed *feed, const struct change_record *record)
@@ -325,6 +320,23 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     feeds->change_count -= is_match ? 0 : 1;
 }
 
+/* Adds a pin that applies to the stream's path. The pinned path stays hidden: the client may not be allowed to see it. */
+static void batch_add_pin(struct feeds *feeds, const struct feed *feed,
+                          const struct change_record *record)
+{
+    if (!feed->rollouts ||
+        !(moves_whole(feed, record->bytes, record->path_len) ||
+          path_is_within(record->bytes, record->path_len, feed->path, feed->path_len))) {
+        return;
+    }
+    batch_add(feeds, record);
+    Wire__Change *change = &feeds->change[feeds->change_count - 1];
+    change->rollout = true;
+    change->path =
+        feed->path_len != 0 ? wire_bytes(feed->path, feed->path_len) : wire_bytes("/", 1);
+    feeds->bytes += feed->path_len;
+}
+
 /* The position before the record `next`; after all records if it is NULL. */
 static struct change_position position_before(const struct replica *replica,
                                               const struct change_record *next)
@@ -347,7 +359,9 @@ static void gather(struct replica *replica, struct feed *feed)
     feeds->bytes = 0;
     while (record != NULL && feeds->work > 0 && feeds->change_count < BATCH_MAX &&
            feeds->bytes < WATCH_BYTES_MAX) {
-        if (matches(feed, record)) {
+        if (record->is_pin) {
+            batch_add_pin(feeds, feed, record);
+        } else if (matches(feed, record)) {
             batch_add_seen(replica, feed, record);
         }
         spend(feeds, 1);

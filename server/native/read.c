@@ -324,7 +324,7 @@ static const struct read {
     [WIRE__REQUEST__BODY_LOCKS] = {read_locks, check_nodes},
     [WIRE__REQUEST__BODY_HISTORY] = {read_history, check_nodes},
     [WIRE__REQUEST__BODY_LOG] = {read_log, check_nodes},
-    [WIRE__REQUEST__BODY_ROLLOUT] = {read_sync, check_nodes},
+    [WIRE__REQUEST__BODY_ROLLOUT] = {read_rollout, check_nodes},
     [WIRE__REQUEST__BODY_SLOW] = {read_slow, check_admin},
 };
 

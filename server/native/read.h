@@ -34,6 +34,10 @@ void read_keys(struct replica *replica, struct client *client, const Wire__Reque
 void read_history(struct replica *replica, struct client *client, const Wire__Request *request);
 void read_log(struct replica *replica, struct client *client, const Wire__Request *request);
 
+/* ---- read_rollout.c ---- */
+
+void read_rollout(struct replica *replica, struct client *client, const Wire__Request *request);
+
 /* ---- read_lists.c ---- */
 
 void read_xattrs(struct replica *replica, struct client *client, const Wire__Request *request);

@@ -14,6 +14,7 @@
 #include "common/check.h"
 #include "common/plant.h"
 #include "server/tree/tree_operation.h"
+#include "server/tree/tree_report.h"
 
 #define TICKS       256u /* in the time that a history keeps */
 #define BATCH_ROWS  512u /* rows that one entry removes, roughly */
@@ -184,6 +185,9 @@ enum err tree_expire(struct apply *apply, const void *message)
     if (history == NULL) {
         return ERR_OK;
     }
+    if (history->drops_reports != 0 && reports_drop(tree, op->ino)) {
+        history->drops_reports = 0;
+    }
     pass_ticks(tree, history, age_ms);
     if (needs_tick(history, age_ms)) {
         add_tick(tree, history, age_ms);
@@ -209,6 +213,7 @@ bool tree_history_due(struct tree *tree, uint64_t ino, uint64_t age_ms, uint64_t
         const struct history *history = &all->settings[i];
         bool is_due = has_expired(history) || is_tick_due(history, age_ms) ||
                       needs_tick(history, age_ms) || history->is_removed ||
+                      history->drops_reports != 0 ||
                       (is_age_due && history->oldest_tick_ms != NO_TICK);
         if (is_due && (!is_found || (*out_ino < ino && history->shown.ino >= ino))) {
             *out_ino = history->shown.ino;

@@ -14,6 +14,7 @@
 #include "common/check.h"
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
+#include "server/tree/tree_report.h"
 
 #define SETTING_FORMAT 1u
 
@@ -31,6 +32,7 @@ static const size_t numbers[] = {
     offsetof(struct history, oldest_zxid),    offsetof(struct history, newest_zxid),
     offsetof(struct history, due_zxid),       offsetof(struct history, tick_zxid),
     offsetof(struct history, tick_ms),        offsetof(struct history, oldest_tick_ms),
+    offsetof(struct history, drops_reports),
 };
 
 #define NUMBER_COUNT      (sizeof(numbers) / sizeof(numbers[0]))
@@ -115,7 +117,8 @@ void history_store(struct tree *tree, struct history *history)
     uint8_t row[SETTING_ROW_BYTES] = {SETTING_FORMAT, STATE_NONE};
 
     CHECK(tree->draft == NULL);
-    if (history->is_removed && history->oldest_zxid == 0 && history->oldest_tick_ms == NO_TICK) {
+    if (history->is_removed && history->oldest_zxid == 0 && history->oldest_tick_ms == NO_TICK &&
+        history->drops_reports == 0) {
         row_remove(tree, &key);
         all->count--;
         memmove(history, history + 1,
@@ -349,6 +352,7 @@ static void switch_to(const struct apply *apply, struct history *history, enum s
         history->shown.keep_ms = HISTORY_KEEP_MS_DEFAULT;
         history->shown.bytes_max = HISTORY_BYTES_DEFAULT;
         all->on_count = is_on ? all->on_count + 1 : all->on_count - 1;
+        history->drops_reports = !is_on && !rollouts_end(apply->tree, history->shown.ino);
     }
     history->shown.is_on = is_on;
     history->is_removed = state == STATE_REMOVED;

@@ -77,13 +77,6 @@ static enum err refuse(struct apply *apply, const void *message)
     return err_from_number(op->err);
 }
 
-static enum err unsupported(struct apply *apply, const void *message)
-{
-    (void)apply;
-    (void)message;
-    return ERR_UNSUPPORTED;
-}
-
 /* ---- the table ---- */
 
 static const struct operation operations[] = {
@@ -127,10 +120,10 @@ static const struct operation operations[] = {
      history_is_valid, tree_history_set, never, no_name},
     {"expire", &wire__expire_op__descriptor, FEATURE_HISTORY, NO_SESSION, ADDRESSES_NOTHING,
      expire_is_valid, tree_expire, never, no_name},
-    {"report", &wire__report_op__descriptor, FEATURE_HISTORY, IN_SESSION, READS, always,
-     unsupported, never, no_name},
-    {"rollout", &wire__rollout_op__descriptor, FEATURE_HISTORY, IN_SESSION, CHANGES, always,
-     unsupported, never, no_name},
+    {"report", &wire__report_op__descriptor, FEATURE_HISTORY, IN_SESSION, READS, report_is_valid,
+     tree_report, always, no_name},
+    {"rollout", &wire__rollout_op__descriptor, FEATURE_HISTORY, IN_SESSION, CHANGES,
+     rollout_is_valid, tree_rollout, rollout_grows, no_name},
     {"refused", &wire__refused_op__descriptor, FEATURE_ZOOKEEPER, IN_SESSION, ADDRESSES_NOTHING,
      always, refuse, never, no_name},
     {"zxid", &wire__zxid_op__descriptor, FEATURE_ZOOKEEPER, IN_SESSION, MANAGES, zxid_is_valid,

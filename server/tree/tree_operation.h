@@ -113,6 +113,14 @@ operation_apply tree_history_set;
 operation_check expire_is_valid;
 operation_apply tree_expire;
 
+/* ---- tree_report.c, tree_pin.c ---- */
+
+operation_check report_is_valid;
+operation_apply tree_report;
+operation_check rollout_is_valid;
+operation_check rollout_grows;
+operation_apply tree_rollout;
+
 /* ---- tree_session.c, tree_answer.c ---- */
 
 operation_check session_open_is_valid;

@@ -26,6 +26,7 @@ struct history {
     uint64_t tick_zxid;      /* of the newest tick (tree_expire.c) */
     uint64_t tick_ms;        /* its age */
     uint64_t oldest_tick_ms; /* NO_TICK: there is none */
+    uint64_t drops_reports;  /* 1: the history has ended, and reports of hosts may be left */
 };
 
 struct histories {

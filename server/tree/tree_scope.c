@@ -88,16 +88,9 @@ static bool is_inside(struct tree *tree, const struct key_scope *scope, uint64_t
     return false;
 }
 
-/* True if `path` is `top` or lies below it. */
-static bool is_at_or_below(const void *path, size_t len, const void *top, size_t top_len)
-{
-    return top_len <= 1 || (len >= top_len && memcmp(path, top, top_len) == 0 &&
-                            (len == top_len || ((const char *)path)[top_len] == '/'));
-}
-
 static bool path_is_inside(const struct key_scope *scope, const uint8_t *path, size_t len)
 {
-    return is_at_or_below(path, len, scope->key.path, scope->key.path_len);
+    return path_is_within(path, len, scope->key.path, scope->key.path_len);
 }
 
 /* With `is_below`, the key's directory itself is refused. */
@@ -191,7 +184,7 @@ bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_
     if (scope == NULL || (scope->is_there && path_is_inside(scope, *path, *len))) {
         return true;
     }
-    if (!scope->is_there || !is_at_or_below(scope->key.path, scope->key.path_len, *path, *len)) {
+    if (!scope->is_there || !path_is_within(scope->key.path, scope->key.path_len, *path, *len)) {
         return false;
     }
     *path = (const uint8_t *)scope->key.path;

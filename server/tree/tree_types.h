@@ -215,7 +215,8 @@ struct tree_result {
     const struct tree_change *changes; /* in order; valid until the next tree_apply */
     const uint8_t *acls;               /* of nodes that are gone; valid until the next tree_apply */
     struct tree_quota_excess over;     /* the last limit that this entry exceeded */
-    bool queued; /* lock: waiting (replayed: still waiting); zxid is its ticket */
+    bool queued;               /* lock: waiting (replayed: still waiting); zxid is its ticket */
+    struct node_name pin_path; /* rollout: the pin of this path has changed; empty: none has */
     size_t grant_count;
     const struct tree_grant *grants; /* valid until the next tree_apply */
 };

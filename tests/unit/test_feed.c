@@ -368,6 +368,35 @@ static void a_rename_shows_as_much_as_its_reader_may_see(void **state)
     assert_int_equal(2, world->conn.changes);
 }
 
+/* Returns the number of changes that a new stream gets for a pin of /a/b. */
+static size_t changes_for_pin(struct world *world, const char *path, bool rollouts)
+{
+    const struct node_name pinned = {.len = 4, .bytes = (const uint8_t *)"/a/b"};
+    const Wire__Watch *message = WIRE(Watch, watch, .watch = 1, .rollouts = rollouts,
+                                      .path = wire_bytes(path, strlen(path)));
+    size_t before = world->conn.changes;
+
+    assert_int_equal(ERR_OK, feeds_watch(&world->replica, &world->client, message));
+    feeds_more(&world->client, 1);
+    recent_changes_add_pin(world->replica.recent_changes, ++world->replica.applied_index, pinned);
+    turn(world);
+    feeds_unwatch(&world->replica, &world->client, 1);
+    return world->conn.changes - before;
+}
+
+static void a_pin_wakes_the_streams_at_above_and_below_it_that_ask_for_pins(void **state)
+{
+    static const char *const woken[] = {"/", "/a", "/a/b", "/a/b/c/d"};
+    struct world *world = *state;
+
+    for (size_t i = 0; i < sizeof woken / sizeof woken[0]; i++) {
+        assert_int_equal(1, changes_for_pin(world, woken[i], /* rollouts */ true));
+        assert_string_equal(woken[i], world->conn.path);
+        assert_int_equal(0, changes_for_pin(world, woken[i], /* rollouts */ false));
+    }
+    assert_int_equal(0, changes_for_pin(world, "/a/bb", /* rollouts */ true));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -379,6 +408,7 @@ int main(void)
         TEST(a_stream_from_before_the_oldest_change_begins_with_a_gap),
         TEST(a_reader_that_falls_behind_is_told_of_the_gap),
         TEST(one_message_is_bounded),
+        TEST(a_pin_wakes_the_streams_at_above_and_below_it_that_ask_for_pins),
         TEST(a_watch_from_a_future_position_gets_only_later_changes),
         TEST(too_many_or_bad_watches_are_refused),
         TEST(a_rename_shows_as_much_as_its_reader_may_see),

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Pins: a pin keeps all hosts but some at an earlier state of a path. Private to server/tree.
+ */
+#ifndef QUORUMFS_TREE_PIN_H
+#define QUORUMFS_TREE_PIN_H
+
+#include "server/tree/tree_history.h"
+#include "server/tree/tree_internal.h"
+
+/* A path of a report or pin. It moves with the directory that has the history. */
+struct watched_path {
+    uint64_t dir;          /* the directory with the history */
+    struct node_name path; /* relative: empty, or with a slash before each name */
+};
+
+struct pin {
+    struct watched_path at;
+    uint64_t zxid; /* the other hosts stay at this state */
+    int64_t time_ns;
+    uint64_t key;          /* of the client that set the patterns */
+    struct node_name only; /* the patterns */
+};
+
+/* All pins of the tree. Must start zeroed. */
+struct pins {
+    size_t count;
+    struct pin pin[PINS_MAX];
+    struct buffer rows; /* holds their names */
+};
+
+void pins_load(struct tree *tree, struct pins *out);
+void pins_done(struct pins *pins);
+/* True if the host may take new changes. `host` ends with a NUL. */
+bool pin_admits(const struct pin *pin, const char *host);
+/* Removes the pins of a history that has ended. */
+void pins_drop(struct tree *tree, uint64_t dir);
+
+/* Checks access to an absolute path, or to its nearest existing ancestor. `wanted` is ACCESS_READ or ACCESS_WRITE.
+ * ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG. */
+enum err watched_path_check(struct tree *tree, struct node_name path,
+                            const struct tree_identity *who, enum access wanted);
+/* Splits an absolute path after the dir_len bytes that tree_history_find has given. Points into `path`. */
+struct watched_path watched_path_in(uint64_t dir, struct node_name path, size_t dir_len);
+/* Finds the history of an operation's address, and checks access. out->path points into `at`. ERR_INVALID: the address
+ * is no path. ERR_NO_HISTORY, and the errors of watched_path_check. */
+enum err watched_path_find(const struct apply *apply, const Wire__Address *at, enum access wanted,
+                           struct watched_path *out);
+bool watched_path_equals(const struct watched_path *a, const struct watched_path *b);
+
+#endif

@@ -1,0 +1,376 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The report operation, and the removal of old reports.
+ *
+ * Each report moves a cursor over the next two reports of the tree, and removes those that are no longer needed. So one
+ * rollout cleans the whole list without a search.
+ *
+ * Invariants:
+ *   1. A session has at most one report, and so has a name. Each 'Y' 'r' row has one 'Y' 'n' row that leads to it.
+ *   2. The row 'Y' 's' counts the reports. Above REPORTS_KEPT_MAX the cursor removes all that are away. It passes twice
+ *      as many reports as are added, so the count stays below REPORTS_KEPT_MAX + SESSIONS_MAX, and no report is refused.
+ */
+#include "server/tree/tree_report.h"
+
+#include <string.h>
+
+#include "common/check.h"
+#include "server/tree/tree_operation.h"
+
+#define SWEEP_REPORTS    2u
+#define NAME_BYTES       (HOST_NAME_BYTES_MAX + 1 + WATCHED_PATH_BYTES_MAX)
+#define DIR_PREFIX_BYTES 10u /* 'Y' 'n' be64(directory) */
+
+enum report_offset {
+    REPORT_DIR = 0,
+    REPORT_KEY = 8,
+    REPORT_ZXID = 16,
+    REPORT_RUNNING = 24,
+    REPORT_TIME = 32,
+    REPORT_AGE = 40,
+    REPORT_UID = 48,
+    REPORT_STATUS = 52,
+    REPORT_REFUSED = 56,
+    REPORT_HOST_LEN = 57,
+    REPORT_PATH_LEN = 58,
+    REPORT_NAMES = 60, /* host, path, output */
+    REPORT_ROW_BYTES_MAX = REPORT_NAMES + NAME_BYTES + REPORT_OUTPUT_BYTES_MAX,
+};
+
+/* The row 'Y' 's'. */
+struct sweep {
+    uint64_t count;
+    uint64_t after; /* the cursor: a session */
+};
+
+/* ---- rows ---- */
+
+static struct row_key key_of_kind(uint8_t kind, uint64_t number)
+{
+    struct row_key key = {.len = 2, .bytes = {'Y', kind}};
+
+    key_append_be64(&key, number);
+    return key;
+}
+
+static uint8_t *put_name(uint8_t *to, struct node_name name)
+{
+    if (name.len != 0) {
+        memcpy(to, name.bytes, name.len);
+    }
+    return to + name.len;
+}
+
+/* The key points into `room`. */
+static struct row_key key_of_name(const struct report *report, uint8_t room[static NAME_BYTES])
+{
+    struct row_key key = key_of_kind('n', report->at.dir);
+    uint8_t *end = put_name(room, report->host);
+
+    *end = '\0';
+    end = put_name(end + 1, report->at.path);
+    key_append_be64(&key, report->key);
+    key_append_be64(&key, report->uid);
+    key.name = (struct node_name){.len = (size_t)(end - room), .bytes = room};
+    return key;
+}
+
+static struct sweep sweep_load(struct tree *tree)
+{
+    const struct row_key key = {.len = 2, .bytes = {'Y', 's'}};
+
+    if (!row_get(tree, &key, &tree->value)) {
+        return (struct sweep){.count = 0};
+    }
+    CHECK_OP(tree->value.len, ==, 16);
+    return (struct sweep){get_be64(tree->value.data), get_be64(tree->value.data + 8)};
+}
+
+static void sweep_store(struct tree *tree, const struct sweep *sweep)
+{
+    const struct row_key key = {.len = 2, .bytes = {'Y', 's'}};
+    uint8_t row[16];
+
+    if (sweep->count == 0) {
+        row_remove(tree, &key);
+        return;
+    }
+    put_be64(row, sweep->count);
+    put_be64(row + 8, sweep->after);
+    row_put(tree, &key, row, sizeof row);
+}
+
+static void report_store(struct tree *tree, const struct report *report)
+{
+    const struct row_key key = key_of_kind('r', report->session);
+    uint8_t row[REPORT_ROW_BYTES_MAX];
+
+    put_be64(row + REPORT_DIR, report->at.dir);
+    put_be64(row + REPORT_KEY, report->key);
+    put_be64(row + REPORT_ZXID, report->zxid);
+    put_be64(row + REPORT_RUNNING, report->running_zxid);
+    put_be64(row + REPORT_TIME, (uint64_t)report->time_ns);
+    put_be64(row + REPORT_AGE, report->age_ms);
+    put_be32(row + REPORT_UID, report->uid);
+    put_be32(row + REPORT_STATUS, (uint32_t)report->exit_status);
+    row[REPORT_REFUSED] = report->refused ? 1 : 0;
+    row[REPORT_HOST_LEN] = (uint8_t)report->host.len;
+    put_be16(row + REPORT_PATH_LEN, (uint16_t)report->at.path.len);
+    uint8_t *end = put_name(row + REPORT_NAMES, report->host);
+    end = put_name(put_name(end, report->at.path), report->output);
+    row_put(tree, &key, row, (size_t)(end - row));
+}
+
+static void report_remove(struct tree *tree, const struct report *report, struct sweep *sweep)
+{
+    uint8_t room[NAME_BYTES];
+    const struct row_key name = key_of_name(report, room);
+    const struct row_key key = key_of_kind('r', report->session);
+
+    CHECK(sweep->count > 0);
+    row_remove(tree, &name);
+    row_remove(tree, &key);
+    sweep->count--;
+}
+
+/* ---- batches ---- */
+
+/* Copies a row. batch_finish gives the names their addresses, because the buffer may still move. */
+static void batch_add(struct report_batch *batch, uint64_t session, const uint8_t *row, size_t len)
+{
+    CHECK(batch->count < REPORT_BATCH_MAX && len > REPORT_NAMES);
+    struct report *report = &batch->report[batch->count++];
+    *report = (struct report){
+        .at = {.dir = get_be64(row + REPORT_DIR), .path.len = get_be16(row + REPORT_PATH_LEN)},
+        .host.len = row[REPORT_HOST_LEN],
+        .key = get_be64(row + REPORT_KEY),
+        .uid = get_be32(row + REPORT_UID),
+        .session = session,
+        .zxid = get_be64(row + REPORT_ZXID),
+        .running_zxid = get_be64(row + REPORT_RUNNING),
+        .time_ns = (int64_t)get_be64(row + REPORT_TIME),
+        .age_ms = get_be64(row + REPORT_AGE),
+        .exit_status = (int32_t)get_be32(row + REPORT_STATUS),
+        .refused = row[REPORT_REFUSED] != 0,
+    };
+    CHECK_OP(len, >=, REPORT_NAMES + report->host.len + report->at.path.len);
+    report->output.len = len - REPORT_NAMES - report->host.len - report->at.path.len;
+    CHECK(buffer_append(&batch->rows, row + REPORT_NAMES, len - REPORT_NAMES) == ERR_OK);
+}
+
+static void batch_clear(struct report_batch *batch)
+{
+    batch->count = 0;
+    buffer_clear(&batch->rows);
+}
+
+static void batch_finish(struct report_batch *batch)
+{
+    const uint8_t *names = batch->rows.data;
+
+    for (size_t i = 0; i < batch->count; i++) {
+        struct report *report = &batch->report[i];
+        report->host.bytes = names;
+        report->at.path.bytes = report->host.bytes + report->host.len;
+        report->output.bytes = report->at.path.bytes + report->at.path.len;
+        names = report->output.bytes + report->output.len;
+    }
+}
+
+/* Replaces the batch with the report of a session. False: the session has none. */
+static bool batch_get(struct tree *tree, uint64_t session, struct report_batch *out)
+{
+    const struct row_key key = key_of_kind('r', session);
+
+    batch_clear(out);
+    if (row_get(tree, &key, &tree->value)) {
+        batch_add(out, session, tree->value.data, tree->value.len);
+    }
+    batch_finish(out);
+    return out->count != 0;
+}
+
+struct gathering {
+    struct report_batch *batch;
+    size_t count_max;
+};
+
+static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                   size_t value_len)
+{
+    const struct gathering *gathering = arg;
+
+    CHECK_OP(key_len, ==, 10);
+    batch_add(gathering->batch, get_be64(key + 2), value, value_len);
+    return gathering->batch->count < gathering->count_max;
+}
+
+void reports_load(struct tree *tree, uint64_t after, size_t count_max, struct report_batch *out)
+{
+    const struct row_key from = key_of_kind('r', after + 1);
+    struct gathering gathering = {.batch = out, .count_max = count_max};
+
+    batch_clear(out);
+    if (after < UINT64_MAX) {
+        row_scan(tree, &from, 2, gather, &gathering);
+    }
+    batch_finish(out);
+}
+
+void reports_done(struct report_batch *batch)
+{
+    buffer_done(&batch->rows);
+}
+
+void reports_find(struct tree *tree, const struct report *name, struct report_batch *out)
+{
+    uint8_t room[NAME_BYTES];
+    const struct row_key key = key_of_name(name, room);
+    uint64_t session = row_count(tree, &key);
+
+    batch_clear(out);
+    CHECK(session == 0 || batch_get(tree, session, out));
+}
+
+/* ---- removal ---- */
+
+bool report_is_away(struct tree *tree, const struct report *report)
+{
+    struct tree_session session;
+
+    return !tree_session_get(tree, report->session, &session);
+}
+
+static bool is_due(struct tree *tree, const struct report *report, const struct sweep *sweep,
+                   uint64_t age_ms)
+{
+    struct tree_history history;
+
+    if (!tree_history_next(tree, report->at.dir, &history) || history.ino != report->at.dir) {
+        return true;
+    }
+    return (sweep->count > REPORTS_KEPT_MAX || age_ms > report->age_ms + history.keep_ms) &&
+           report_is_away(tree, report);
+}
+
+static void sweep_on(struct tree *tree, struct sweep *sweep, uint64_t age_ms,
+                     struct report_batch *batch)
+{
+    reports_load(tree, sweep->after, SWEEP_REPORTS, batch);
+    sweep->after = batch->count == SWEEP_REPORTS ? batch->report[batch->count - 1].session : 0;
+    for (size_t i = 0; i < batch->count; i++) {
+        if (is_due(tree, &batch->report[i], sweep, age_ms)) {
+            report_remove(tree, &batch->report[i], sweep);
+        }
+    }
+}
+
+static bool gather_session(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                           size_t value_len)
+{
+    struct buffer *sessions = arg;
+
+    (void)key;
+    (void)key_len;
+    CHECK(value_len == 8 && buffer_append(sessions, value, value_len) == ERR_OK);
+    return sessions->len < 8 * REPORT_BATCH_MAX;
+}
+
+bool reports_drop(struct tree *tree, uint64_t dir)
+{
+    const struct row_key from = key_of_kind('n', dir);
+    struct report_batch batch = {.count = 0};
+    struct sweep sweep = sweep_load(tree);
+    struct buffer sessions = {0};
+
+    row_scan(tree, &from, DIR_PREFIX_BYTES, gather_session, &sessions);
+    size_t count = sessions.len / 8;
+    for (size_t i = 0; i < count; i++) {
+        CHECK(batch_get(tree, get_be64(sessions.data + 8 * i), &batch));
+        report_remove(tree, &batch.report[0], &sweep);
+    }
+    if (count != 0) {
+        sweep_store(tree, &sweep);
+    }
+    buffer_done(&sessions);
+    reports_done(&batch);
+    return count < REPORT_BATCH_MAX;
+}
+
+bool rollouts_end(struct tree *tree, uint64_t dir)
+{
+    pins_drop(tree, dir);
+    return reports_drop(tree, dir);
+}
+
+/* ---- the operation ---- */
+
+bool report_host_is_valid(ProtobufCBinaryData host)
+{
+    return host.len != 0 && host.len <= HOST_NAME_BYTES_MAX &&
+           memchr(host.data, '\0', host.len) == NULL;
+}
+
+bool report_is_valid(const void *message)
+{
+    const Wire__ReportOp *op = message;
+
+    return address_is_valid(op->at) && report_host_is_valid(op->host) &&
+           op->output.len <= REPORT_OUTPUT_BYTES_MAX;
+}
+
+/* Gives the report's name to its session. Removes the earlier reports of that name and of that session. */
+static void take_name(struct tree *tree, const struct report *report, struct sweep *sweep,
+                      struct report_batch *batch)
+{
+    uint8_t room[NAME_BYTES];
+    const struct row_key name = key_of_name(report, room);
+    const uint64_t sessions[] = {row_count(tree, &name), report->session};
+
+    if (sessions[0] == report->session) {
+        return;
+    }
+    for (size_t i = 0; i < 2; i++) {
+        if (batch_get(tree, sessions[i], batch)) {
+            report_remove(tree, &batch->report[0], sweep);
+        }
+    }
+    row_count_set(tree, &name, report->session);
+    sweep->count++;
+}
+
+enum err tree_report(struct apply *apply, const void *message)
+{
+    const Wire__ReportOp *op = message;
+    struct tree *tree = apply->tree;
+    struct report report = {
+        .host = {.len = op->host.len, .bytes = op->host.data},
+        .key = apply->who.key,
+        .uid = apply->who.uid,
+        .session = apply->session,
+        .zxid = op->zxid,
+        .running_zxid = op->running_zxid,
+        .time_ns = apply->now_ns,
+        .age_ms = tree_age_ms(tree),
+        .exit_status = op->exit_status,
+        .refused = op->refused,
+        .output = {.len = op->output.len, .bytes = op->output.data},
+    };
+    enum err err = watched_path_find(apply, op->at, ACCESS_READ, &report.at);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    /* The host would seem to have changes that it has never seen. */
+    if (op->zxid >= apply->zxid || op->running_zxid >= apply->zxid) {
+        return ERR_HISTORY_FUTURE;
+    }
+    struct report_batch batch = {.count = 0};
+    struct sweep sweep = sweep_load(tree);
+    take_name(tree, &report, &sweep, &batch);
+    report_store(tree, &report);
+    sweep_on(tree, &sweep, report.age_ms, &batch);
+    sweep_store(tree, &sweep);
+    reports_done(&batch);
+    return ERR_OK;
+}

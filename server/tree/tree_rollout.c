@@ -1,0 +1,508 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Compares the reports of hosts with the newest change of their paths, and with the pins. No state of a host is stored,
+ * so none can be out of date.
+ *
+ * The reports lie in the order of their sessions. A page sorts them into groups, one for each watched path, and examines
+ * each path once.
+ */
+#include "server/tree/tree_rollout.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/check.h"
+#include "common/path.h"
+#include "server/tree/tree_report.h"
+
+#define obstack_chunk_alloc malloc
+#define obstack_chunk_free  free
+
+/* A page ends after this much work. A report or a node costs 1, which is one or two microseconds. */
+#define PAGE_WORK_MAX   1500u
+#define WORK_GROUP      8u  /* finding the absolute path of a group */
+#define WORK_NEWEST     24u /* checking access to it, and finding its newest change */
+#define WORK_BYTES      64u /* copying or matching this many bytes costs 1 */
+#define GROUPS_PAGE_MAX (PINS_MAX + PAGE_WORK_MAX / WORK_GROUP + 1)
+
+enum output_access {
+    OUTPUT_UNKNOWN,
+    OUTPUT_SHOWN,
+    OUTPUT_HIDDEN,
+};
+
+/* A watched path. */
+struct group {
+    struct watched_path at;
+    struct node_name path; /* absolute */
+    bool is_counted;
+    bool is_readable;
+    enum output_access output;
+    size_t pin_count;
+    uint8_t pins[PINS_MAX]; /* indexes of the pins that apply to the path */
+    Wire__Rollout rollout;
+};
+
+struct page {
+    struct tree_rollout_page out; /* must be first: the caller gets a pointer to it */
+    struct tree *tree;
+    const Wire__RolloutRead *read;
+    const struct tree_rollout_reader *reader;
+    struct node_name path; /* of the read */
+    size_t work;
+    struct obstack memory; /* of groups, reports and their names */
+    struct pins pins;
+    struct node_name pin_paths[PINS_MAX]; /* absolute */
+    struct report_batch batch;
+    struct buffer scratch;
+    size_t group_count;
+    struct group *groups[GROUPS_PAGE_MAX];
+    Wire__Rollout *rollouts[GROUPS_PAGE_MAX];
+    Wire__HostReport *reports[PAGE_WORK_MAX];
+};
+
+static const struct tree_identity trusted = {.trusted = true};
+
+/* ---- names ---- */
+
+static struct node_name keep(struct page *page, struct node_name name)
+{
+    uint8_t *bytes = obstack_alloc(&page->memory, (int)name.len + 1);
+
+    if (name.len != 0) {
+        memcpy(bytes, name.bytes, name.len);
+    }
+    page->work += name.len / WORK_BYTES;
+    return (struct node_name){.len = name.len, .bytes = bytes};
+}
+
+static ProtobufCBinaryData to_wire(struct node_name name)
+{
+    return wire_bytes(name.bytes, name.len);
+}
+
+static bool is_same(struct node_name name, ProtobufCBinaryData other)
+{
+    return name.len == other.len &&
+           (name.len == 0 || memcmp(name.bytes, other.data, name.len) == 0);
+}
+
+static bool is_within(struct node_name path, struct node_name top)
+{
+    return path_is_within(path.bytes, path.len, top.bytes, top.len);
+}
+
+/* Empty: the directory is gone. */
+static struct node_name absolute(struct page *page, const struct watched_path *at)
+{
+    struct buffer *path = &page->scratch;
+
+    if (tree_path(page->tree, at->dir, path) != ERR_OK) {
+        return (struct node_name){.len = 0};
+    }
+    if (at->dir == ROOT_INO && at->path.len != 0) {
+        buffer_clear(path);
+    }
+    CHECK(buffer_append(path, at->path.bytes, at->path.len) == ERR_OK);
+    return keep(page, (struct node_name){.len = path->len, .bytes = path->data});
+}
+
+/* ---- access ---- */
+
+static bool may_read(const struct page *page, struct node_name path)
+{
+    return watched_path_check(page->tree, path, &page->reader->who, ACCESS_READ) == ERR_OK;
+}
+
+static bool is_of_other_key(const struct page *page, uint64_t key)
+{
+    return page->reader->is_bound && key != page->reader->who.key;
+}
+
+struct walk {
+    struct page *page;
+    struct buffer dirs; /* be64 inos that are still to be listed */
+    size_t nodes;
+    bool is_readable;
+};
+
+static bool walk_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
+                       const struct node_attr *attr)
+{
+    struct walk *walk = arg;
+    const struct tree_identity *who = &walk->page->reader->who;
+
+    (void)name;
+    (void)name_len;
+    (void)cookie;
+    (void)same;
+    walk->is_readable =
+        walk->is_readable && ++walk->nodes <= OUTPUT_NODES_MAX &&
+        access_check_node(walk->page->tree, attr, who, ACCESS_READ, ACL_READ) == ERR_OK;
+    if (walk->is_readable && attr->children != 0) {
+        walk->is_readable = access_check_search(walk->page->tree, attr, who) == ERR_OK &&
+                            buffer_append_be64(&walk->dirs, attr->ino) == ERR_OK;
+    }
+    return walk->is_readable || same;
+}
+
+/* True if the reader may read all nodes below a readable path. False if they are too many to check. */
+static bool may_read_all(struct page *page, struct node_name path)
+{
+    struct tree_address at = {.path = path.bytes, .path_len = path.len};
+    struct walk walk = {.page = page, .is_readable = true};
+    struct node_attr attr;
+    bool is_end = false;
+
+    if (page->reader->who.trusted ||
+        tree_lookup(page->tree, &at, &trusted, &attr, NULL) != ERR_OK) {
+        return true;
+    }
+    (void)walk_child(&walk, NULL, 0, 0, false, &attr);
+    for (size_t i = 0; i < walk.dirs.len && walk.is_readable; i += 8) {
+        at = (struct tree_address){.ino = get_be64(walk.dirs.data + i)};
+        CHECK(tree_children(page->tree, &at, &trusted, 0, walk_child, &walk, &attr, &is_end) ==
+              ERR_OK);
+        walk.nodes += WORK_GROUP;
+    }
+    page->work += walk.nodes;
+    buffer_done(&walk.dirs);
+    return walk.is_readable;
+}
+
+static bool shows_output(struct page *page, struct group *group, const struct report *report)
+{
+    const struct tree_identity *who = &page->reader->who;
+
+    if (who->zookeeper_len == 0 && report->key == who->key && report->uid == who->uid) {
+        return true;
+    }
+    if (is_of_other_key(page, report->key)) {
+        return false;
+    }
+    if (group->output == OUTPUT_UNKNOWN) {
+        group->output = may_read_all(page, group->path) ? OUTPUT_SHOWN : OUTPUT_HIDDEN;
+    }
+    return group->output == OUTPUT_SHOWN;
+}
+
+/* ---- groups ---- */
+
+/* False: the path no longer belongs to the history of `dir`. A directory on the way may have got a setting. */
+static bool find_history(struct tree *tree, struct node_name path, uint64_t dir,
+                         struct tree_history *out)
+{
+    size_t dir_len = 0;
+
+    return tree_history_find(tree, path, &trusted, out, &dir_len) == ERR_OK && out->ino == dir;
+}
+
+/* A pin applies to the paths below it in its history. It also applies to all paths above it, because their hosts would
+ * get the pinned change with the rest. */
+static void find_pins(struct page *page, struct group *group)
+{
+    for (size_t i = 0; i < page->pins.count; i++) {
+        struct node_name path = page->pin_paths[i];
+        uint64_t dir = page->pins.pin[i].at.dir;
+        struct tree_history history;
+        bool is_above = dir == group->at.dir && is_within(group->path, path);
+        if (is_above ||
+            (is_within(path, group->path) && find_history(page->tree, path, dir, &history))) {
+            group->pins[group->pin_count++] = (uint8_t)i;
+        }
+    }
+}
+
+/* Describes the oldest pin of the group. */
+static void show_pin(struct page *page, struct group *group)
+{
+    static const char hidden[] = "-";
+    size_t oldest = group->pins[0];
+
+    for (size_t i = 1; i < group->pin_count; i++) {
+        size_t at = group->pins[i];
+        oldest = page->pins.pin[at].zxid < page->pins.pin[oldest].zxid ? at : oldest;
+    }
+    const struct pin *pin = &page->pins.pin[oldest];
+    struct node_name path = page->pin_paths[oldest];
+    bool is_shown = group->is_readable && (path.len <= group->path.len || may_read(page, path));
+    group->rollout.only_zxid = pin->zxid;
+    group->rollout.only_ns = pin->time_ns;
+    group->rollout.only_path = is_shown ? to_wire(path) : wire_bytes(NULL, 0);
+    group->rollout.only = is_shown && !is_of_other_key(page, pin->key)
+                              ? to_wire(pin->only)
+                              : wire_bytes(hidden, sizeof hidden - 1);
+    page->work += (group->rollout.only_path.len + group->rollout.only.len) / WORK_BYTES;
+}
+
+static void examine(struct page *page, struct group *group)
+{
+    struct tree_history history;
+
+    page->work += WORK_NEWEST;
+    if (!find_history(page->tree, group->path, group->at.dir, &history)) {
+        return;
+    }
+    group->is_readable = may_read(page, group->path);
+    group->is_counted = group->is_readable || page->reader->counts_all;
+    if (!group->is_counted) {
+        return;
+    }
+    group->rollout.path = group->is_readable ? to_wire(group->path) : wire_bytes(NULL, 0);
+    group->rollout.zxid = tree_history_newest(page->tree, &history, group->at.path);
+    find_pins(page, group);
+    if (group->pin_count != 0) {
+        show_pin(page, group);
+    }
+    page->rollouts[page->out.rollout_count++] = &group->rollout;
+}
+
+static struct group *group_of(struct page *page, const struct watched_path *at)
+{
+    for (size_t i = 0; i < page->group_count; i++) {
+        if (watched_path_equals(&page->groups[i]->at, at)) {
+            return page->groups[i];
+        }
+    }
+    struct group *group = obstack_alloc(&page->memory, sizeof *group);
+    *group = (struct group){.at = {.dir = at->dir, .path = keep(page, at->path)},
+                            .path = absolute(page, at),
+                            .rollout = WIRE__ROLLOUT__INIT};
+    CHECK_OP(page->group_count, <, GROUPS_PAGE_MAX);
+    page->groups[page->group_count++] = group;
+    page->work += WORK_GROUP;
+    if (group->path.len != 0 && is_within(group->path, page->path)) {
+        examine(page, group);
+    }
+    return group;
+}
+
+/* ---- hosts ---- */
+
+/* The newest state of the group's path that the host may take; 0: any. */
+static uint64_t allowed_zxid(struct page *page, const struct group *group, struct node_name host)
+{
+    char name[HOST_NAME_BYTES_MAX + 1];
+    uint64_t zxid = 0;
+
+    memcpy(name, host.bytes, host.len);
+    name[host.len] = '\0';
+    for (size_t i = 0; i < group->pin_count; i++) {
+        const struct pin *pin = &page->pins.pin[group->pins[i]];
+        page->work += pin->only.len / WORK_BYTES;
+        if ((zxid == 0 || pin->zxid < zxid) && !pin_admits(pin, name)) {
+            zxid = pin->zxid;
+        }
+    }
+    page->work += group->pin_count / WORK_GROUP;
+    return zxid;
+}
+
+static Wire__HostState state_of(struct page *page, const struct group *group,
+                                const struct report *report)
+{
+    if (report_is_away(page->tree, report)) {
+        return WIRE__HOST_STATE__HOST_AWAY;
+    }
+    uint64_t allowed = allowed_zxid(page, group, report->host);
+    if (allowed != 0 && allowed < group->rollout.zxid) {
+        return WIRE__HOST_STATE__HOST_PINNED;
+    }
+    if (report->zxid < group->rollout.zxid) {
+        return WIRE__HOST_STATE__HOST_WAITING;
+    }
+    return report->refused ? WIRE__HOST_STATE__HOST_REFUSED : WIRE__HOST_STATE__HOST_APPLIED;
+}
+
+static void list_report(struct page *page, struct group *group, const struct report *report,
+                        Wire__HostState state)
+{
+    Wire__HostReport *listed = obstack_alloc(&page->memory, sizeof *listed);
+
+    wire__host_report__init(listed);
+    listed->path = to_wire(group->path);
+    if (!is_of_other_key(page, report->key)) {
+        listed->host = to_wire(keep(page, report->host));
+    }
+    listed->state = state;
+    listed->zxid = report->zxid;
+    listed->running_zxid = report->running_zxid;
+    listed->refused = report->refused;
+    listed->exit_status = report->exit_status;
+    listed->time_ns = report->time_ns;
+    listed->output_hidden = report->output.len != 0 && !shows_output(page, group, report);
+    if (!listed->output_hidden) {
+        listed->output = to_wire(keep(page, report->output));
+    }
+    page->work += group->path.len / WORK_BYTES;
+    page->reports[page->out.report_count++] = listed;
+}
+
+static bool is_left_out(const struct page *page, const struct group *group,
+                        const struct report *report)
+{
+    return !is_of_other_key(page, report->key) && is_same(report->host, page->read->except_host) &&
+           is_same(group->path, page->read->except_path);
+}
+
+static void count_report(struct page *page, const struct report *report)
+{
+    struct group *group = group_of(page, &report->at);
+    uint64_t *const counts[] = {
+        [WIRE__HOST_STATE__HOST_APPLIED] = &group->rollout.applied,
+        [WIRE__HOST_STATE__HOST_REFUSED] = &group->rollout.refused,
+        [WIRE__HOST_STATE__HOST_WAITING] = &group->rollout.waiting,
+        [WIRE__HOST_STATE__HOST_AWAY] = &group->rollout.away,
+        [WIRE__HOST_STATE__HOST_PINNED] = &group->rollout.pinned,
+    };
+
+    page->work++;
+    if (!group->is_counted || is_left_out(page, group, report)) {
+        return;
+    }
+    Wire__HostState state = state_of(page, group, report);
+    ++*counts[state];
+    if (group->is_readable &&
+        (page->read->all_reports || state == WIRE__HOST_STATE__HOST_REFUSED)) {
+        list_report(page, group, report, state);
+    }
+}
+
+/* ---- pages ---- */
+
+/* True if the path has a history, or a directory below it has one that the reader may read. */
+static bool has_history(struct page *page)
+{
+    struct tree_history history;
+    size_t dir_len = 0;
+
+    if (tree_history_find(page->tree, page->path, &trusted, &history, &dir_len) == ERR_OK) {
+        return true;
+    }
+    for (uint64_t ino = 0; tree_history_next(page->tree, ino, &history); ino = history.ino + 1) {
+        if (tree_path(page->tree, history.ino, &page->scratch) != ERR_OK) {
+            continue;
+        }
+        const struct node_name path = {.len = page->scratch.len, .bytes = page->scratch.data};
+        if (is_within(path, page->path) && (page->reader->counts_all || may_read(page, path))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum err read_hosts(struct page *page)
+{
+    uint64_t after = page->read->after;
+
+    if (after == 0 && !has_history(page)) {
+        return ERR_NO_HISTORY;
+    }
+    /* A pin is listed even if no host watches its path. */
+    for (size_t i = 0; after == 0 && i < page->pins.count; i++) {
+        (void)group_of(page, &page->pins.pin[i].at);
+    }
+    page->work = 0;
+    do {
+        reports_load(page->tree, after, REPORT_BATCH_MAX, &page->batch);
+        for (size_t i = 0; i < page->batch.count; i++) {
+            if (page->work >= PAGE_WORK_MAX) {
+                page->out.next_cookie = after;
+                return ERR_OK;
+            }
+            count_report(page, &page->batch.report[i]);
+            after = page->batch.report[i].session;
+        }
+    } while (page->batch.count == REPORT_BATCH_MAX);
+    return ERR_OK;
+}
+
+/* Answers a host that asks which state it may take. */
+static enum err read_host(struct page *page)
+{
+    const struct tree_identity *who = &page->reader->who;
+    struct report name = {.host = {.len = page->read->host.len, .bytes = page->read->host.data},
+                          .key = who->key,
+                          .uid = who->uid};
+    struct tree_history history;
+    size_t dir_len = 0;
+
+    if (tree_history_find(page->tree, page->path, &trusted, &history, &dir_len) != ERR_OK) {
+        struct group above = {.at.dir = UINT64_MAX, .path = page->path};
+        find_pins(page, &above);
+        page->out.allowed_zxid = allowed_zxid(page, &above, name.host);
+        return page->out.allowed_zxid != 0 ? ERR_OK : ERR_NO_HISTORY;
+    }
+    name.at = watched_path_in(history.ino, page->path, dir_len);
+    struct group *group = group_of(page, &name.at);
+    page->out.allowed_zxid = allowed_zxid(page, group, name.host);
+    if (name.at.path.len <= WATCHED_PATH_BYTES_MAX) {
+        reports_find(page->tree, &name, &page->batch);
+    }
+    if (page->batch.count != 0) {
+        list_report(page, group, page->batch.report, state_of(page, group, page->batch.report));
+    }
+    return ERR_OK;
+}
+
+static struct page *page_new(struct tree *tree, const Wire__RolloutRead *read,
+                             const struct tree_rollout_reader *reader)
+{
+    struct page *page = calloc(1, sizeof *page);
+
+    if (page == NULL) {
+        return NULL;
+    }
+    page->out.rollouts = page->rollouts;
+    page->out.reports = page->reports;
+    page->tree = tree;
+    page->read = read;
+    page->reader = reader;
+    page->path = (struct node_name){.len = read->at->path.len, .bytes = read->at->path.data};
+    obstack_init(&page->memory);
+    pins_load(tree, &page->pins);
+    for (size_t i = 0; i < page->pins.count; i++) {
+        page->pin_paths[i] = absolute(page, &page->pins.pin[i].at);
+    }
+    return page;
+}
+
+enum err tree_rollout_read(struct tree *tree, const Wire__RolloutRead *read,
+                           const struct tree_rollout_reader *reader, struct tree_rollout_page **out)
+{
+    *out = NULL;
+    if (read->at == NULL || read->at->path.len == 0 || read->at->zxid != 0 ||
+        (read->host.len != 0 && !report_host_is_valid(read->host))) {
+        return ERR_INVALID;
+    }
+    const struct node_name path = {.len = read->at->path.len, .bytes = read->at->path.data};
+    enum err err =
+        watched_path_check(tree, path, reader->counts_all ? &trusted : &reader->who, ACCESS_READ);
+    if (err != ERR_OK) {
+        return err;
+    }
+    struct page *page = page_new(tree, read, reader);
+    if (page == NULL) {
+        return ERR_MEMORY;
+    }
+    err = read->host.len != 0 ? read_host(page) : read_hosts(page);
+    if (err != ERR_OK) {
+        tree_rollout_page_free(&page->out);
+        return err;
+    }
+    *out = &page->out;
+    return ERR_OK;
+}
+
+void tree_rollout_page_free(struct tree_rollout_page *page)
+{
+    struct page *whole = (struct page *)page;
+
+    if (whole != NULL) {
+        obstack_free(&whole->memory, NULL);
+        pins_done(&whole->pins);
+        reports_done(&whole->batch);
+        buffer_done(&whole->scratch);
+        free(whole);
+    }
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads which hosts run the newest change of the paths that they watch, one page at a time. A page
+ * takes a few milliseconds at most.
+ *
+ * A reader sees the paths that it may read. A failed check may quote any file below its path, so the reader sees the
+ * output only if it may read all these files, or if the report is of its own key and user.
+ */
+#ifndef QUORUMFS_TREE_ROLLOUT_H
+#define QUORUMFS_TREE_ROLLOUT_H
+
+#include "server/tree/tree.h"
+
+struct tree_rollout_reader {
+    struct tree_identity who; /* with its key */
+    bool is_bound;            /* to a directory: it sees no names or output of other keys */
+    /* Also counts the hosts of paths that the reader may not read. These rollouts have an empty path and no reports. */
+    bool counts_all;
+};
+
+/* The answer to a RolloutRead; the fields are those of wire.proto's Answer. */
+struct tree_rollout_page {
+    size_t rollout_count;
+    Wire__Rollout **rollouts;
+    size_t report_count;
+    Wire__HostReport **reports;
+    uint64_t allowed_zxid;
+    uint64_t next_cookie; /* 0: this is the last page */
+};
+
+/* With ERR_OK, *out is a page for tree_rollout_page_free. It does not point into the tree. ERR_NO_HISTORY: there is none
+ * at, above or below the path. ERR_INVALID, ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG, ERR_MEMORY. */
+enum err tree_rollout_read(struct tree *tree, const Wire__RolloutRead *read,
+                           const struct tree_rollout_reader *reader,
+                           struct tree_rollout_page **out);
+void tree_rollout_page_free(struct tree_rollout_page *page); /* accepts NULL */
+
+#endif
