@@ -89,3 +89,16 @@ groups:
         annotations:
           summary: Programs below {{ $labels.mountpoint }} of {{ $labels.instance }} lost locks, nodes or the content of a file
           description: The host was paused or cut off for longer than its session timeout. The programs got EIO. See the log of the mount.
+      - alert: QuorumfsHostRefuses
+        expr: max by (path) (quorumfs_hosts{state="refused"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} of the hosts refused the newest change of {{ $labels.path }}"
+          description: They keep the last state that worked. `quorumctl rollout status /` shows the hosts and their reasons.
+      - alert: QuorumfsHostsPinned
+        expr: time() - min by (path) (quorumfs_pinned_since_seconds) > 86400
+        labels: {severity: warning}
+        annotations:
+          summary: For more than a day, only some hosts have taken the changes of {{ $labels.path }}
+          description: End the trial with `quorumctl rollout all`. `quorumctl rollout status /` shows the pinned path.

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/prometheus.h"
 #include "common/text.h"
 #include "server/base/state.h"
 
@@ -59,4 +60,28 @@ json_t *json_of_path(struct replica *replica, uint64_t ino)
     }
     buffer_done(&path);
     return json != NULL ? json : json_null();
+}
+
+enum err metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
+                        uint64_t value)
+{
+    struct buffer labels = {0};
+    enum err err = buffer_printf(&labels, "path=\"");
+
+    /* json_of_name has escaped the line ends. */
+    for (const char *at = json_is_string(path) ? json_string_value(path) : "(other)";
+         *at != '\0' && err == ERR_OK; at++) {
+        const char escaped[] = {'\\', *at};
+        bool is_special = *at == '"' || *at == '\\';
+        err = buffer_append(&labels, is_special ? escaped : at, is_special ? 2 : 1);
+    }
+    if (err == ERR_OK) {
+        err = state != NULL ? buffer_printf(&labels, "\",state=\"%s\"", state)
+                            : buffer_printf(&labels, "\"");
+    }
+    if (err == ERR_OK) {
+        err = prometheus_value(out, name, (const char *)labels.data, value);
+    }
+    buffer_done(&labels);
+    return err;
 }

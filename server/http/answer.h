@@ -12,11 +12,13 @@
 
 struct time_series;
 struct replica;
+struct rollout_survey;
 struct tree_identity;
 
 struct question {
     struct replica *replica;
     const struct time_series *series;
+    const struct rollout_survey *survey;
     const char *rest; /* the path after the name of the page */
     /* Returns a query parameter of the URL; NULL: not present. */
     const char *(*argument)(const struct question *question, const char *name);
@@ -31,14 +33,15 @@ struct answer {
 
 typedef enum err answer_fn(const struct question *question, struct answer *answer);
 
-answer_fn answer_health;   /* health.c: this replica answers reads */
-answer_fn answer_ready;    /* health.c: this replica accepts changes too */
-answer_fn answer_metrics;  /* metrics.c: for Prometheus */
-answer_fn answer_commands; /* commands.c: the commands of ZooKeeper's AdminServer */
-answer_fn answer_status;   /* status.c: the data of the status page */
-answer_fn answer_tree;     /* browse.c: a node, its children, its data */
-answer_fn answer_page;     /* page.c: the status page */
-answer_fn answer_script;   /* page.c: its script */
+answer_fn answer_health;    /* health.c: this replica answers reads */
+answer_fn answer_ready;     /* health.c: this replica accepts changes too */
+answer_fn answer_metrics;   /* metrics.c: for Prometheus */
+answer_fn answer_commands;  /* commands.c: the commands of ZooKeeper's AdminServer */
+answer_fn answer_status;    /* status.c: the data of the status page */
+answer_fn answer_tree;      /* browse.c: a node, its children, its data */
+answer_fn answer_histories; /* histories.c: the last changes of directories */
+answer_fn answer_page;      /* page.c: the status page */
+answer_fn answer_script;    /* page.c: its script */
 
 /* Makes `json` the body, and releases it. ERR_MEMORY, also if `json` is NULL. */
 enum err answer_json(struct answer *answer, json_t *json);
@@ -49,5 +52,9 @@ json_t *json_of_name(const void *bytes, size_t len);
 struct tree_identity anonymous(void);
 /* The path of a node; json_null if an anonymous client cannot reach it, or it is gone. */
 json_t *json_of_path(struct replica *replica, uint64_t ino);
+/* Appends a metric with the label `path`, and `state` unless it is NULL. A path that is no JSON string is hidden, and
+ * gets the label "(other)". ERR_MEMORY. */
+enum err metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
+                        uint64_t value);
 
 #endif

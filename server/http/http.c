@@ -16,6 +16,7 @@
 #include "common/logging.h"
 #include "common/parse.h"
 #include "server/http/answer.h"
+#include "server/http/rollout_survey.h"
 #include "server/http/time_series.h"
 
 #define CONNECTIONS_HTTP_MAX 64u
@@ -37,6 +38,8 @@ struct http {
     uv_timer_t timer;    /* the library's next deadline */
     uv_timer_t recorder; /* fires every TIME_SERIES_STEP_MS */
     struct time_series series;
+    uv_timer_t surveyor;
+    struct rollout_survey survey;
     size_t visitor_count;
     struct visitor visitors[CONNECTIONS_HTTP_MAX + CONNECTIONS_LEAVING];
     struct http_names names;
@@ -120,10 +123,15 @@ struct page {
 };
 
 static const struct page pages[] = {
-    {"/", false, false, answer_page},          {"/health", false, false, answer_health},
-    {"/ready", false, false, answer_ready},    {"/metrics", false, false, answer_metrics},
-    {"/status", false, true, answer_status},   {"/tree", false, true, answer_tree},
-    {"/page.js", false, false, answer_script}, {"/commands", true, false, answer_commands},
+    {"/", false, false, answer_page},
+    {"/health", false, false, answer_health},
+    {"/ready", false, false, answer_ready},
+    {"/metrics", false, false, answer_metrics},
+    {"/status", false, true, answer_status},
+    {"/tree", false, true, answer_tree},
+    {"/page.js", false, false, answer_script},
+    {"/commands", true, false, answer_commands},
+    {"/histories", false, true, answer_histories},
 };
 
 static const char *argument(const struct question *question, const char *name)
@@ -171,8 +179,9 @@ static enum err find_answer(struct http *http, struct question *question, const 
                            : pages[i].answer(question, answer);
         }
     }
-    return refuse(answer, MHD_HTTP_NOT_FOUND,
-                  "no such page: try /, /health, /ready, /metrics, /status, /tree or /commands");
+    return refuse(
+        answer, MHD_HTTP_NOT_FOUND,
+        "no such page: try /, /health, /ready, /metrics, /status, /tree, /histories or /commands");
 }
 
 static enum MHD_Result send_answer(struct MHD_Connection *connection, struct answer *answer)
@@ -210,6 +219,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct http *http = arg;
     struct question question = {.replica = http->replica,
                                 .series = &http->series,
+                                .survey = &http->survey,
                                 .argument = argument,
                                 .connection = connection};
     struct answer answer = {.status = MHD_HTTP_OK, .type = "text/plain; charset=utf-8"};
@@ -269,6 +279,15 @@ static void on_recorder(uv_timer_t *timer)
     struct http *http = timer->data;
 
     time_series_take(&http->series, http->replica);
+}
+
+static void on_surveyor(uv_timer_t *timer)
+{
+    struct http *http = timer->data;
+    uint64_t pause_ms = rollout_survey_step(&http->survey, http->replica);
+
+    uv_update_time(timer->loop);
+    (void)uv_timer_start(timer, on_surveyor, pause_ms, 0);
 }
 
 void http_accept(void *arg, int fd)
@@ -332,11 +351,14 @@ struct http *http_new(uv_loop_t *loop, struct replica *replica, const struct htt
     }
     (void)uv_timer_init(loop, &http->timer);
     (void)uv_timer_init(loop, &http->recorder);
+    (void)uv_timer_init(loop, &http->surveyor);
+    http->surveyor.data = http;
     http->poll.data = http;
     http->timer.data = http;
     http->recorder.data = http;
     (void)uv_poll_start(&http->poll, UV_READABLE, on_ready);
     (void)uv_timer_start(&http->recorder, on_recorder, TIME_SERIES_STEP_MS, TIME_SERIES_STEP_MS);
+    (void)uv_timer_start(&http->surveyor, on_surveyor, 0, 0);
     return http;
 }
 
@@ -346,6 +368,8 @@ void http_close(struct http *http)
         uv_close((uv_handle_t *)&http->poll, NULL);
         uv_close((uv_handle_t *)&http->timer, NULL);
         uv_close((uv_handle_t *)&http->recorder, NULL);
+        uv_close((uv_handle_t *)&http->surveyor, NULL);
+        rollout_survey_done(&http->survey);
         MHD_stop_daemon(http->daemon);
     }
 }

@@ -13,7 +13,9 @@
 #include "server/clients/session.h"
 #include "server/ensemble/health.h"
 #include "server/http/answer.h"
+#include "server/http/histories.h"
 #include "server/http/metrics_health.h"
+#include "server/http/rollout_survey.h"
 #include "server/native/native.h"
 
 /* The sources of the metrics, collected once per request. */
@@ -182,6 +184,8 @@ enum err answer_metrics(const struct question *question, struct answer *answer)
     }
     err = err == ERR_OK ? put_latencies(out, &replica->stats) : err;
     err = err == ERR_OK ? put_requests(out, &replica->stats) : err;
+    err = err == ERR_OK ? histories_metrics(replica, out) : err;
+    err = err == ERR_OK ? rollout_survey_metrics(question->survey, out) : err;
     answer->type = "text/plain; version=0.0.4";
     return err == ERR_OK ? metrics_put_health(out, &sources.health) : err;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fills page.html from /status and /tree. Whatever a user has named or written is set as text, never as HTML.
+// Fills page.html from /status, /histories and /tree. Whatever a user has named or written is set as text, never as HTML.
 'use strict';
 
 const REFRESH_MS = 5000;
@@ -11,12 +11,15 @@ const PLOT_MS = 10 * 60 * 1000;
 const TICK_MS = 2 * 60 * 1000;
 const PLOT_HEIGHT = 110;
 const STATES = { works: ['works', 'good'], at_risk: ['at risk', 'risk'], no_changes: ['no changes', 'bad'] };
+const HOST_STATES = [['applied', 'good'], ['refused', 'bad'], ['waiting', 'risk'], ['pinned', 'pinned'], ['away', 'soft']];
+const HISTORY_PAGES = 20;
 const HIDDEN = '(not public)';
 
 const byId = (id) => document.getElementById(id);
 const number = (value) => value.toLocaleString('en');
 /** Hours and minutes in UTC, as in the replica's own sentences and in its log. */
 const clockTime = (ms) => new Date(ms).toISOString().slice(11, 16);
+const dateTime = (ms) => new Date(ms).toISOString().slice(0, 19).replace('T', ' ');
 /** Decimal, as quorumctl shows it. */
 const sessionId = (id) => BigInt(id).toString();
 
@@ -54,7 +57,10 @@ function make(tag, text, name) {
 
 /** Shows rows as a table. A column is [title, function of a row that gives text or an element, class]. */
 function table(id, columns, rows, none) {
-  const place = byId(id);
+  fillTable(byId(id), columns, rows, none);
+}
+
+function fillTable(place, columns, rows, none) {
   if (rows.length === 0) {
     place.replaceChildren(make('span', none, 'soft'));
     return;
@@ -180,6 +186,84 @@ function showLists(status) {
   ], status.large, 'No directory that changed has more than 1,000 children.');
 }
 
+/** A box for the hosts that refused a path: their names and the reason of the first one. */
+function refusalBox(rollout) {
+  const { refusals, refused } = rollout;
+  const box = make('div', undefined, 'refusal');
+  const hosts = rollout.applied + refused + rollout.waiting + rollout.pinned;
+  const more = refused > refusals.length ? ` and ${number(refused - refusals.length)} more` : '';
+  const names = refusals.length === 0 ? 'A host' : refusals.map((refusal) => refusal.host).join(', ') + more;
+  box.append(make('strong', `${names} refused ${rollout.path ?? 'a path that is not shown here'}`),
+    ` \u2013 ${number(refused)} of ${number(hosts)} hosts`);
+  const [first] = refusals;
+  if (!first) {
+    box.append(make('div', 'Run quorumctl rollout status / for the hosts and their reasons.', 'soft'));
+    return box;
+  }
+  box.append(make('pre', first.output?.join('\n') ??
+    'The reason may quote files that are not public. Run quorumctl rollout status to see it.'));
+  const runs = first.running_zxid ? `; it still runs zxid ${first.running_zxid}` : '';
+  box.append(make('div', `${first.host}, ${dateTime(first.time_ms)} UTC: exit status ${first.exit_status}${runs}`, 'soft'));
+  return box;
+}
+
+/** Each state that has hosts gets a visible part, even one host of thousands. */
+function hostBar(rollout) {
+  const bar = make('div', undefined, 'bar');
+  for (const [state, name] of HOST_STATES.filter(([key]) => rollout[key] > 0)) {
+    const part = bar.appendChild(make('span', undefined, name));
+    part.style.flexGrow = rollout[state];
+    part.title = `${state}: ${number(rollout[state])}`;
+  }
+  return bar;
+}
+
+function showRollouts(status) {
+  const rollouts = [...status.rollouts].sort((a, b) => (b.refused > 0) - (a.refused > 0) || (a.path < b.path ? -1 : 1));
+  const count = ([state, name]) => [state, (r) => r[state] ? make('b', number(r[state]), name) : '', 'number'];
+  const pin = (r) => r.pin && `${r.pin.only || HIDDEN} since ${dateTime(r.pin.time_ms)} UTC`;
+  byId('refusals').replaceChildren(...rollouts.filter((r) => r.refused > 0).map(refusalBox));
+  byId('has-rollouts').hidden = rollouts.length === 0;
+  table('rollouts', [
+    ['path', (r) => r.path === null ? '(other paths)' : opener(r.path), 'text'],
+    ['zxid', (r) => r.zxid?.toString(), 'number'],
+    ['hosts', hostBar],
+    ...HOST_STATES.map(count),
+    ...rollouts.some(pin) ? [['new changes only for', pin, 'text']] : [],
+  ], rollouts, '');
+}
+
+function historyBlock(history) {
+  const block = make('div');
+  const writer = (c) => c.writer.match(/^(\S*) (\S*) (.*)$/)?.slice(1) ?? ['(the ensemble)'];
+  const name = (c) => c.to === undefined ? c.path : `${c.path ?? HIDDEN} \u2192 ${c.to ?? HIDDEN}`;
+  block.appendChild(make('h3')).append(opener(history.path),
+    make('span', `${bytes(history.bytes)} of ${bytes(history.bytes_max)}, since ${dateTime(history.since_ms)}`, 'soft'));
+  fillTable(block.appendChild(make('div', undefined, 'scroll')), [
+    ['time', (c) => dateTime(c.time_ms)],
+    ['zxid', (c) => c.zxid.toString(), 'number'],
+    ['host', (c) => writer(c)[0], 'text'],
+    ['user id', (c) => writer(c)[1], 'number'],
+    ['program', (c) => writer(c)[2], 'text'],
+    ['change', (c) => c.event],
+    ['path', name, 'text'],
+  ], history.changes, 'No recent change is public.');
+  return block;
+}
+
+async function showHistories() {
+  const blocks = [];
+  let after = 0;
+  for (let pages = 0; after !== undefined && pages < HISTORY_PAGES; pages++) {
+    const page = await ask(`histories?after=${after}`);
+    blocks.push(...page.histories.map(historyBlock));
+    after = page.after;
+  }
+  if (after !== undefined) blocks.push(make('p', `Only the first ${blocks.length} directories are shown.`, 'soft'));
+  byId('has-histories').hidden = blocks.length === 0;
+  byId('histories').replaceChildren(...blocks);
+}
+
 let shown = null; // the last answer
 
 async function refresh() {
@@ -195,10 +279,12 @@ async function refresh() {
   showHealth(...STATES[state], [status.refusal, ...reasons.map((reason) => reason.text)].filter(Boolean));
   byId('facts').textContent = `replica ${status.replica}, ${number(status.nodes)} nodes, ` +
     `${bytes(status.data_bytes)}, connections: ${number(status.connections)}, version ${status.version}`;
-  document.title = `${state === 'works' ? '' : '! '}quorumfs ${status.replica}`;
+  document.title = `${state === 'works' && !status.rollouts.some((r) => r.refused) ? '' : '! '}quorumfs ${status.replica}`;
   showMembers(status);
   showActivity(status);
   showLists(status);
+  showRollouts(status);
+  await showHistories().catch(() => {}); // The next refresh tries again.
 }
 
 /** The buttons of a path: each directory on the way. */

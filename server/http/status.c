@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The data of the status page, as JSON: the state of this replica, the members, the last minutes, sessions, locks,
- * slow changes, large directories. Long lists are truncated, and `more` is then set.
+ * slow changes, large directories, rollouts. Long lists are truncated, and `more` is then set.
  */
 #include <inttypes.h>
 #include <protobuf-c/protobuf-c.h>
@@ -16,6 +16,7 @@
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
 #include "server/http/answer.h"
+#include "server/http/rollout_survey.h"
 #include "server/http/time_series.h"
 #include "server/native/native.h"
 
@@ -273,6 +274,7 @@ enum err answer_status(const struct question *question, struct answer *answer)
     (void)json_object_set_new(json, "past", time_series_json(question->series));
     (void)json_object_set_new(json, "slow", slow_json(replica));
     (void)json_object_set_new(json, "large", large_json(replica));
+    (void)json_object_set_new(json, "rollouts", rollout_survey_json(question->survey));
     put_sessions(replica, json);
     return answer_json(answer, json);
 }

@@ -69,3 +69,27 @@ tests:
           - {labels: '{alertname="QuorumfsReplicaBehind",member="2"}', value: 1}
           - {labels: '{alertname="QuorumfsReplicaBehind",member="4"}', value: 1}
           - {labels: '{alertname="QuorumfsVersionsDiffer"}', value: 1}
+  - name: a host refuses a change, and two replicas say so
+    interval: 10s
+    input_series:
+      - {series: 'quorumfs_hosts{instance="host1:8080",path="/config",state="refused"}', values: '0x3 1x20'}
+      - {series: 'quorumfs_hosts{instance="host2:8080",path="/config",state="refused"}', values: '0x3 1x20'}
+      - {series: 'quorumfs_hosts{instance="host1:8080",path="/config",state="applied"}', values: '9x24'}
+    alert_rule_test:
+      - {eval_time: 90s, alertname: QuorumfsHostRefuses}
+      - eval_time: 2m
+        alertname: QuorumfsHostRefuses
+        exp_alerts:
+          - exp_labels: {severity: warning, path: /config}
+            exp_annotations: {summary: 1 of the hosts refused the newest change of /config, description: 'They keep the last state that worked. `quorumctl rollout status /` shows the hosts and their reasons.'}
+  - name: a pin is forgotten
+    interval: 10s
+    input_series:
+      - {series: 'quorumfs_pinned_since_seconds{instance="host1:8080",path="/config"}', values: '-86340x20'}
+    alert_rule_test:
+      - {eval_time: 50s, alertname: QuorumfsHostsPinned}
+      - eval_time: 70s
+        alertname: QuorumfsHostsPinned
+        exp_alerts:
+          - exp_labels: {severity: warning, path: /config}
+            exp_annotations: {summary: 'For more than a day, only some hosts have taken the changes of /config', description: 'End the trial with `quorumctl rollout all`. `quorumctl rollout status /` shows the pinned path.'}

@@ -92,6 +92,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     for i in 1 2 3; do
         get "$i" /metrics # the leader has more
         grep -o '^quorumfs_[a-z_]*' <<<"$BODY"
+        sed -n 's/^# TYPE \(.*\) gauge$/\1/p' <<<"$BODY" # A gauge of paths may have no value yet.
     done >"$T/figures"
     grep -o '^quorumfs_[a-z_]*' "$T/a/.quorumfs/metrics" >>"$T/figures"
     sort -u "$T/figures" >"$T/known"

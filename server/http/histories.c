@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The directories with a history: /histories?after=COOKIE lists them with their last changes, and the metrics have
+ * their sizes. A change is shown if an anonymous client could list its directory then, and is not refused today.
+ */
+#include "server/http/histories.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/prometheus.h"
+#include "server/base/state.h"
+#include "server/http/answer.h"
+#include "server/tree/tree_history.h"
+
+#define CHANGES_SHOWN    8u  /* of a history */
+#define CHANGES_EXAMINED 16u /* of a history, including the hidden ones */
+#define REPLY_WORK_MAX   48u /* histories and changes that one reply examines, roughly */
+
+/* The last changes of one history. */
+struct listing {
+    struct tree *tree;
+    struct buffer path; /* of the directory, empty for the root; then the path of a change */
+    size_t dir_len;
+    size_t examined;
+    json_t *changes;
+};
+
+static enum err list_at(struct tree *tree, const uint8_t *path, size_t len, uint64_t zxid)
+{
+    const struct tree_address at = {.path = path, .path_len = len != 0 ? len : 1, .zxid = zxid};
+    const struct tree_identity who = anonymous();
+    struct node_attr attr;
+    bool is_end = false;
+
+    return tree_children(tree, &at, &who, /* past the last child */ UINT64_MAX, NULL, NULL, &attr,
+                         &is_end);
+}
+
+/* The absolute path of a change; NULL: it is hidden. */
+static json_t *path_json(struct listing *listing, struct node_name below, uint64_t zxid)
+{
+    struct buffer *path = &listing->path;
+
+    path->len = listing->dir_len;
+    if (buffer_append(path, below.bytes, below.len) != ERR_OK ||
+        buffer_append(path, "/", path->len == 0 ? 1 : 0) != ERR_OK) {
+        return NULL;
+    }
+    const uint8_t *slash = memrchr(path->data, '/', path->len);
+    size_t len = below.len != 0 ? (size_t)(slash - path->data) : path->len;
+    bool is_shown = list_at(listing->tree, path->data, len, 0) != ERR_ACCESS &&
+                    (list_at(listing->tree, path->data, len, zxid) == ERR_OK ||
+                     list_at(listing->tree, path->data, len, zxid - 1) == ERR_OK);
+    return is_shown ? json_of_name(path->data, path->len) : NULL;
+}
+
+static const char *event_of(const struct tree_logged *change)
+{
+    switch (change->kind) {
+    case CHANGE_CREATED:
+        return "created";
+    case CHANGE_DATA:
+        return "written";
+    case CHANGE_ATTR:
+        return change->rights ? "rights set" : "attribute set";
+    case CHANGE_REMOVED:
+        return "removed";
+    case CHANGE_RENAMED:
+        return change->exchanged ? "exchanged" : "renamed";
+    }
+    return "changed";
+}
+
+static bool add_change(void *arg, const struct tree_logged *change)
+{
+    struct listing *listing = arg;
+    bool is_rename = change->kind == CHANGE_RENAMED;
+    json_t *path = path_json(listing, change->path, change->zxid);
+    json_t *to = is_rename ? path_json(listing, change->to_path, change->zxid) : NULL;
+    /* A zero byte and the writer's key may follow the text (writer.h). */
+    size_t writer_len = strnlen((const char *)change->writer.bytes, change->writer.len);
+
+    if (path != NULL || to != NULL) {
+        json_t *json = json_pack("{s:I, s:I, s:o, s:s, s:o?}", "zxid", (json_int_t)change->zxid,
+                                 "time_ms", (json_int_t)(change->time_ns / 1000000), "writer",
+                                 json_of_name(change->writer.bytes, writer_len), "event",
+                                 event_of(change), "path", path);
+        if (is_rename) {
+            (void)json_object_set_new(json, "to", to != NULL ? to : json_null());
+        }
+        (void)json_array_append_new(listing->changes, json);
+    }
+    return ++listing->examined < CHANGES_EXAMINED &&
+           json_array_size(listing->changes) < CHANGES_SHOWN;
+}
+
+/* Appends a history to the list, unless its directory is hidden. Returns the number of changes examined. */
+static size_t add_history(struct replica *replica, const struct tree_history *history, json_t *list)
+{
+    struct listing listing = {.tree = replica->tree};
+    struct tree_log_cursor cursor = {.zxid = UINT64_MAX};
+
+    if (tree_path(replica->tree, history->ino, &listing.path) == ERR_OK &&
+        list_at(replica->tree, listing.path.data, listing.path.len, 0) == ERR_OK) {
+        listing.dir_len = history->ino != ROOT_INO ? listing.path.len : 0;
+        listing.changes = json_array();
+        json_t *path = json_of_name(listing.path.data, listing.path.len);
+        (void)tree_history_log(replica->tree, history, (struct node_name){0, (const uint8_t *)""},
+                               &cursor, add_change, &listing);
+        (void)json_array_append_new(
+            list, json_pack("{s:o, s:I, s:f, s:I, s:o}", "path", path, "bytes",
+                            (json_int_t)history->bytes, "bytes_max", (double)history->bytes_max,
+                            "since_ms", (json_int_t)(history->since_ns / 1000000), "changes",
+                            listing.changes));
+    }
+    buffer_done(&listing.path);
+    return listing.examined;
+}
+
+enum err answer_histories(const struct question *question, struct answer *answer)
+{
+    const char *after = question->argument(question, "after");
+    uint64_t ino = after != NULL ? strtoull(after, NULL, 10) : 0;
+    json_t *list = json_array();
+    json_t *json = json_pack("{s:O}", "histories", list);
+    struct tree_history history;
+
+    for (size_t work = 0; tree_history_next(question->replica->tree, ino, &history); work++) {
+        if (work >= REPLY_WORK_MAX) {
+            (void)json_object_set_new(json, "after", json_integer((json_int_t)ino));
+            break;
+        }
+        work += add_history(question->replica, &history, list);
+        ino = history.ino + 1;
+    }
+    json_decref(list);
+    return answer_json(answer, json);
+}
+
+enum err histories_metrics(struct replica *replica, struct buffer *out)
+{
+    struct tree_history history;
+    uint64_t hidden_bytes = 0;
+    enum err err =
+        prometheus_head(out, "history_bytes", "gauge", "size of the past of a directory");
+
+    for (uint64_t ino = 0; err == ERR_OK && tree_history_next(replica->tree, ino, &history);
+         ino = history.ino + 1) {
+        json_t *path = json_of_path(replica, history.ino);
+        if (json_is_string(path)) {
+            err = metric_of_path(out, "history_bytes", path, NULL, history.bytes);
+        } else {
+            hidden_bytes += history.bytes;
+        }
+        json_decref(path);
+    }
+    if (err == ERR_OK && hidden_bytes != 0) {
+        err = metric_of_path(out, "history_bytes", NULL, NULL, hidden_bytes);
+    }
+    return err;
+}

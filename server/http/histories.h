@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The metrics of the directories with a history.
+ */
+#ifndef QUORUMFS_HTTP_HISTORIES_H
+#define QUORUMFS_HTTP_HISTORIES_H
+
+#include "common/buffer.h"
+
+struct replica;
+
+/* Appends the size of each history. ERR_MEMORY. */
+enum err histories_metrics(struct replica *replica, struct buffer *out);
+
+#endif

@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Adds up the pages of tree_rollout.h, as an anonymous client sees them. Hosts choose their paths and output, so every
+ * list has a limit.
+ */
+#include "server/http/rollout_survey.h"
+
+#include <string.h>
+
+#include "common/prometheus.h"
+#include "server/base/state.h"
+#include "server/http/answer.h"
+#include "server/tree/tree_rollout.h"
+
+#define PAGE_PAUSE_MS       5u
+#define SURVEY_PAUSE_MS     1000u
+#define PAUSE_PER_PAGE_MS   200u /* keeps the surveys below 1 % of a processor */
+#define PATHS_SHOWN         200u
+#define PATH_BYTES_SHOWN    256u
+#define REFUSALS_SHOWN      50u
+#define REFUSALS_PATH_SHOWN 5u
+
+static const char *const states[] = {"applied", "refused", "waiting", "pinned", "away"};
+#define STATES (sizeof states / sizeof states[0])
+
+static json_int_t number_of(const json_t *object, const char *key)
+{
+    return json_integer_value(json_object_get(object, key));
+}
+
+/* Returns the row of a path, which the survey owns. NULL: no memory. */
+static json_t *row_of(json_t *rows, ProtobufCBinaryData path)
+{
+    json_t *name = json_of_name(path.data, path.len <= PATH_BYTES_SHOWN ? path.len : 0);
+    const char *key = name != NULL ? json_string_value(name) : "";
+
+    if (json_object_get(rows, key) == NULL && json_object_size(rows) >= PATHS_SHOWN) {
+        key = "";
+    }
+    if (json_object_get(rows, key) == NULL) {
+        (void)json_object_set_new(
+            rows, key, json_pack("{s:s?, s:[]}", "path", key[0] != '\0' ? key : NULL, "refusals"));
+    }
+    json_t *row = json_object_get(rows, key);
+    json_decref(name);
+    return row;
+}
+
+static void add_rollout(json_t *row, const Wire__Rollout *rollout)
+{
+    const uint64_t counts[STATES] = {rollout->applied, rollout->refused, rollout->waiting,
+                                     rollout->pinned, rollout->away};
+    const json_t *pin = json_object_get(row, "pin");
+    bool has_path = json_is_string(json_object_get(row, "path"));
+
+    for (size_t i = 0; i < STATES; i++) {
+        (void)json_object_set_new(row, states[i],
+                                  json_integer(number_of(row, states[i]) + (json_int_t)counts[i]));
+    }
+    if (has_path) {
+        (void)json_object_set_new(row, "zxid", json_integer((json_int_t)rollout->zxid));
+    }
+    if (rollout->only_zxid != 0 &&
+        (pin == NULL || (json_int_t)rollout->only_zxid < number_of(pin, "zxid"))) {
+        (void)json_object_set_new(
+            row, "pin",
+            json_pack("{s:o, s:I, s:I}", "only",
+                      json_of_name(rollout->only.data, has_path ? rollout->only.len : 0), "zxid",
+                      (json_int_t)rollout->only_zxid, "time_ms",
+                      (json_int_t)(rollout->only_ns / 1000000)));
+    }
+}
+
+/* The lines of the output, each escaped; null if it is hidden. */
+static json_t *output_json(const Wire__HostReport *report)
+{
+    const ProtobufCBinaryData output = report->output;
+    json_t *lines = report->output_hidden ? json_null() : json_array();
+
+    for (size_t at = 0; at < output.len;) {
+        const uint8_t *end = memchr(output.data + at, '\n', output.len - at);
+        size_t len = end != NULL ? (size_t)(end - output.data) - at : output.len - at;
+        if (len != 0) {
+            (void)json_array_append_new(lines, json_of_name(output.data + at, len));
+        }
+        at += len + 1;
+    }
+    return lines;
+}
+
+static void add_refusal(struct rollout_survey *survey, const Wire__HostReport *report)
+{
+    json_t *row = row_of(survey->partial, report->path);
+    json_t *refusals = json_object_get(row, "refusals");
+
+    if (json_array_size(refusals) < REFUSALS_PATH_SHOWN) {
+        survey->refusal_count++;
+        (void)json_array_append_new(refusals,
+                                    json_pack("{s:o, s:I, s:i, s:I, s:o}", "host",
+                                              json_of_name(report->host.data, report->host.len),
+                                              "running_zxid", (json_int_t)report->running_zxid,
+                                              "exit_status", (int)report->exit_status, "time_ms",
+                                              (json_int_t)(report->time_ns / 1000000), "output",
+                                              output_json(report)));
+    }
+}
+
+/* Returns true after the last page. */
+static bool add_page(struct rollout_survey *survey, struct tree *tree)
+{
+    const struct tree_rollout_reader reader = {.who = anonymous(), .counts_all = true};
+    const Wire__RolloutRead *read =
+        WIRE(RolloutRead, rollout_read, .at = WIRE(Address, address, .path = wire_bytes("/", 1)),
+             .after = survey->after);
+    struct tree_rollout_page *page = NULL;
+
+    if (tree_rollout_read(tree, read, &reader, &page) != ERR_OK) {
+        return true; /* There is no history. */
+    }
+    for (size_t i = 0; i < page->rollout_count; i++) {
+        add_rollout(row_of(survey->partial, page->rollouts[i]->path), page->rollouts[i]);
+    }
+    for (size_t i = 0; i < page->report_count && survey->refusal_count < REFUSALS_SHOWN; i++) {
+        add_refusal(survey, page->reports[i]);
+    }
+    survey->after = page->next_cookie;
+    tree_rollout_page_free(page);
+    return survey->after == 0;
+}
+
+uint64_t rollout_survey_step(struct rollout_survey *survey, struct replica *replica)
+{
+    if (survey->partial == NULL) {
+        if (!replica->serving || survey->zxid == replica->applied_index) {
+            return SURVEY_PAUSE_MS;
+        }
+        *survey = (struct rollout_survey){
+            .result = survey->result, .partial = json_object(), .zxid = replica->applied_index};
+    }
+    if (!add_page(survey, replica->tree)) {
+        survey->page_count++;
+        return PAGE_PAUSE_MS;
+    }
+    json_decref(survey->result);
+    survey->result = survey->partial;
+    survey->partial = NULL;
+    return SURVEY_PAUSE_MS + survey->page_count * PAUSE_PER_PAGE_MS;
+}
+
+void rollout_survey_done(struct rollout_survey *survey)
+{
+    json_decref(survey->result);
+    json_decref(survey->partial);
+}
+
+json_t *rollout_survey_json(const struct rollout_survey *survey)
+{
+    json_t *rows = json_array();
+
+    for (void *at = json_object_iter(survey->result); at != NULL;
+         at = json_object_iter_next(survey->result, at)) {
+        (void)json_array_append(rows, json_object_iter_value(at));
+    }
+    return rows;
+}
+
+/* ---- metrics ---- */
+
+static enum err put_hosts(struct buffer *out, const json_t *row)
+{
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; i < STATES && err == ERR_OK; i++) {
+        err = metric_of_path(out, "hosts", json_object_get(row, "path"), states[i],
+                             (uint64_t)number_of(row, states[i]));
+    }
+    return err;
+}
+
+static enum err put_pin(struct buffer *out, const json_t *row)
+{
+    const json_t *pin = json_object_get(row, "pin");
+
+    if (pin == NULL) {
+        return ERR_OK;
+    }
+    return metric_of_path(out, "pinned_since_seconds", json_object_get(row, "path"), NULL,
+                          (uint64_t)number_of(pin, "time_ms") / 1000);
+}
+
+enum err rollout_survey_metrics(const struct rollout_survey *survey, struct buffer *out)
+{
+    static const struct {
+        const char *name;
+        const char *help;
+        enum err (*put)(struct buffer *out, const json_t *row);
+    } metrics[] = {
+        {"hosts", "hosts that watch a path, by the state of its newest change", put_hosts},
+        {"pinned_since_seconds", "time of the oldest 'rollout only' that applies to a path",
+         put_pin},
+    };
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; i < sizeof metrics / sizeof metrics[0] && err == ERR_OK; i++) {
+        err = prometheus_head(out, metrics[i].name, "gauge", metrics[i].help);
+        for (void *at = json_object_iter(survey->result); at != NULL && err == ERR_OK;
+             at = json_object_iter_next(survey->result, at)) {
+            err = metrics[i].put(out, json_object_iter_value(at));
+        }
+    }
+    return err;
+}

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state of all rollouts, for the status page and the metrics. Counting thousands of hosts takes longer than a
+ * request may, so a survey counts them in the background, one page in a turn. Event loop thread only.
+ */
+#ifndef QUORUMFS_HTTP_ROLLOUT_SURVEY_H
+#define QUORUMFS_HTTP_ROLLOUT_SURVEY_H
+
+#include <jansson.h>
+#include <stdint.h>
+
+#include "common/buffer.h"
+
+struct replica;
+
+/* Must start zeroed. A result maps each path to its row, as /status shows it. The paths that an anonymous client may not
+ * read, and those beyond a limit, share one row with an empty path. */
+struct rollout_survey {
+    json_t *result;  /* of the last complete survey; NULL: none */
+    json_t *partial; /* of the survey in progress; NULL: none */
+    uint64_t after;  /* its next page */
+    size_t page_count;
+    size_t refusal_count;
+    uint64_t zxid; /* at which it began */
+};
+
+/* Reads the next page, if the tree has changed. Returns the milliseconds until the next call. */
+uint64_t rollout_survey_step(struct rollout_survey *survey, struct replica *replica);
+void rollout_survey_done(struct rollout_survey *survey);
+
+/* The rows, as a new array. */
+json_t *rollout_survey_json(const struct rollout_survey *survey);
+/* Appends the metrics of hosts and pins. ERR_MEMORY. */
+enum err rollout_survey_metrics(const struct rollout_survey *survey, struct buffer *out);
+
+#endif
