@@ -6,7 +6,7 @@
  *
  * sim_world.c time, random numbers, faults · sim_net.c between replicas · sim_node.c, sim_save.c, sim_store.c a
  * replica, its log and its store · sim_serve.c between clients and replicas · sim_client.c, sim_load.c, sim_lock.c,
- * sim_key.c a client and its requests · sim_model.c, sim_model_*.c the model of the log · sim_check.c invariants of
+ * sim_key.c, sim_history.c a client and its requests · sim_model.c, sim_model_*.c the model of the log · sim_check.c invariants of
  * the replicas · sim_restore.c older copies of all data folders · sim_damage.c a disk that returns other bytes than
  * were written.
  */

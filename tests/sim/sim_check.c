@@ -169,6 +169,7 @@ void sim_check_node(struct sim_node *node)
         sim_only_one(sim, sim->known.digests, applied, tree_digest(node->replica->tree),
                      "two states at one index");
         sim_model_check_step(node);
+        sim_history_check_step(node);
     }
     node->led = status.role == RAFT_LEADER;
     node->applied_seen = applied;
@@ -299,6 +300,7 @@ void sim_check_end(struct sim *sim)
         }
         check_creates(sim, node);
         check_date(sim, node);
+        sim_history_check_end(node);
         sim_model_check_tree(node);
     }
     check_sessions(sim);

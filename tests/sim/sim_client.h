@@ -56,6 +56,7 @@ enum sim_write_kind {
     SIM_WRITE_GIVE_UP, /* waiting for it */
     SIM_WRITE_KEY,     /* one of its own is added or removed */
     SIM_WRITE_OUTSIDE, /* a node outside the key's directory */
+    SIM_WRITE_HISTORY, /* of the root, or large data below it */
     SIM_WRITE_CLOSE,   /* of the session */
 };
 
@@ -163,6 +164,7 @@ bool sim_client_has_lease(const struct sim_client *client);
 void sim_load_tick(struct sim_client *client);
 /* Starts this write under the next number; false: there is no room for it. */
 bool sim_load_begin(struct sim_client *client, const struct sim_write *write);
+void sim_load_send(struct sim_client *client, const struct sim_write *write, Wire__Op *op);
 void sim_load_resend(struct sim_client *client);
 void sim_load_answered(struct sim_client *client, const Wire__Answer *answer);
 void sim_load_event(struct sim_client *client, const Wire__Event *event);
@@ -175,6 +177,14 @@ void sim_load_close(struct sim_client *client);
 
 /* The message comes with the key of its client, if it has an identity and there is such a key. */
 void sim_key_use(struct sim_node *node, struct client_conn *conn, const Wire__ToReplica *message);
+
+/* ---- the history of the root (sim_history.c) ---- */
+
+void sim_history_begin(struct sim_client *client);
+void sim_history_send(struct sim_client *client, const struct sim_write *write);
+/* Reads an earlier state from a replica that has applied entries. */
+void sim_history_check_step(struct sim_node *node);
+void sim_history_check_end(struct sim_node *node);
 
 /* ---- their locks (sim_lock.c) ---- */
 

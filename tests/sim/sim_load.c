@@ -45,7 +45,7 @@ static bool is_under_way(const struct sim_client *client, enum sim_write_kind ki
     return false;
 }
 
-static void send_op(struct sim_client *client, const struct sim_write *write, Wire__Op *op)
+void sim_load_send(struct sim_client *client, const struct sim_write *write, Wire__Op *op)
 {
     uint64_t below = client->last_sequence + 1;
     for (size_t i = 0; i < SIM_WINDOW; i++) {
@@ -78,15 +78,16 @@ static void send_create(struct sim_client *client, const struct sim_write *write
     if (!is_dir && write->kind != SIM_WRITE_SETUP) {
         create.data = wire_bytes(data, (size_t)len);
     }
-    send_op(client, write, OP(CREATE, create, &create));
+    sim_load_send(client, write, OP(CREATE, create, &create));
 }
 
 static void send_set(struct sim_client *client, const struct sim_write *write, const char *path)
 {
     char data[32];
     int len = snprintf(data, sizeof data, "%" PRIu64, write->value);
-    send_op(client, write,
-            REQUEST_WRITE(AT(path), .truncate = true, .append = wire_bytes(data, (size_t)len))->op);
+    sim_load_send(
+        client, write,
+        REQUEST_WRITE(AT(path), .truncate = true, .append = wire_bytes(data, (size_t)len))->op);
 }
 
 /* The parts of a value: one digit, and the others. */
@@ -102,23 +103,23 @@ static void send_stage(struct sim_client *client, const struct sim_write *write)
     uint64_t value = write->value / 2;
     uint32_t part = (uint32_t)(write->value % 2);
     int len = snprintf(data, sizeof data, "%" PRIu64, value);
-    send_op(client, write,
-            REQUEST_STAGE(value, .part = part,
-                          .append = part == 0 ? wire_bytes(data, 1)
-                                              : wire_bytes(data + 1, (size_t)len - 1))
-                ->op);
+    sim_load_send(client, write,
+                  REQUEST_STAGE(value, .part = part,
+                                .append = part == 0 ? wire_bytes(data, 1)
+                                                    : wire_bytes(data + 1, (size_t)len - 1))
+                      ->op);
 }
 
 static void send_commit(struct sim_client *client, const struct sim_write *write, const char *path)
 {
     Wire__WriteOp *patch = WRITE_OP(.at = AT(path), .truncate = true, .stage = write->value);
     patch->stage_parts = parts_of(write->value);
-    send_op(client, write, OP(WRITE, write, patch));
+    sim_load_send(client, write, OP(WRITE, write, patch));
 }
 
 static void send_drop(struct sim_client *client, const struct sim_write *write)
 {
-    send_op(client, write, REQUEST_STAGE(write->value, .drop = true)->op);
+    sim_load_send(client, write, REQUEST_STAGE(write->value, .drop = true)->op);
 }
 
 /* Sets the attribute; every fourth value removes it. */
@@ -131,7 +132,7 @@ static void send_xattr(struct sim_client *client, const struct sim_write *write,
     if (!xattr->remove) {
         xattr->value = wire_bytes(value, sizeof value);
     }
-    send_op(client, write, OP(XATTR, xattr, xattr));
+    sim_load_send(client, write, OP(XATTR, xattr, xattr));
 }
 
 /* A create and a set. Every fourth value adds a condition that fails. */
@@ -154,36 +155,36 @@ static void send_multi(struct sim_client *client, const struct sim_write *write,
     parts[1].write = patch;
     parts[2].body_case = WIRE__PART__BODY_CHECK;
     parts[2].check = WIRE(CheckOp, check_op, .at = AT("/none"));
-    send_op(client, write, REQUEST_MULTI(pointers, write->value % 4 == 0 ? 3 : 2)->op);
+    sim_load_send(client, write, REQUEST_MULTI(pointers, write->value % 4 == 0 ? 3 : 2)->op);
 }
 
 static void send_link(struct sim_client *client, const struct sim_write *write, const char *path,
                       const char *to_path)
 {
-    send_op(client, write, REQUEST_LINK(AT(path), .to = AT(to_path))->op);
+    sim_load_send(client, write, REQUEST_LINK(AT(path), .to = AT(to_path))->op);
 }
 
 static void send_remove(struct sim_client *client, const struct sim_write *write, const char *path)
 {
-    send_op(client, write, REQUEST_REMOVE(AT(path))->op);
+    sim_load_send(client, write, REQUEST_REMOVE(AT(path))->op);
 }
 
 static void send_sweep(struct sim_client *client, const struct sim_write *write)
 {
-    send_op(client, write, REQUEST_REMOVE(AT_INO(write->value), .owned = true)->op);
+    sim_load_send(client, write, REQUEST_REMOVE(AT_INO(write->value), .owned = true)->op);
 }
 
 static void send_lock(struct sim_client *client, const struct sim_write *write)
 {
     Wire__LockOp lock = WIRE__LOCK_OP__INIT;
     sim_lock_fill(write, &lock);
-    send_op(client, write, OP(LOCK, lock, &lock));
+    sim_load_send(client, write, OP(LOCK, lock, &lock));
 }
 
 static void send_close(struct sim_client *client, const struct sim_write *write)
 {
-    send_op(client, write,
-            OP(SESSION_CLOSE, session_close, WIRE(SessionCloseOp, session_close_op, )));
+    sim_load_send(client, write,
+                  OP(SESSION_CLOSE, session_close, WIRE(SessionCloseOp, session_close_op, )));
 }
 
 /* Adds the key; every second value removes it. The key may already be in that state. */
@@ -198,7 +199,7 @@ static void send_key(struct sim_client *client, const struct sim_write *write)
         key->path = wire_bytes("/q", 2);
         key->secret = wire_bytes(secret, sizeof secret);
     }
-    send_op(client, write, OP(KEY, key, key));
+    sim_load_send(client, write, OP(KEY, key, key));
 }
 
 static void send_write(struct sim_client *client, const struct sim_write *write)
@@ -267,6 +268,9 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
         break;
     case SIM_WRITE_OUTSIDE:
         send_create(client, write, path);
+        break;
+    case SIM_WRITE_HISTORY:
+        sim_history_send(client, write);
         break;
     case SIM_WRITE_CLOSE:
         send_close(client, write);
@@ -387,6 +391,8 @@ static void begin_write(struct sim_client *client)
     } else if (dice < 80 && client->sim->level_zxid != UINT64_MAX) {
         begin(client, sim_random(client->sim, 2) == 0 ? SIM_WRITE_KEY : SIM_WRITE_OUTSIDE,
               ++client->values);
+    } else if (dice < 84 && client->sim->level_zxid != UINT64_MAX) {
+        sim_history_begin(client);
     } else {
         begin(client, SIM_WRITE_CREATE, ++client->values);
     }

@@ -64,7 +64,7 @@ struct moment {
     uint64_t value;
 };
 
-struct recent_changes {
+struct moments {
     struct moment *moments;
     size_t count;
     size_t capacity;
@@ -80,7 +80,7 @@ struct sim_model {
     struct omap *nodes;   /* path -> struct model_node, data */
     struct omap *answers; /* session, slot -> sequence, index */
     struct omap *parts;   /* session, stage, part -> appended bytes */
-    struct recent_changes registers[SIM_CLIENTS];
+    struct moments registers[SIM_CLIENTS];
     struct sim_locks *locks;
     uint64_t last_ino;
     uint64_t keys[SIM_CLIENTS]; /* ids; 0: it has none */
@@ -397,7 +397,7 @@ static enum err write_register(struct sim_model *model, uint64_t index, const Wi
     memcpy(&node, entry->value, sizeof node);
     node_put(model, op->at->path.data, op->at->path.len, &node, data);
     sim_links_follow(model->nodes, op->at);
-    struct recent_changes *history = &model->registers[sim_register_of(op->at)];
+    struct moments *history = &model->registers[sim_register_of(op->at)];
     history->moments =
         room_for(history->moments, &history->capacity, history->count, sizeof *history->moments);
     char text[32];
@@ -412,6 +412,9 @@ static enum err write_data(struct sim_model *model, uint64_t index, uint64_t ses
 {
     struct buffer staged = {0};
     enum err err = ERR_STAGE_LOST;
+    if (op->n_ranges != 0) {
+        return ERR_OK; /* sim_history.c */
+    }
     if (op->stage == 0) {
         return write_register(model, index, op, &op->append);
     }
@@ -517,6 +520,8 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
         return sim_keys_change(model->keys, index, op->key);
     case WIRE__OP__BODY_LOCK:
         return sim_locks_apply(model->locks, index, command->session, op->lock, &outcome->queued);
+    case WIRE__OP__BODY_HISTORY:
+    case WIRE__OP__BODY_EXPIRE:
     case WIRE__OP__BODY_CONFIG:
         return ERR_OK; /* It touches no node that clients here look at. */
     case WIRE__OP__BODY_SETATTR:
@@ -526,6 +531,8 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_QUOTA:
     case WIRE__OP__BODY_ZXID:
     case WIRE__OP__BODY_STAMP:
+    case WIRE__OP__BODY_REPORT:
+    case WIRE__OP__BODY_ROLLOUT:
     case WIRE__OP__BODY_REFUSED:
     case WIRE__OP__BODY__NOT_SET:
     case _WIRE__OP__BODY__CASE_IS_INT_SIZE:
@@ -661,7 +668,7 @@ void sim_model_check_write(struct sim_client *client, uint64_t sequence, const W
 }
 
 /* Returns the position after the last moment <= zxid. */
-static size_t moments_until(const struct recent_changes *history, uint64_t zxid)
+static size_t moments_until(const struct moments *history, uint64_t zxid)
 {
     size_t count = history->count;
     while (count > 0 && history->moments[count - 1].zxid > zxid) {
@@ -672,7 +679,7 @@ static size_t moments_until(const struct recent_changes *history, uint64_t zxid)
 
 uint64_t sim_model_register_zxid(const struct sim *sim, uint64_t of, uint64_t zxid)
 {
-    const struct recent_changes *history = &sim->model->registers[of];
+    const struct moments *history = &sim->model->registers[of];
     size_t count = moments_until(history, zxid);
     return count > 0 ? history->moments[count - 1].zxid : 0;
 }
@@ -683,7 +690,7 @@ void sim_model_check_read(struct sim_client *client, const Wire__Answer *answer)
     if (answer->zxid > sim->model->count) {
         sim_failed(sim, "a read from the future", client->id, answer->zxid);
     }
-    const struct recent_changes *history = &sim->model->registers[client->read_of];
+    const struct moments *history = &sim->model->registers[client->read_of];
     size_t count = moments_until(history, answer->zxid);
     char text[32] = "";
     if (count > 0) {
