@@ -20,7 +20,6 @@
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/command.h"
-#include "server/clients/forward.h"
 #include "server/clients/leases.h"
 #include "server/clients/member_requests.h"
 #include "server/clients/proposal.h"
@@ -362,7 +361,7 @@ void replica_follow_role(struct replica *replica)
         replica->leader = status.leader;
         replica->term = status.term;
         replica->leader_ready = false;
-        forward_anew(replica);
+        proposals_offer_again(replica);
         replica->loop->leaderless_ms = status.leader == 0 ? replica->now_ms + LEADERLESS_MS : 0;
         if (status.leader != 0) {
             native_leader_changed(replica);
@@ -456,28 +455,7 @@ static void form(struct replica *replica)
     }
 }
 
-/* Runs one round of events and effects. True if there may be more work. */
-static bool turn_once(struct replica *replica, uint64_t *out_deadline)
-{
-    replica_follow_role(replica);
-    members_turn(replica);
-    replica_follow_members(replica);
-    member_requests_turn(replica);
-    member_changes_turn(replica);
-    form(replica);
-    *out_deadline = forward_turn(replica);
-    *out_deadline = least(*out_deadline, leases_turn(replica));
-    effects_round(replica);
-    apply_committed(replica);
-    if (!replica_is_notifying(replica)) {
-        follow_serving(replica);
-        clients_resume(replica);
-        waits_turn(replica);
-    }
-    return effects_any(replica, raft_effects(replica->raft)) || forward_any_new(replica);
-}
-
-static uint64_t tell_leaderless(struct replica *replica)
+static uint64_t announce_leaderless(struct replica *replica)
 {
     struct replica_loop *loop = replica->loop;
     if (loop->leaderless_ms == 0) {
@@ -491,16 +469,38 @@ static uint64_t tell_leaderless(struct replica *replica)
     return loop->leaderless_ms;
 }
 
-static uint64_t turn_started(struct replica *replica)
+/* All steps of a turn, in their order. Returns the time of the next turn. */
+static uint64_t run_steps(struct replica *replica)
 {
-    uint64_t deadline = UINT64_MAX;
     struct raft_event tick = {.type = RAFT_EV_TICK};
+    uint64_t deadline = UINT64_MAX;
+    bool more = true;
+
     (void)replica_step(replica, &tick);
     replica->loop->work_left = TURN_WORK_MAX;
-    bool more = true;
+
+    /* These steps make work for each other, so they repeat until the core has no more effects. */
     for (size_t i = 0; more && i < TURN_STEPS_MAX; i++) {
-        more = turn_once(replica, &deadline);
+        replica_follow_role(replica);
+        members_turn(replica);
+        replica_follow_members(replica);
+        member_requests_turn(replica);
+        member_changes_turn(replica);
+        form(replica);
+        deadline = proposals_turn(replica);
+        deadline = least(deadline, leases_turn(replica));
+        effects_round(replica);
+        apply_committed(replica);
+        if (!replica_is_notifying(replica)) {
+            follow_serving(replica);
+            clients_resume(replica);
+            waits_turn(replica);
+        }
+        more = effects_any(replica, raft_effects(replica->raft)) ||
+               proposals_any_new(replica->proposals);
     }
+
+    /* These run once. */
     if (upkeep_turn(replica)) {
         clients_end(replica, "the disk is full");
     }
@@ -512,8 +512,8 @@ static uint64_t turn_started(struct replica *replica)
         more = zk_turn(replica) || more;
         more = feeds_turn(replica) || more;
     }
-    deadline = least(deadline, tell_leaderless(replica));
-    more = more || forward_any_new(replica) ||
+    deadline = least(deadline, announce_leaderless(replica));
+    more = more || proposals_any_new(replica->proposals) ||
            (replica->applied_index < replica->loop->apply_index &&
             !replica->env.store_is_full(replica->env.context));
     replica->env.store_poll(replica->env.context, replica->now_ms, replica->loop->log_bytes);
@@ -526,7 +526,7 @@ uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
     replica_time(replica, now_ms);
     take_clock(replica, time_ns);
     if (replica->raft != NULL) {
-        deadline = turn_started(replica);
+        deadline = run_steps(replica);
     } else {
         form(replica);
     }

@@ -12,7 +12,6 @@
 #include "common/logging.h"
 #include "server/base/newest_members.h"
 #include "server/clients/client.h"
-#include "server/clients/forward.h"
 #include "server/clients/leases.h"
 #include "server/clients/member_requests.h"
 #include "server/clients/proposal.h"
@@ -49,19 +48,14 @@ static bool make_modules(struct replica *replica)
     return (replica->loop = calloc(1, sizeof *replica->loop)) != NULL &&
            (replica->agreed_time = agreed_time_new()) != NULL &&
            (replica->agreement = agreement_new()) != NULL &&
-           (replica->member_changes = member_changes_new()) != NULL &&
-           (replica->members = members_new()) != NULL &&
            (replica->peers = calloc(1, sizeof *replica->peers)) != NULL &&
-           (replica->reaper = reaper_new()) != NULL &&
-           (replica->reconfig = reconfig_new()) != NULL &&
-           (replica->reports = reports_new()) != NULL && (replica->upkeep = upkeep_new()) != NULL &&
+           (replica->reaper = reaper_new()) != NULL && (replica->reports = reports_new()) != NULL &&
            (replica->clients = clients_new()) != NULL && (replica->waits = waits_new()) != NULL &&
-           (replica->forward = forward_new(options->seed)) != NULL &&
            (replica->leases = leases_new()) != NULL &&
            (replica->member_requests = member_requests_new()) != NULL &&
            (replica->sessions = sessions_new()) != NULL &&
            (replica->watches = watches_new()) != NULL &&
-           (replica->proposals = proposals_new()) != NULL &&
+           (replica->proposals = proposals_new(options->seed)) != NULL &&
            (replica->feeds = feeds_new()) != NULL &&
            (replica->zk = zk_new(&options->zookeeper)) != NULL;
 }
@@ -119,15 +113,10 @@ void replica_free(struct replica *replica)
     sessions_free(replica->sessions);
     member_requests_free(replica->member_requests);
     leases_free(replica->leases);
-    forward_free(replica->forward);
     waits_free(replica->waits);
-    upkeep_free(replica->upkeep);
     reports_free(replica->reports);
-    reconfig_free(replica->reconfig);
     reaper_free(replica->reaper);
     free(replica->peers);
-    members_free(replica->members);
-    member_changes_free(replica->member_changes);
     agreement_free(replica->agreement);
     agreed_time_free(replica->agreed_time);
     free(replica->loop);

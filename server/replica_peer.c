@@ -9,9 +9,9 @@
 
 #include "common/logging.h"
 #include "common/version.h"
-#include "server/clients/forward.h"
 #include "server/clients/leases.h"
 #include "server/clients/member_requests.h"
+#include "server/clients/proposal.h"
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/agreement.h"
 #include "server/ensemble/forming.h"
@@ -143,7 +143,7 @@ void replica_peer_connected(struct replica *replica, uint64_t id)
     if (replica->role == RAFT_LEADER) {
         tell_core_closed(replica, id); /* Resend the messages of the old connection. */
     } else if (id == replica->leader) {
-        forward_anew(replica); /* Messages on the old connection may be lost. */
+        proposals_offer_again(replica); /* Messages on the old connection may be lost. */
     } else if (replica->raft != NULL) {
         struct raft_event event = {.type = RAFT_EV_PEER_CONNECTED, .peer = id};
         (void)replica_step(replica, &event);
@@ -235,9 +235,9 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
     }
     switch (message->body_case) {
     case WIRE__PEER_MESSAGE__BODY_FORWARD:
-        return forward_take(replica, peer, message->forward);
+        return proposals_take_forward(replica, peer, message->forward);
     case WIRE__PEER_MESSAGE__BODY_FORWARD_REFUSED:
-        forward_take_refused(replica, from, message->forward_refused);
+        proposals_take_refusal(replica, from, message->forward_refused);
         return ERR_OK;
     case WIRE__PEER_MESSAGE__BODY_TOUCH:
         replica_follow_role(replica); /* An event of this turn may have ended the leadership. */

@@ -19,6 +19,31 @@ enum err replica_step(const struct replica *replica, struct raft_event *event)
     return err;
 }
 
+enum err replica_pack(const Wire__Command *command, struct raft_entry **out)
+{
+    size_t len = wire__command__get_packed_size(command);
+
+    if (len > COMMAND_BYTES_MAX) {
+        return ERR_TOO_BIG;
+    }
+    *out = raft_entry_new(RAFT_ENTRY_COMMAND, /* data */ NULL, len);
+    if (*out == NULL) {
+        return ERR_MEMORY;
+    }
+    CHECK_OP(wire__command__pack(command, (*out)->data), ==, len);
+    return ERR_OK;
+}
+
+static enum err append(const struct replica *replica, struct raft_entry *entry)
+{
+    bool may_go_back = tree_feature_level(replica->tree) >= FEATURE_GUARDS;
+    struct raft_event event = {
+        .type = RAFT_EV_PROPOSE, .entry = entry, .time_back_ns = may_go_back ? TIME_BACK_NS : 0};
+
+    entry->time_ns = replica->time_ns;
+    return replica_step(replica, &event);
+}
+
 enum err replica_propose(const struct replica *replica, const void *bytes, size_t len)
 {
     struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, bytes, len);
@@ -26,27 +51,33 @@ enum err replica_propose(const struct replica *replica, const void *bytes, size_
         replica->env.fail(replica->env.context, ERR_MEMORY, "new entry");
         return ERR_MEMORY;
     }
-    entry->time_ns = replica->time_ns;
-    bool may_go_back = tree_feature_level(replica->tree) >= FEATURE_GUARDS;
-    struct raft_event event = {
-        .type = RAFT_EV_PROPOSE, .entry = entry, .time_back_ns = may_go_back ? TIME_BACK_NS : 0};
-    enum err err = replica_step(replica, &event);
+    enum err err = append(replica, entry);
     raft_entry_unref(entry);
     return err;
+}
+
+enum err replica_propose_entry(const struct replica *replica, struct raft_entry *entry)
+{
+    /* An entry that has an index is shared with the log and must not change. */
+    if (entry->index != 0) {
+        return replica_propose(replica, entry->data, entry->len);
+    }
+    return append(replica, entry);
 }
 
 enum err replica_propose_op(const struct replica *replica, Wire__Op *op)
 {
     Wire__Command command = WIRE__COMMAND__INIT;
+    struct raft_entry *entry = NULL;
+
     command.op = op;
-    struct buffer bytes = {0};
-    enum err err = wire_pack(&command.base, &bytes);
-    if (err == ERR_OK) {
-        err = replica_propose(replica, bytes.data, bytes.len);
-    } else {
+    enum err err = replica_pack(&command, &entry);
+    if (err != ERR_OK) {
         replica->env.fail(replica->env.context, err, "packing an operation of the ensemble");
+        return err;
     }
-    buffer_done(&bytes);
+    err = append(replica, entry);
+    raft_entry_unref(entry);
     return err;
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The state shared by all modules of a replica. replica.c changes it and calls the modules in order. The modules read it
- * and keep their private state in opaque structs. Loop thread only.
+ * and keep their private state in structs of their own. Loop thread only.
  */
 #ifndef QUORUMFS_SERVER_BASE_STATE_H
 #define QUORUMFS_SERVER_BASE_STATE_H
@@ -11,6 +11,37 @@
 #include "server/base/env.h"
 #include "server/base/stats.h"
 #include "server/tree/tree.h"
+
+/* The state of small modules. Each struct starts zeroed, and only the named file uses it. */
+
+/* server/ensemble/member_changes.c */
+struct member_changes {
+    uint64_t look_due_ms;
+};
+
+/* server/ensemble/members.c */
+struct members {
+    uint64_t index;     /* the members entry that the peers were built from */
+    bool peers_changed; /* since env.members was last called */
+    bool has_left;
+};
+
+/* server/ensemble/reconfig.c */
+struct reconfig {
+    uint64_t due_ms;
+    uint64_t index; /* of the members at the last check */
+};
+
+/* server/ensemble/upkeep.c */
+struct upkeep {
+    uint64_t compact_due_ms;
+    bool low_space;         /* of the local disk */
+    bool refuses_growth;    /* low, leading, and nobody with space can lead */
+    uint64_t slow_ms;       /* time of the last handover for a slow disk; 0: never */
+    uint64_t leader_commit; /* the commit index at the last check */
+    uint64_t stuck_index;   /* the applied index, unchanged since stuck_ms */
+    uint64_t stuck_ms;
+};
 
 struct replica {
     struct replica_env env;
@@ -33,18 +64,17 @@ struct replica {
     /* server/ensemble */
     struct agreed_time *agreed_time;
     struct agreement *agreement;
-    struct member_changes *member_changes;
-    struct members *members;
+    struct member_changes member_changes;
+    struct members members;
     struct peers *peers;
     struct reaper *reaper;
-    struct reconfig *reconfig;
+    struct reconfig reconfig;
     struct reports *reports;
-    struct upkeep *upkeep;
+    struct upkeep upkeep;
 
     /* server/clients */
     struct clients *clients;
     struct waits *waits;
-    struct forward *forward;
     struct leases *leases;
     struct member_requests *member_requests;
     struct sessions *sessions;
@@ -88,8 +118,12 @@ enum read_purpose {
 
 /* Hands one event to the core with the time of this turn; ERR_MEMORY ends the process. */
 enum err replica_step(const struct replica *replica, struct raft_event *event);
+/* Packs a command into a new log entry, with one reference for the caller. ERR_TOO_BIG, ERR_MEMORY. */
+enum err replica_pack(const Wire__Command *command, struct raft_entry **out);
 /* Appends a packed command to the log if this is the leader. */
 enum err replica_propose(const struct replica *replica, const void *bytes, size_t len);
+/* The same for an entry of replica_pack, which may be proposed many times. Only repeats are copied. */
+enum err replica_propose_entry(const struct replica *replica, struct raft_entry *entry);
 /* The same for an operation of the ensemble itself, which has no session. */
 enum err replica_propose_op(const struct replica *replica, Wire__Op *op);
 /* Before replica_start it reports an empty follower. */

@@ -96,6 +96,18 @@ void client_closed(struct replica *replica, struct client *client)
     free(client);
 }
 
+void client_send_message(struct replica *replica, struct client *client,
+                         const Wire__ToClient *message)
+{
+    replica->env.client_send(replica->env.context, client->conn, message);
+}
+
+void client_send_bytes(struct replica *replica, struct client *client, const void *bytes,
+                       size_t len)
+{
+    replica->env.client_send_bytes(replica->env.context, client->conn, bytes, len);
+}
+
 void client_end(struct replica *replica, struct client *client, const char *reason)
 {
     replica->env.client_close(replica->env.context, client->conn, reason);

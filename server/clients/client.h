@@ -65,6 +65,7 @@ struct client {
     uint64_t ping;     /* number of the newest ping; 0: none yet */
     size_t waiting;    /* pending requests, waits and commands */
     size_t waiting_bytes;
+    LIST_HEAD(, proposal_row) proposals; /* its commands that are not applied yet */
     struct wait_list blocked; /* finished waits, blocked until the client reads its replies */
     TAILQ_ENTRY(client) in_blocked;
 };
@@ -110,6 +111,12 @@ void client_add_pending(struct client *client, size_t bytes);
 void client_remove_pending(struct replica *replica, struct client *client, size_t bytes);
 /* Marks the client's session as alive. Any message counts. */
 void client_touch(struct replica *replica, struct client *client);
+/* The only exits to a client, one for each protocol. They send at once and filter nothing: native handlers call
+ * native_send, and ZooKeeper's handlers reply through zk_client.c. */
+void client_send_message(struct replica *replica, struct client *client,
+                         const Wire__ToClient *message);
+void client_send_bytes(struct replica *replica, struct client *client, const void *bytes,
+                       size_t len);
 /* Sends the queued replies, then closes the connection. */
 void client_end(struct replica *replica, struct client *client, const char *reason);
 void clients_end(struct replica *replica, const char *reason);

@@ -1,51 +1,174 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns the requests of clients into proposals (proposal.h), and matches applied commands to their proposals.
+ * Checks the requests of clients, turns them into proposals (proposal.h), and matches applied commands to their
+ * proposals. The tree validates each command again when it applies it.
  *
  * Invariant: a proposal counts against its client (client_add_pending) until its outcome is reported.
  */
 #include "server/clients/command.h"
 #include "server/clients/writer.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "common/check.h"
+#include "common/logging.h"
 #include "common/version.h"
 #include "server/base/state.h"
-#include "server/clients/admission.h"
 #include "server/clients/client.h"
-#include "server/clients/forward.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
 #include "server/clients/session_open.h"
+#include "server/ensemble/upkeep.h"
+
+#define FULL_AGAIN_MS 10000u /* interval between warnings about too many sessions */
+
+/* ---- admission ---- */
+
+bool command_may_open_session(struct replica *replica, bool is_zookeeper)
+{
+    uint64_t all = sessions_count(replica->sessions);
+    uint64_t zookeeper = tree_zookeeper_sessions(replica->tree);
+    if (all < SESSIONS_MAX && (!is_zookeeper || zookeeper < ZK_SESSIONS_MAX)) {
+        return true;
+    }
+    if (replica->now_ms >= replica->clients->sessions_full_due_ms) {
+        replica->clients->sessions_full_due_ms = replica->now_ms + FULL_AGAIN_MS;
+        log_warn("request", "sessions_full",
+                 "sessions=%" PRIu64 " max=%u zookeeper_sessions=%" PRIu64 " zookeeper_max=%u", all,
+                 SESSIONS_MAX, zookeeper, ZK_SESSIONS_MAX);
+    }
+    return false;
+}
+
+uint64_t command_file_bytes_max(const struct replica *replica)
+{
+    uint64_t bytes = replica->options.file_bytes_max;
+    uint64_t packet_bytes = replica->options.zookeeper.packet_bytes_max;
+    /* Mounts must be able to write the nodes that ZooKeeper clients made. */
+    bytes = packet_bytes > bytes ? packet_bytes : bytes;
+    bool is_more = bytes > FILE_BYTES_MAX && tree_feature_level(replica->tree) >= FEATURE_FILES;
+    return is_more ? bytes : FILE_BYTES_MAX;
+}
+
+/* Mounts use these names for virtual files. A node with such a name would be unreachable there, and would keep its
+ * directory from being removed. */
+static bool is_reserved(const Wire__Address *at)
+{
+    static const char *const names[] = {".znode-data", ".quorumfs"};
+    const uint8_t *name = at->name.data;
+    size_t len = at->name.len;
+    if (at->path.len != 0) {
+        const uint8_t *slash = memrchr(at->path.data, '/', at->path.len);
+        name = slash != NULL ? slash + 1 : at->path.data;
+        len = (size_t)(at->path.data + at->path.len - name);
+    }
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (len == strlen(names[i]) && memcmp(name, names[i], len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An upper bound on the row bytes that a write produces. A write rewrites whole chunks. */
+static uint64_t bytes_of_write(struct replica *replica, const Wire__WriteOp *op)
+{
+    static const struct tree_identity trusted = {.trusted = true};
+    const struct tree_address at = {.path = op->at->path.data,
+                                    .path_len = op->at->path.len,
+                                    .ino = op->at->ino,
+                                    .name = op->at->name.data,
+                                    .name_len = op->at->name.len};
+    struct node_attr attr;
+    enum err err = tree_lookup(replica->tree, &at, &trusted, &attr, /* parent */ NULL);
+    uint64_t old = err == ERR_OK ? attr.data_bytes : 0;
+    uint64_t bytes = op->truncate ? op->truncate_bytes : old;
+    uint64_t touched = op->append.len + DATA_CHUNK_BYTES;
+
+    for (size_t i = 0; i < op->n_ranges; i++) {
+        const Wire__Range *range = op->ranges[i];
+        uint64_t end = range->offset + range->data.len;
+        bytes = end > bytes ? end : bytes;
+        touched += range->data.len + DATA_CHUNK_BYTES;
+    }
+    touched += bytes > old ? bytes - old : 0;
+    bytes += op->append.len;
+    return bytes < touched ? bytes : touched;
+}
+
+/* A transaction is held in memory as a whole. From FEATURE_POSIX on, the tree limits its size, identically on all
+ * replicas. At lower levels the admitting replica must do so: 4,096 small patches could take 4 GiB. */
+static bool is_too_much(struct replica *replica, const Wire__Op *op)
+{
+    uint64_t bytes = 0;
+    if (op->body_case != WIRE__OP__BODY_MULTI ||
+        tree_feature_level(replica->tree) >= FEATURE_POSIX) {
+        return false;
+    }
+    for (size_t i = 0; i < op->multi->n_parts && bytes <= MULTI_BYTES_MAX; i++) {
+        const Wire__Part *part = op->multi->parts[i];
+        bool is_write = part->body_case == WIRE__PART__BODY_WRITE && part->write->at != NULL;
+        bytes += is_write ? bytes_of_write(replica, part->write) : 0;
+    }
+    return bytes > MULTI_BYTES_MAX;
+}
+
+enum err command_check_op(struct replica *replica, const Wire__Op *op)
+{
+    uint32_t level = tree_feature_level(replica->tree);
+    if (tree_op_makes_name(op, is_reserved)) {
+        return ERR_BAD_NAME;
+    }
+    /* From FEATURE_LARGE on, transactions use stages too, and the tree validates the write. */
+    if (level >= FEATURE_FILES && level < FEATURE_LARGE && op->body_case == WIRE__OP__BODY_STAGE &&
+        !op->stage->drop && command_file_bytes_max(replica) <= FILE_BYTES_MAX) {
+        return ERR_FILE_TOO_BIG;
+    }
+    if (is_too_much(replica, op)) {
+        return ERR_LIMIT;
+    }
+    return tree_op_grows(op) && upkeep_refuses_growth(replica) ? ERR_DISK_LOW : ERR_OK;
+}
 
 /* ---- proposing ---- */
 
+/* Adds the packed proposal to the table and counts it against its client. */
+static enum err add(struct replica *replica, const struct proposal *proposal)
+{
+    const struct raft_entry *entry = proposal->entry;
+
+    if (!tree_command_is_known(entry->data, entry->len, tree_feature_level(replica->tree))) {
+        return ERR_UNSUPPORTED;
+    }
+    /* A reconnected client may resend a command while its old connection is still open. */
+    const struct proposal *first = proposals_find(replica->proposals, &proposal->key);
+    struct client *first_client = first != NULL ? first->client : NULL;
+    size_t first_bytes = first != NULL ? first->entry->len : 0;
+
+    enum err err = proposals_add(replica->proposals, proposal);
+    if (err != ERR_OK) {
+        return err;
+    }
+    client_add_pending(proposal->client, entry->len);
+    client_remove_pending(replica, first_client, first_bytes);
+    return ERR_OK;
+}
+
 static enum err propose(struct replica *replica, struct proposal *proposal, Wire__Command *command)
 {
-    struct client *client = proposal->client;
-    proposal->bytes = (struct buffer){.max = COMMAND_BYTES_MAX};
     proposal->since_us = replica_clock_us(replica);
     proposal->operation = command->op->body_case;
     command->enforces_limits = replica->options.zookeeper.enforce_quota &&
                                tree_feature_level(replica->tree) >= FEATURE_ZOOKEEPER;
-    enum err err = wire_pack(&command->base, &proposal->bytes);
-    err = err == ERR_OK ? requests_check_command(replica, &proposal->bytes) : err;
-    if (err == ERR_OK) {
-        /* A reconnected client may resend a command while its old connection is still open. */
-        const struct proposal *first = proposals_find(replica->proposals, &proposal->key);
-        struct client *holder = first != NULL ? first->client : NULL;
-        size_t pending_bytes = first != NULL ? first->bytes.len : 0;
-        size_t len = proposal->bytes.len;
-        err = proposals_add(replica->proposals, proposal);
-        if (err == ERR_OK) {
-            forward_soon(replica);
-            client_add_pending(client, len);
-            client_remove_pending(replica, holder, pending_bytes);
-        }
+    enum err err = replica_pack(command, &proposal->entry);
+    if (err != ERR_OK) {
+        return err == ERR_TOO_BIG ? ERR_FILE_TOO_BIG : err;
     }
-    buffer_done(&proposal->bytes);
-    return err == ERR_TOO_BIG ? ERR_FILE_TOO_BIG : err;
+    err = add(replica, proposal);
+    raft_entry_unref(proposal->entry);
+    return err;
 }
 
 enum err command_change(struct replica *replica, struct client *client, const struct change *change)
@@ -67,7 +190,7 @@ enum err command_change(struct replica *replica, struct client *client, const st
     command.answered_below = change->answered_below;
     command.identity = &identity;
     command.op = change->op;
-    enum err err = change->is_checked ? ERR_OK : requests_check_op(replica, change->op);
+    enum err err = change->is_checked ? ERR_OK : command_check_op(replica, change->op);
     return err == ERR_OK ? propose(replica, &proposal, &command) : err;
 }
 
@@ -163,8 +286,8 @@ static void count(struct replica *replica, const struct proposal *proposal,
 }
 
 /* Completes the proposal with this key, if a client of this replica has one. */
-static void settle(struct replica *replica, const struct proposal_key *key,
-                   const struct tree_result *result)
+static void complete(struct replica *replica, const struct proposal_key *key,
+                     const struct tree_result *result)
 {
     struct proposal *proposal = proposals_find(replica->proposals, key);
     if (proposal == NULL) {
@@ -173,7 +296,7 @@ static void settle(struct replica *replica, const struct proposal_key *key,
     struct client *client = proposal->client;
     uint64_t call = proposal->call;
     bool tell_me = proposal->tell_me;
-    size_t bytes = proposal->bytes.len;
+    size_t bytes = proposal->entry->len;
     /* A resend from an old epoch may have the same sequence number. Only the client's own epoch counts. */
     if (key->kind == PROPOSAL_COMMAND && client->epoch != result->epoch) {
         return;
@@ -216,9 +339,9 @@ void commands_applied(struct replica *replica, const struct tree_result *result)
     }
     if (result->session_close) {
         struct proposal_key kill = {.kind = PROPOSAL_KILL, .a = key.a, .b = key.b};
-        settle(replica, &kill, result);
+        complete(replica, &kill, result);
     }
-    settle(replica, &key, result);
+    complete(replica, &key, result);
     if (result->key_removed != 0) {
         clients_end_key(replica, result->key_removed);
     }

@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/buffer.h"
 #include "common/err.h"
 #include "common/wire.h"
 
@@ -24,11 +25,18 @@ struct change {
     uint64_t answered_below; /* the client has the replies to all lower sequence numbers */
     uint64_t call;           /* identifies the request in the reply */
     bool tell_me;            /* the client wants the events of its change */
-    bool is_checked;         /* stages changes that requests_check_op has already checked */
+    bool is_checked;         /* stages changes that command_check_op has already checked */
     ProtobufCBinaryData
         program; /* the requesting program on the client's host; empty: the client itself */
     uint32_t program_uid;
 };
+
+/* True if one more session may be opened; otherwise logs a warning. */
+bool command_may_open_session(struct replica *replica, bool is_zookeeper);
+/* The largest data size that a client may give a node. */
+uint64_t command_file_bytes_max(const struct replica *replica);
+/* Checks the names, size and disk space of the operation. ERR_BAD_NAME, ERR_FILE_TOO_BIG, ERR_LIMIT, ERR_DISK_LOW. */
+enum err command_check_op(struct replica *replica, const Wire__Op *op);
 
 /* Proposes the change; client_protocol.applied reports the outcome. Nothing was proposed on an error: ERR_BAD_NAME,
  * ERR_FILE_TOO_BIG, ERR_LIMIT, ERR_DISK_LOW, ERR_UNSUPPORTED, ERR_MEMORY. */

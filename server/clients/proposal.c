@@ -1,181 +1,126 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of commands that are admitted but not yet applied.
+ * Holds the commands of this replica's clients until they are applied, and offers them to the leader, local or
+ * remote. On the leader, accepts the commands that other replicas forward.
+ *
+ * A session relies on the order of its commands, so a leader that refuses one refuses all later ones. Both sides
+ * identify a command by its round and offer number. A new round begins whenever an offer may have been lost.
  *
  * Invariants:
  *   1. The hash table keeps the order of admission (uthash iterates in order of insertion).
  *   2. All proposals before unsent_from have been offered (NULL: all), so a turn visits only the new ones.
- *   3. Each proposal is in its client's list, so a disconnect does not scan the proposals of other clients. A client
- *      without proposals has no list.
+ *   3. Each proposal is in its client's list, so a disconnect does not scan the proposals of other clients.
  */
 #include "server/clients/proposal.h"
 
 #include <stdlib.h>
-#include <sys/queue.h>
 
 #include "common/check.h"
 #include "common/table.h"
+#include "server/base/state.h"
+#include "server/clients/client.h"
+#include "server/ensemble/peer.h"
+
+#define OFFER_AGAIN_MS       1000u /* retry interval for a command whose outcome is unknown */
+#define REFUSED_PAUSE_MS     20u   /* retry delay when the leader had no room */
+#define FORWARD_COMMANDS_MAX 1024u
+#define FORWARD_BYTES_MAX    (2u * MIB)
 
 struct proposal_row {
     struct proposal proposal;
-    struct owner *owner;
-    LIST_ENTRY(proposal_row) in_owner;
-    UT_hash_handle hh;
-};
-
-/* A client that has proposals. */
-struct owner {
-    const struct client *client;
-    LIST_HEAD(, proposal_row) rows;
+    LIST_ENTRY(proposal_row) in_client;
     UT_hash_handle hh;
 };
 
 struct proposals {
-    struct proposal_row *rows;
-    struct owner *owners;
+    struct proposal_row *all;
     struct proposal_row *unsent_from;
     size_t bytes;
-    uint64_t looked_ms; /* time of the last scan for overdue proposals */
+    uint64_t scanned_ms; /* time of the last scan for overdue proposals */
     uint64_t last_offer;
+    uint64_t round;           /* differs after each restart */
+    uint64_t paused_until_ms; /* the leader had no room: offer nothing before this time */
+    bool any_new;             /* proposals were added since the last turn */
 };
 
-struct proposals *proposals_new(void)
+/* ---- the table ---- */
+
+struct proposals *proposals_new(uint64_t seed)
 {
-    return calloc(1, sizeof(struct proposals));
-}
-
-/* ---- owners ---- */
-
-static struct owner *owner_find(struct proposals *proposals, const struct client *client)
-{
-    struct owner *owner = NULL;
-    HASH_FIND(hh, proposals->owners, &client, sizeof client, owner);
-    return owner;
-}
-
-/* Finds or creates the owner of the client. NULL: no memory. */
-static struct owner *owner_get(struct proposals *proposals, const struct client *client)
-{
-    struct owner *owner = owner_find(proposals, client);
-    if (owner != NULL) {
-        return owner;
+    struct proposals *proposals = calloc(1, sizeof *proposals);
+    if (proposals != NULL) {
+        proposals->round = seed | 1;
     }
-    owner = calloc(1, sizeof *owner);
-    if (owner == NULL) {
-        return NULL;
-    }
-    owner->client = client;
-    LIST_INIT(&owner->rows);
-    HASH_ADD(hh, proposals->owners, client, sizeof owner->client, owner);
-    if (owner->hh.tbl == NULL) {
-        free(owner);
-        return NULL;
-    }
-    return owner;
-}
-
-static void owner_leave(struct proposals *proposals, struct proposal_row *row)
-{
-    struct owner *owner = row->owner;
-    CHECK(owner != NULL && proposals->owners != NULL);
-    LIST_REMOVE(row, in_owner);
-    row->owner = NULL;
-    if (LIST_EMPTY(&owner->rows)) {
-        HASH_DEL(proposals->owners, owner);
-        free(owner);
-    }
-}
-
-static void owner_enter(struct owner *owner, struct proposal_row *row)
-{
-    row->owner = owner;
-    LIST_INSERT_HEAD(&owner->rows, row, in_owner);
-}
-
-/* ---- rows ---- */
-
-static void row_free(struct proposals *proposals, struct proposal_row *row)
-{
-    CHECK(proposals->rows != NULL);
-    owner_leave(proposals, row);
-    if (proposals->unsent_from == row) {
-        proposals->unsent_from = row->hh.next;
-    }
-    proposals->bytes -= row->proposal.bytes.len;
-    HASH_DEL(proposals->rows, row);
-    buffer_done(&row->proposal.bytes);
-    free(row);
-}
-
-void proposals_free(struct proposals *proposals)
-{
-    if (proposals == NULL) {
-        return;
-    }
-    struct proposal_row *row = NULL;
-    struct proposal_row *next = NULL;
-    HASH_ITER(hh, proposals->rows, row, next)
-    {
-        row_free(proposals, row);
-    }
-    free(proposals);
+    return proposals;
 }
 
 static struct proposal_row *row_find(struct proposals *proposals, const struct proposal_key *key)
 {
     struct proposal_row *row = NULL;
-    HASH_FIND(hh, proposals->rows, key, sizeof *key, row);
+    HASH_FIND(hh, proposals->all, key, sizeof *key, row);
     return row;
 }
 
-/* Finds or creates the row of the key, and assigns it to `client`. NULL: no memory, and nothing has changed. */
-static struct proposal_row *row_get(struct proposals *proposals, const struct proposal_key *key,
-                                    const struct client *client)
+/* Releases the row's proposal. The row keeps its place in the table. */
+static void row_release(struct proposals *proposals, struct proposal_row *row)
 {
-    struct proposal_row *row = row_find(proposals, key);
-    struct owner *owner = owner_get(proposals, client);
-    if (owner != NULL && row != NULL) {
-        struct owner *before = row->owner;
-        if (before != owner) {
-            owner_leave(proposals, row);
-            owner_enter(owner, row);
-        }
-        return row;
-    }
-    row = owner != NULL ? calloc(1, sizeof *row) : NULL;
-    if (row != NULL) {
-        row->proposal.key = *key;
-        HASH_ADD(hh, proposals->rows, proposal.key, sizeof row->proposal.key, row);
-        if (row->hh.tbl != NULL) {
-            owner_enter(owner, row);
-            return row;
-        }
-        free(row);
-    }
-    if (owner != NULL && LIST_EMPTY(&owner->rows)) {
-        HASH_DEL(proposals->owners, owner);
-        free(owner);
-    }
-    return NULL;
+    LIST_REMOVE(row, in_client);
+    proposals->bytes -= row->proposal.entry->len;
+    raft_entry_unref(row->proposal.entry);
 }
 
-enum err proposals_add(struct proposals *proposals, struct proposal *proposal)
+static void row_free(struct proposals *proposals, struct proposal_row *row)
 {
-    size_t count = HASH_COUNT(proposals->rows);
-    struct proposal_row *row = row_get(proposals, &proposal->key, proposal->client);
-    if (row == NULL) {
-        return ERR_MEMORY;
+    CHECK(proposals->all != NULL);
+    row_release(proposals, row);
+    if (proposals->unsent_from == row) {
+        proposals->unsent_from = row->hh.next;
     }
-    proposals->bytes += proposal->bytes.len - row->proposal.bytes.len;
-    buffer_done(&row->proposal.bytes);
-    row->proposal = *proposal;
-    row->proposal.sent_ms = 0;
-    proposal->bytes = (struct buffer){0};
-    if (HASH_COUNT(proposals->rows) == count) {
-        proposals->unsent_from = proposals->rows; /* the replaced row may be anywhere */
-    } else if (proposals->unsent_from == NULL) {
+    HASH_DEL(proposals->all, row);
+    free(row);
+}
+
+void proposals_free(struct proposals *proposals)
+{
+    CHECK(proposals == NULL || proposals->all == NULL);
+    free(proposals);
+}
+
+/* Adds an empty row at the end of the table. NULL: no memory. */
+static struct proposal_row *row_new(struct proposals *proposals, const struct proposal_key *key)
+{
+    struct proposal_row *row = calloc(1, sizeof *row);
+    if (row == NULL) {
+        return NULL;
+    }
+    row->proposal.key = *key;
+    HASH_ADD(hh, proposals->all, proposal.key, sizeof row->proposal.key, row);
+    if (row->hh.tbl == NULL) {
+        free(row);
+        return NULL;
+    }
+    if (proposals->unsent_from == NULL) {
         proposals->unsent_from = row;
     }
+    return row;
+}
+
+enum err proposals_add(struct proposals *proposals, const struct proposal *proposal)
+{
+    struct proposal_row *row = row_find(proposals, &proposal->key);
+
+    if (row != NULL) {
+        row_release(proposals, row);
+        proposals->unsent_from = proposals->all; /* the replaced row may be anywhere */
+    } else if ((row = row_new(proposals, &proposal->key)) == NULL) {
+        return ERR_MEMORY;
+    }
+    row->proposal = *proposal;
+    row->proposal.entry = raft_entry_ref(proposal->entry);
+    row->proposal.sent_ms = 0;
+    LIST_INSERT_HEAD(&proposal->client->proposals, row, in_client);
+    proposals->bytes += proposal->entry->len;
+    proposals->any_new = true;
     return ERR_OK;
 }
 
@@ -192,34 +137,33 @@ void proposals_remove(struct proposals *proposals, struct proposal *proposal)
     row_free(proposals, row);
 }
 
-void proposals_drop_client(struct proposals *proposals, const struct client *client)
+void proposals_drop_client(struct proposals *proposals, struct client *client)
 {
-    struct owner *owner = owner_find(proposals, client);
-    struct proposal_row *row = owner != NULL ? LIST_FIRST(&owner->rows) : NULL;
+    struct proposal_row *row = LIST_FIRST(&client->proposals);
     while (row != NULL) {
-        struct proposal_row *next = LIST_NEXT(row, in_owner);
-        row_free(proposals, row); /* the last row frees the owner too */
+        struct proposal_row *next = LIST_NEXT(row, in_client);
+        row_free(proposals, row);
         row = next;
     }
 }
 
 void proposals_unsend(struct proposals *proposals, uint64_t offer)
 {
-    for (struct proposal_row *row = proposals->rows; row != NULL; row = row->hh.next) {
+    for (struct proposal_row *row = proposals->all; row != NULL; row = row->hh.next) {
         if (row->proposal.offer >= offer) {
             row->proposal.sent_ms = 0;
         }
     }
-    proposals->unsent_from = proposals->rows;
+    proposals->unsent_from = proposals->all;
 }
 
 void proposals_offer(struct proposals *proposals, uint64_t now_ms, uint64_t again_ms,
                      bool (*each)(void *arg, const struct proposal *proposal), void *arg)
 {
     struct proposal_row *row = proposals->unsent_from;
-    if (now_ms - proposals->looked_ms >= again_ms) {
-        proposals->looked_ms = now_ms;
-        row = proposals->rows;
+    if (now_ms - proposals->scanned_ms >= again_ms) {
+        proposals->scanned_ms = now_ms;
+        row = proposals->all;
     }
     for (; row != NULL; row = row->hh.next) {
         struct proposal *proposal = &row->proposal;
@@ -243,5 +187,126 @@ size_t proposals_bytes(const struct proposals *proposals)
 
 size_t proposals_count(const struct proposals *proposals)
 {
-    return HASH_COUNT(proposals->rows);
+    return HASH_COUNT(proposals->all);
+}
+
+bool proposals_any_new(const struct proposals *proposals)
+{
+    return proposals->any_new;
+}
+
+/* ---- on the leader ---- */
+
+/* Order matters. If a new lock request overtook the preceding unlock, the lock would end up without a holder.
+ * Reordered commands of a ZooKeeper client would wait for OFFER_AGAIN_MS. */
+enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
+                                const Wire__Forward *forward)
+{
+    bool is_refused = forward->round != 0 && forward->round == peer->refused_round;
+    for (size_t i = 0; i < forward->n_commands && !is_refused; i++) {
+        if (forward->commands[i].len > COMMAND_BYTES_MAX) {
+            return ERR_MALFORMED;
+        }
+        is_refused =
+            replica_propose(replica, forward->commands[i].data, forward->commands[i].len) != ERR_OK;
+        if (is_refused) {
+            peer->refused_round = forward->round;
+            peer->refused_first = forward->first + i;
+        }
+    }
+    /* Repeat the refusal for each message: it may be lost. */
+    if (is_refused && forward->round != 0) {
+        Wire__ForwardRefused refused = WIRE__FORWARD_REFUSED__INIT;
+        refused.round = peer->refused_round;
+        refused.first = peer->refused_first;
+        Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
+        message.body_case = WIRE__PEER_MESSAGE__BODY_FORWARD_REFUSED;
+        message.forward_refused = &refused;
+        replica->env.peer_send(replica->env.context, peer->id, &message);
+    }
+    return ERR_OK;
+}
+
+/* ---- to the leader ---- */
+
+/* Begins a new round, which repeats the offers from number `first` on. */
+static void begin_round(const struct replica *replica, uint64_t first, uint64_t due_ms)
+{
+    proposals_unsend(replica->proposals, first);
+    replica->proposals->round++;
+    replica->proposals->paused_until_ms = due_ms;
+}
+
+void proposals_offer_again(const struct replica *replica)
+{
+    begin_round(replica, /* from the first */ 0, /* at once */ 0);
+}
+
+void proposals_take_refusal(const struct replica *replica, uint64_t from,
+                            const Wire__ForwardRefused *refused)
+{
+    if (from == replica->leader && refused->round == replica->proposals->round) {
+        begin_round(replica, refused->first, replica->now_ms + REFUSED_PAUSE_MS);
+    }
+}
+
+static bool offer_here(void *arg, const struct proposal *proposal)
+{
+    return replica_propose_entry(arg, proposal->entry) == ERR_OK;
+}
+
+struct page {
+    ProtobufCBinaryData commands[FORWARD_COMMANDS_MAX];
+    uint64_t first;
+    size_t count;
+    size_t bytes;
+};
+
+static bool add_to_page(void *arg, const struct proposal *proposal)
+{
+    struct page *page = arg;
+    if (page->count == FORWARD_COMMANDS_MAX ||
+        (page->count > 0 && page->bytes + proposal->entry->len > FORWARD_BYTES_MAX)) {
+        return false;
+    }
+    page->first = page->count == 0 ? proposal->offer : page->first;
+    page->commands[page->count++] = wire_bytes(proposal->entry->data, proposal->entry->len);
+    page->bytes += proposal->entry->len;
+    return true;
+}
+
+static void send_to_leader(const struct replica *replica)
+{
+    struct page page = {.count = 0};
+    Wire__Forward body = WIRE__FORWARD__INIT;
+    Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
+
+    proposals_offer(replica->proposals, replica->now_ms, OFFER_AGAIN_MS, add_to_page, &page);
+    if (page.count == 0) {
+        return;
+    }
+    body.n_commands = page.count;
+    body.commands = page.commands;
+    body.round = replica->proposals->round;
+    body.first = page.first;
+    message.body_case = WIRE__PEER_MESSAGE__BODY_FORWARD;
+    message.forward = &body;
+    replica->env.peer_send(replica->env.context, replica->leader, &message);
+}
+
+uint64_t proposals_turn(struct replica *replica)
+{
+    struct proposals *proposals = replica->proposals;
+    uint64_t leader = replica->leader;
+    bool is_paused = proposals->paused_until_ms > replica->now_ms;
+
+    proposals->any_new = false;
+    if (proposals->all != NULL && replica->role == RAFT_LEADER) {
+        proposals_offer(proposals, replica->now_ms, OFFER_AGAIN_MS, offer_here, replica);
+    } else if (proposals->all != NULL && leader != 0 && !is_paused &&
+               replica->env.peer_is_connected(replica->env.context, leader) &&
+               replica->env.peer_has_room(replica->env.context, leader)) {
+        send_to_leader(replica);
+    }
+    return is_paused ? proposals->paused_until_ms : UINT64_MAX;
 }

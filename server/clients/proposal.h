@@ -11,11 +11,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
 #include "common/err.h"
+#include "common/wire.h"
 
 struct client;
+struct peer;
 struct proposals;
+struct raft_entry;
+struct replica;
 
 enum proposal_kind {
     PROPOSAL_COMMAND = 1, /* a = session, b = sequence */
@@ -33,22 +36,23 @@ struct proposal_key {
 struct proposal {
     struct proposal_key key;
     struct client *client;
-    uint64_t call;       /* identifies the request in the reply */
-    bool tell_me;        /* the client wants the events too */
-    uint64_t sent_ms;    /* when last offered to a leader; 0: not offered */
-    uint64_t offer;      /* number of that offer; offers are numbered consecutively */
-    uint64_t since_us;   /* arrival time (replica_clock_us) */
-    uint32_t operation;  /* field number in Op */
-    struct buffer bytes; /* struct Command, packed */
+    uint64_t call;            /* identifies the request in the reply */
+    bool tell_me;             /* the client wants the events too */
+    uint64_t sent_ms;         /* when last offered to a leader; 0: not offered */
+    uint64_t offer;           /* number of that offer; offers are numbered consecutively */
+    uint64_t since_us;        /* arrival time (replica_clock_us) */
+    uint32_t operation;       /* field number in Op */
+    struct raft_entry *entry; /* the packed command (replica_pack) */
 };
 
-struct proposals *proposals_new(void); /* NULL: no memory */
+/* `seed` must differ after each restart. NULL: no memory. */
+struct proposals *proposals_new(uint64_t seed);
+/* Call after all clients are dropped. */
 void proposals_free(struct proposals *proposals);
 
-/* Copies `proposal` and takes ownership of its bytes, which are empty afterwards. Replaces a proposal with the same
- * key in place: the client has resent the command. ERR_MEMORY: nothing is taken. */
-enum err proposals_add(struct proposals *proposals, struct proposal *proposal);
-
+/* Copies `proposal` and takes a reference to its entry. Replaces a proposal with the same key in place: the client
+ * has resent the command. ERR_MEMORY: nothing has changed. */
+enum err proposals_add(struct proposals *proposals, const struct proposal *proposal);
 /* NULL: none. */
 struct proposal *proposals_find(struct proposals *proposals, const struct proposal_key *key);
 
@@ -56,7 +60,7 @@ struct proposal *proposals_find(struct proposals *proposals, const struct propos
 void proposals_remove(struct proposals *proposals, struct proposal *proposal);
 
 /* Removes all proposals of a disconnected client. Calls no callback. */
-void proposals_drop_client(struct proposals *proposals, const struct client *client);
+void proposals_drop_client(struct proposals *proposals, struct client *client);
 
 /* Marks the proposals whose latest offer number is >= `offer` to be offered again, in order. */
 void proposals_unsend(struct proposals *proposals, uint64_t offer);
@@ -68,5 +72,22 @@ void proposals_offer(struct proposals *proposals, uint64_t now_ms, uint64_t agai
 
 size_t proposals_count(const struct proposals *proposals);
 size_t proposals_bytes(const struct proposals *proposals);
+/* True if proposals were added since the last proposals_turn. */
+bool proposals_any_new(const struct proposals *proposals);
+
+/* ---- between follower and leader ---- */
+
+/* Offers all proposals again, because earlier offers to a leader may be lost. */
+void proposals_offer_again(const struct replica *replica);
+/* Offers the pending proposals to the leader. Returns the time at which to call it again; UINT64_MAX: no deadline. */
+uint64_t proposals_turn(struct replica *replica);
+/* Handles the leader's refusal of one offer and all later ones. */
+void proposals_take_refusal(const struct replica *replica, uint64_t from,
+                            const Wire__ForwardRefused *refused);
+
+/* Proposes the commands that a follower forwarded. Once one is refused, all later ones are refused too, including
+ * those in flight, until the follower offers that command again. ERR_MALFORMED. */
+enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
+                                const Wire__Forward *forward);
 
 #endif

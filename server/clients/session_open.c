@@ -9,7 +9,6 @@
 
 #include "common/version.h"
 #include "server/base/state.h"
-#include "server/clients/admission.h"
 #include "server/clients/client.h"
 #include "server/clients/command.h"
 #include "server/clients/session.h"
@@ -38,7 +37,7 @@ static enum err open_new(struct replica *replica, struct client *client,
     Wire__SessionOpenOp open = WIRE__SESSION_OPEN_OP__INIT;
     Wire__ClientName name;
     Wire__Op op = WIRE__OP__INIT;
-    if (!requests_have_session_left(replica, wish->is_zookeeper)) {
+    if (!command_may_open_session(replica, wish->is_zookeeper)) {
         return ERR_LIMIT;
     }
     replica->env.random(replica->env.context, password, sizeof password);

@@ -17,7 +17,6 @@
 #include "server/ensemble/member_changes.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -33,20 +32,6 @@
 #define LOOK_MS    100u  /* interval of the leader's check for a due change */
 #define CAUGHT_UP  1000u /* entries that a new voter may lack */
 #define HOST_BYTES 256u
-
-struct member_changes {
-    uint64_t look_due_ms;
-};
-
-struct member_changes *member_changes_new(void)
-{
-    return calloc(1, sizeof(struct member_changes));
-}
-
-void member_changes_free(struct member_changes *changes)
-{
-    free(changes);
-}
 
 /* ---- requested changes ---- */
 
@@ -365,16 +350,16 @@ static bool step(const struct replica *replica, const struct raft_status *status
     return false;
 }
 
-void member_changes_turn(const struct replica *replica)
+void member_changes_turn(struct replica *replica)
 {
     struct raft_members members = *members_now(replica);
     struct raft_status status;
 
     raft_status(replica->raft, &status);
-    if (!status.change_ready || replica->now_ms < replica->member_changes->look_due_ms) {
+    if (!status.change_ready || replica->now_ms < replica->member_changes.look_due_ms) {
         return;
     }
-    replica->member_changes->look_due_ms = replica->now_ms + LOOK_MS;
+    replica->member_changes.look_due_ms = replica->now_ms + LOOK_MS;
     for (size_t i = 0; i < members.count; i++) {
         if (step(replica, &status, &members.member[i])) {
             enum err err = change(replica, &members);

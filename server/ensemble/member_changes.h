@@ -7,11 +7,6 @@
 
 #include "server/base/state.h"
 
-struct member_changes;
-
-struct member_changes *member_changes_new(void); /* NULL: no memory */
-void member_changes_free(struct member_changes *changes);
-
 /* Executes `change` or `reconfig`; the other one is NULL. ERR_OK: the change has begun, or there is nothing to do.
  * ERR_NO_LEADER: this replica does not lead. ERR_MEMBERS_BUSY, ERR_NO_QUORUM: too early; the errors of the request
  * itself are ERR_INVALID, ERR_MEMBER_USED, ERR_ADDRESS_USED, ERR_MEMBER_NONE, ERR_LAST_VOTER, ERR_LIMIT and
@@ -19,6 +14,6 @@ void member_changes_free(struct member_changes *changes);
 enum err member_changes_execute(const struct replica *replica, Wire__MembersChange *change,
                                 const Wire__Reconfig *reconfig);
 /* Takes the next step for a member that is becoming a voter. */
-void member_changes_turn(const struct replica *replica);
+void member_changes_turn(struct replica *replica);
 
 #endif

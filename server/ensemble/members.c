@@ -14,26 +14,9 @@
 #include "server/ensemble/members.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/logging.h"
-
-struct members {
-    uint64_t index;     /* the members entry that the peers were built from */
-    bool peers_changed; /* since env.members was last called */
-    bool has_left;
-};
-
-struct members *members_new(void)
-{
-    return calloc(1, sizeof(struct members));
-}
-
-void members_free(struct members *members)
-{
-    free(members);
-}
 
 struct peer *peers_find(struct peers *peers, uint64_t id)
 {
@@ -101,7 +84,7 @@ static void add_guest(const struct replica *replica, const struct peer *peer,
 static void peers_wanted(const struct replica *replica, struct raft_members *out)
 {
     *out = (struct raft_members){.count = 0};
-    if (replica->members->has_left) {
+    if (replica->members.has_left) {
         return;
     }
     if (replica->identity.formed) {
@@ -115,14 +98,14 @@ static void peers_wanted(const struct replica *replica, struct raft_members *out
     }
 }
 
-void members_follow(const struct replica *replica, uint64_t index)
+void members_follow(struct replica *replica, uint64_t index)
 {
     struct peers *peers = replica->peers;
     struct peers old = *peers;
     struct raft_members wanted;
 
-    replica->members->index = index;
-    replica->members->peers_changed = false;
+    replica->members.index = index;
+    replica->members.peers_changed = false;
     peers_wanted(replica, &wanted);
     peers->count = 0;
     for (size_t i = 0; i < wanted.count; i++) {
@@ -135,7 +118,7 @@ void members_follow(const struct replica *replica, uint64_t index)
     replica->env.members(replica->env.context, &wanted);
 }
 
-struct peer *members_invite(const struct replica *replica, const struct replica_hello *hello)
+struct peer *members_invite(struct replica *replica, const struct replica_hello *hello)
 {
     struct peers *peers = replica->peers;
     struct peer *peer = NULL;
@@ -150,20 +133,20 @@ struct peer *members_invite(const struct replica *replica, const struct replica_
     peer = &peers->peer[peers->count++];
     *peer = (struct peer){.id = hello->id, .members_index = hello->members_index};
     memcpy(peer->address, hello->address, sizeof peer->address);
-    replica->members->peers_changed = true;
+    replica->members.peers_changed = true;
     return peer;
 }
 
 /* The members of the core may have changed since the last turn. */
-static void follow_core(const struct replica *replica, const struct raft_status *status)
+static void follow_core(struct replica *replica, const struct raft_status *status)
 {
-    if (status->members_index != replica->members->index) {
+    if (status->members_index != replica->members.index) {
         log_info("replica", "members", "index=%" PRIu64 " count=%zu joint=%d member=%d",
                  status->members_index, members_now(replica)->count,
                  raft_members_is_joint(members_now(replica)) ? 1 : 0,
                  self_is_member(replica) ? 1 : 0);
         members_follow(replica, status->members_index);
-    } else if (replica->members->peers_changed) {
+    } else if (replica->members.peers_changed) {
         members_follow(replica, status->members_index);
     }
 }
@@ -172,17 +155,17 @@ static void follow_core(const struct replica *replica, const struct raft_status 
 
 bool members_has_left(const struct replica *replica)
 {
-    return replica->members->has_left;
+    return replica->members.has_left;
 }
 
-static void leave(const struct replica *replica, uint64_t index)
+static void leave(struct replica *replica, uint64_t index)
 {
-    if (replica->members->has_left) {
+    if (replica->members.has_left) {
         return;
     }
     log_warn("replica", "removed", "index=%" PRIu64 " action=\"stops serving clients\"", index);
-    replica->members->has_left = true;
-    replica->members->peers_changed = true; /* Nobody is dialed any more. */
+    replica->members.has_left = true;
+    replica->members.peers_changed = true; /* Nobody is dialed any more. */
 }
 
 /* True if the local log has committed members without this replica. No id is used twice, so an id up to last_id was
@@ -196,7 +179,7 @@ static bool is_left_out(const struct replica *replica, const struct raft_status 
            raft_members_find(members, replica->identity.id) == NULL;
 }
 
-void members_take_hello(const struct replica *replica, const struct replica_hello *hello)
+void members_take_hello(struct replica *replica, const struct replica_hello *hello)
 {
     uint64_t own_index = 0;
     const struct raft_members *members = members_committed(replica, &own_index);
@@ -216,7 +199,7 @@ void members_take_hello(const struct replica *replica, const struct replica_hell
 
 /* ---- the turn ---- */
 
-void members_turn(const struct replica *replica)
+void members_turn(struct replica *replica)
 {
     struct raft_status status;
 

@@ -7,11 +7,6 @@
 
 #include "server/ensemble/peer.h"
 
-struct members;
-
-struct members *members_new(void); /* NULL: no memory */
-void members_free(struct members *members);
-
 /* The current members: those of the core, or the founders before the core runs. */
 const struct raft_members *members_now(const struct replica *replica);
 /* The newest members known to be committed. *out_index is the index of their entry; it shows which of two replicas
@@ -24,13 +19,13 @@ bool members_has_left(const struct replica *replica);
 
 /* Adds a guest: a replica that is not a member as far as we know, but knows newer members. We dial it so that we
  * can answer it, until we know those members too. NULL: it is a stranger, or there is no room. */
-struct peer *members_invite(const struct replica *replica, const struct replica_hello *hello);
+struct peer *members_invite(struct replica *replica, const struct replica_hello *hello);
 /* Checks whether a peer's hello shows that this replica was removed. */
-void members_take_hello(const struct replica *replica, const struct replica_hello *hello);
+void members_take_hello(struct replica *replica, const struct replica_hello *hello);
 
 /* Rebuilds the peers from the members of entry `index`, and tells the environment which replicas to dial. */
-void members_follow(const struct replica *replica, uint64_t index);
+void members_follow(struct replica *replica, uint64_t index);
 /* Follows changes of the core's members, and detects the removal of this replica. */
-void members_turn(const struct replica *replica);
+void members_turn(struct replica *replica);
 
 #endif

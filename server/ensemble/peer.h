@@ -57,7 +57,7 @@ struct peer {
     /* agreement.c */
     enum peer_alarm alarm;
     struct digest_note digests[DIGEST_NOTES];
-    /* forward.c */
+    /* proposal.c */
     /* in this round its commands from refused_first on must be resent; 0: none */
     uint64_t refused_round;
     uint64_t refused_first;

@@ -5,7 +5,6 @@
 #include "server/ensemble/reconfig.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/parse.h"
@@ -13,21 +12,6 @@
 #include "server/ensemble/members.h"
 
 #define LOOK_MS 100u /* check interval; a change of members is checked at once */
-
-struct reconfig {
-    uint64_t due_ms;
-    uint64_t index; /* of the members at the last check */
-};
-
-struct reconfig *reconfig_new(void)
-{
-    return calloc(1, sizeof(struct reconfig));
-}
-
-void reconfig_free(struct reconfig *reconfig)
-{
-    free(reconfig);
-}
 
 /* Reads and parses the text in the tree. */
 static enum err read_published(const struct replica *replica, struct buffer *text,
@@ -159,7 +143,7 @@ static enum err propose(const struct replica *replica, const struct buffer *memb
     return replica_propose_op(replica, &op);
 }
 
-void reconfig_turn(const struct replica *replica)
+void reconfig_turn(struct replica *replica)
 {
     struct buffer wanted = {.max = CONFIG_BYTES_MAX};
     uint64_t version = 0;
@@ -170,12 +154,12 @@ void reconfig_turn(const struct replica *replica)
         return;
     }
     (void)raft_members_committed(replica->raft, &index);
-    if (replica->now_ms < replica->reconfig->due_ms && index == replica->reconfig->index) {
+    if (replica->now_ms < replica->reconfig.due_ms && index == replica->reconfig.index) {
         return;
     }
     /* Any failure is retried at the next check. */
-    replica->reconfig->due_ms = replica->now_ms + LOOK_MS;
-    replica->reconfig->index = index;
+    replica->reconfig.due_ms = replica->now_ms + LOOK_MS;
+    replica->reconfig.index = index;
     if (compare(replica, &wanted, &same, &version) == ERR_OK && !same) {
         (void)propose(replica, &wanted);
     }

@@ -16,16 +16,11 @@
 #include "server/base/state.h"
 #include "server/ensemble/quorum_text.h"
 
-struct reconfig;
-
-struct reconfig *reconfig_new(void); /* NULL: no memory */
-void reconfig_free(struct reconfig *reconfig);
-
 /* Lists the members in order, each with the client address to publish. ERR_MEMORY. */
 enum err reconfig_servers(const struct replica *replica, const struct raft_members *members,
                           struct quorum_servers *out);
 
-void reconfig_turn(const struct replica *replica);
+void reconfig_turn(struct replica *replica);
 
 /* On the leader: true if the text in the tree matches the current members. *out_version is the version of that
  * text. */

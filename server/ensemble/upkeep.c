@@ -9,7 +9,6 @@
 #include "server/ensemble/upkeep.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include "common/logging.h"
 #include "common/plant.h"
@@ -23,26 +22,6 @@
 #define STUCK_MS              2000u /* clients must move if a full disk blocks applying this long */
 #define SPACE_REPORT_VALID_MS 5000u /* a peer's space report is valid this long */
 
-struct upkeep {
-    uint64_t compact_due_ms;
-    bool low_space;         /* of the local disk */
-    bool refuses_growth;    /* low, leading, and nobody with space can lead */
-    uint64_t slow_ms;       /* time of the last handover for a slow disk; 0: never */
-    uint64_t leader_commit; /* the commit index at the last check */
-    uint64_t stuck_index;   /* the applied index, unchanged since stuck_ms */
-    uint64_t stuck_ms;
-};
-
-struct upkeep *upkeep_new(void)
-{
-    return calloc(1, sizeof(struct upkeep));
-}
-
-void upkeep_free(struct upkeep *upkeep)
-{
-    free(upkeep);
-}
-
 /* ---- snapshots ---- */
 
 void upkeep_snapshots(const struct replica *replica, const struct raft_effects *effects)
@@ -55,9 +34,9 @@ void upkeep_snapshots(const struct replica *replica, const struct raft_effects *
 
 /* ---- the length of the log ---- */
 
-static void compact(const struct replica *replica)
+static void compact(struct replica *replica)
 {
-    struct upkeep *upkeep = replica->upkeep;
+    struct upkeep *upkeep = &replica->upkeep;
     uint64_t keep = upkeep->low_space ? 0 : replica->options.log_keep_bytes;
     uint64_t index = replica->env.log_index_of_bytes(replica->env.context, keep);
     uint64_t durable =
@@ -84,7 +63,7 @@ bool upkeep_is_low(const struct replica *replica, uint64_t id)
     const struct peer *peer = peers_find(replica->peers, id);
 
     if (id == replica->identity.id) {
-        return replica->upkeep->low_space;
+        return replica->upkeep.low_space;
     }
     return peer != NULL && peer->low_space_ms != 0 &&
            replica->now_ms - peer->low_space_ms < SPACE_REPORT_VALID_MS;
@@ -92,7 +71,7 @@ bool upkeep_is_low(const struct replica *replica, uint64_t id)
 
 bool upkeep_refuses_growth(const struct replica *replica)
 {
-    struct upkeep *upkeep = replica->upkeep;
+    const struct upkeep *upkeep = &replica->upkeep;
     const struct peer *leader = peers_find(replica->peers, replica->leader);
 
     if (replica->role == RAFT_LEADER) {
@@ -102,9 +81,9 @@ bool upkeep_refuses_growth(const struct replica *replica)
 }
 
 /* A leader without space hands over, or refuses growing writes if no voter can take over. */
-static void leave_low_disk(const struct replica *replica)
+static void leave_low_disk(struct replica *replica)
 {
-    struct upkeep *upkeep = replica->upkeep;
+    struct upkeep *upkeep = &replica->upkeep;
     struct raft_event event = {.type = RAFT_EV_TRANSFER};
     bool refuses = false;
 
@@ -124,9 +103,9 @@ static void leave_low_disk(const struct replica *replica)
 }
 
 /* True if a full disk has blocked applying for long. Clients would wait for ever for committed entries. */
-static bool is_stuck(const struct replica *replica)
+static bool is_stuck(struct replica *replica)
 {
-    struct upkeep *upkeep = replica->upkeep;
+    struct upkeep *upkeep = &replica->upkeep;
 
     if (!upkeep->low_space || replica->applied_index != upkeep->stuck_index ||
         replica->applied_index == upkeep->leader_commit) {
@@ -139,9 +118,9 @@ static bool is_stuck(const struct replica *replica)
 
 /* ---- events of the log ---- */
 
-static void follow_space(const struct replica *replica, bool low)
+static void follow_space(struct replica *replica, bool low)
 {
-    struct upkeep *upkeep = replica->upkeep;
+    struct upkeep *upkeep = &replica->upkeep;
 
     if (low == upkeep->low_space) {
         return;
@@ -160,9 +139,9 @@ static void follow_space(const struct replica *replica, bool low)
     leave_low_disk(replica);
 }
 
-static void follow_speed(const struct replica *replica, uint64_t sync_us)
+static void follow_speed(struct replica *replica, uint64_t sync_us)
 {
-    struct upkeep *upkeep = replica->upkeep;
+    struct upkeep *upkeep = &replica->upkeep;
 
     if (sync_us < SLOW_SYNC_MS * 1000u || replica->role != RAFT_LEADER ||
         (upkeep->slow_ms != 0 && replica->now_ms - upkeep->slow_ms < SLOW_AGAIN_MS)) {
@@ -174,7 +153,7 @@ static void follow_speed(const struct replica *replica, uint64_t sync_us)
     handover(replica, members_now(replica));
 }
 
-void upkeep_log_saved(const struct replica *replica, const struct log_saved *saved)
+void upkeep_log_saved(struct replica *replica, const struct log_saved *saved)
 {
     if (saved->compacted) {
         struct raft_event event = {.type = RAFT_EV_COMPACTED, .index = saved->first_index};
@@ -187,9 +166,9 @@ void upkeep_log_saved(const struct replica *replica, const struct log_saved *sav
 
 /* ---- the turn ---- */
 
-bool upkeep_turn(const struct replica *replica)
+bool upkeep_turn(struct replica *replica)
 {
-    struct upkeep *upkeep = replica->upkeep;
+    struct upkeep *upkeep = &replica->upkeep;
     bool stuck = false;
     struct raft_status status;
 

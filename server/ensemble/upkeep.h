@@ -8,12 +8,8 @@
 #include "server/base/state.h"
 
 struct peer;
-struct upkeep;
 
-struct upkeep *upkeep_new(void); /* NULL: no memory */
-void upkeep_free(struct upkeep *upkeep);
-
-void upkeep_log_saved(const struct replica *replica, const struct log_saved *saved);
+void upkeep_log_saved(struct replica *replica, const struct log_saved *saved);
 /* Starts the snapshots that the core's effects ask for. */
 void upkeep_snapshots(const struct replica *replica, const struct raft_effects *effects);
 void upkeep_take_space(const struct replica *replica, struct peer *from,
@@ -23,6 +19,6 @@ bool upkeep_is_low(const struct replica *replica, uint64_t id);
 /* True if writes that grow the tree are refused now: the leader's disk is low, and no replica with space can lead. */
 bool upkeep_refuses_growth(const struct replica *replica);
 /* True if the disk is full and committed entries have waited so long that clients must move to another replica. */
-bool upkeep_turn(const struct replica *replica);
+bool upkeep_turn(struct replica *replica);
 
 #endif

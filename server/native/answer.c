@@ -87,7 +87,7 @@ void answer_grant(struct replica *replica, struct client *client, uint64_t ino)
     uint64_t revoked = UINT64_MAX;
     if (watch_grant(replica->watches, &native_of(client)->watcher, ino,
                     native_of(client)->watcher.last_grant, &revoked) != ERR_OK) {
-        replica->env.client_close(replica->env.context, client->conn, "out of memory for promises");
+        client_end(replica, client, "out of memory for promises");
         return;
     }
     if (revoked != UINT64_MAX) {
@@ -189,7 +189,7 @@ void answer_write(struct replica *replica, struct client *client, uint64_t call,
         parts = parts_to_wire(result);
         if (parts == NULL) {
             /* The command is applied; the client resends it on a new connection to get the answer. */
-            replica->env.client_close(replica->env.context, client->conn, "out of memory");
+            client_end(replica, client, "out of memory");
             return;
         }
         answer.parts = parts->pointers;

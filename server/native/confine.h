@@ -8,7 +8,7 @@
 
 #include "server/native/native.h"
 
-/* Sends the part of the message that the client may see, if any. Use in place of replica_env.client_send. */
+/* Sends the part of the message that the client may see, if any. */
 void confined_send(struct replica *replica, struct client *client, const Wire__ToClient *message);
 
 #endif

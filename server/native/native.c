@@ -14,7 +14,6 @@
 #include "common/logging.h"
 #include "common/plant.h"
 #include "server/base/state.h"
-#include "server/clients/admission.h"
 #include "server/clients/command.h"
 #include "server/clients/session.h"
 #include "server/clients/session_open.h"
@@ -49,7 +48,7 @@ static void send_welcome(struct replica *replica, struct client *client)
     welcome.leader = replica->leader;
     native_of(client)->is_leaderless = replica->leader == 0;
     welcome.applied_zxid = replica->applied_index;
-    welcome.file_bytes_max = requests_file_bytes_max(replica);
+    welcome.file_bytes_max = command_file_bytes_max(replica);
     welcome.trusted = client->origin.trusted;
     welcome.watches = true;
     welcome.admin = client->origin.admin;
@@ -129,7 +128,7 @@ static void send_pong(struct replica *replica, struct client *client)
     pong.applied_zxid = replica->applied_index;
     pong.leader = replica->leader;
     native_of(client)->is_leaderless = replica->leader == 0;
-    pong.file_bytes_max = requests_file_bytes_max(replica);
+    pong.file_bytes_max = command_file_bytes_max(replica);
     pong.mark = restored_mark(replica);
     pong.ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS);
     if (pong.confirmed_ping > native_of(client)->reported_ping) {

@@ -7,7 +7,6 @@
 
 #include "common/version.h"
 #include "server/base/state.h"
-#include "server/clients/admission.h"
 #include "server/clients/command.h"
 #include "server/clients/wait.h"
 #include "server/native/complete_op.h"
@@ -159,7 +158,7 @@ static enum err take_change(struct replica *replica, struct client *client,
     const struct op_context context = {
         .level = tree_feature_level(replica->tree),
         .acl = default_acl(replica),
-        .file_bytes_max = requests_file_bytes_max(replica),
+        .file_bytes_max = command_file_bytes_max(replica),
         .fence = request->fence,
         .key = client->origin.key,
         .is_admin = client->origin.admin,

@@ -128,13 +128,13 @@ void short_names_send(struct replica *replica, struct client *client, const Wire
     if (texts.has_long) {
         each_text(&texts, &own, shorten);
     }
-    replica->env.client_send(replica->env.context, client->conn, &own);
+    client_send_message(replica, client, &own);
     while (!SLIST_EMPTY(&texts.made)) {
         struct text *text = SLIST_FIRST(&texts.made);
         SLIST_REMOVE_HEAD(&texts.made, link);
         free(text);
     }
     if (texts.err != ERR_OK) { /* The client was sent a name that is too long for it. */
-        replica->env.client_close(replica->env.context, client->conn, "out of memory for names");
+        client_end(replica, client, "out of memory for names");
     }
 }

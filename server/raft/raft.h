@@ -48,7 +48,7 @@ struct raft_entry {
     uint8_t data[];
 };
 
-/* A new entry with one reference and a copy of `data`; NULL: no memory. */
+/* A new entry with one reference and a copy of `data`, or uninitialized bytes without it. NULL: no memory. */
 struct raft_entry *raft_entry_new(uint8_t type, const void *data, size_t len);
 struct raft_entry *raft_entry_ref(struct raft_entry *entry);
 void raft_entry_unref(struct raft_entry *entry);

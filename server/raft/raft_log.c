@@ -31,7 +31,7 @@ struct raft_entry *raft_entry_new(uint8_t type, const void *data, size_t len)
         return NULL;
     }
     *entry = (struct raft_entry){.references = 1, .len = (uint32_t)len, .type = type};
-    if (len > 0) {
+    if (data != NULL) {
         memcpy(entry->data, data, len);
     }
     return entry;

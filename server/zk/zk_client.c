@@ -213,8 +213,7 @@ static void send_packet(struct replica *replica, struct client *client, const st
 {
     zk_count_sent(replica, client, packet->len);
     if (!zk_list_hold(zk_of(client), packet)) {
-        replica->env.client_send_bytes(replica->env.context, client->conn, packet->data,
-                                       packet->len);
+        client_send_bytes(replica, client, packet->data, packet->len);
     }
 }
 

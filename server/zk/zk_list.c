@@ -90,8 +90,7 @@ static void send_names(struct replica *replica, struct zk_listing *listing)
     if (packet->len != 0) {
         CHECK_OP(listing->unsent, >=, packet->len);
         listing->unsent -= packet->len;
-        replica->env.client_send_bytes(replica->env.context, listing->client->conn, packet->data,
-                                       packet->len);
+        client_send_bytes(replica, listing->client, packet->data, packet->len);
         buffer_clear(packet);
     }
 }
@@ -266,8 +265,7 @@ static void leave_packed(struct replica *replica, struct zk_listing *listing, bo
     size_t sent = 0;
 
     while (sent < LEAVE_BYTES_PAGE && (names = zk_packed_next(&listing->packed)) != NULL) {
-        replica->env.client_send_bytes(replica->env.context, listing->client->conn, names->data,
-                                       names->len);
+        client_send_bytes(replica, listing->client, names->data, names->len);
         sent += names->len;
     }
     listing->unsent -= sent;
@@ -279,8 +277,7 @@ static void leave(struct replica *replica, struct zk_listing *listing, bool *out
     const struct buffer *from = &listing->packet;
     size_t page = listing->unsent < LEAVE_BYTES_PAGE ? listing->unsent : LEAVE_BYTES_PAGE;
 
-    replica->env.client_send_bytes(replica->env.context, listing->client->conn,
-                                   from->data + from->len - listing->unsent, page);
+    client_send_bytes(replica, listing->client, from->data + from->len - listing->unsent, page);
     listing->unsent -= page;
     *out_end = listing->unsent == 0;
 }
@@ -612,8 +609,7 @@ static void send_trailer(struct replica *replica, struct zk_listing *listing)
         if (at > 0 || len == 0) {
             len = 4 + get_be32(trailer->data + at);
         }
-        replica->env.client_send_bytes(replica->env.context, listing->client->conn,
-                                       trailer->data + at, len);
+        client_send_bytes(replica, listing->client, trailer->data + at, len);
     }
 }
 

@@ -14,7 +14,7 @@
 
 #include "common/check.h"
 #include "common/version.h"
-#include "server/clients/admission.h"
+#include "server/clients/command.h"
 #include "server/zk/zk_internal.h"
 
 #define PARTS_STAGE ((uint64_t)1 << 32) /* plus the sequence number of a command */
@@ -126,7 +126,7 @@ enum err zk_parts_take(struct replica *replica, struct client *client, const Wir
     }
     parts->count += (uint32_t)op->multi->n_parts;
     err = parts->count > MULTI_PARTS_LIMIT ? ERR_MALFORMED : err;
-    err = err == ERR_OK ? requests_check_op(replica, op) : err;
+    err = err == ERR_OK ? command_check_op(replica, op) : err;
     zk_note(&parts->err, err);
     stage.stage = parts->stage;
     stage.part = parts->packets++;
@@ -159,7 +159,7 @@ enum err zk_parts_name(struct replica *replica, const struct client *client, con
     multi->stage_parts = parts->packets;
     multi->part_count = parts->count + (uint32_t)multi->n_parts;
     err = err == ERR_OK && multi->part_count > MULTI_PARTS_LIMIT ? ERR_MALFORMED : err;
-    return err == ERR_OK ? requests_check_op(replica, op) : err;
+    return err == ERR_OK ? command_check_op(replica, op) : err;
 }
 
 enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused)

@@ -34,7 +34,7 @@ static void send_page(struct replica *replica, struct zk_report *report)
         err = report->kind->put_end(replica, &out);
     }
     if (out.len != 0) {
-        replica->env.client_send_bytes(replica->env.context, client->conn, out.data, out.len);
+        client_send_bytes(replica, client, out.data, out.len);
     }
     buffer_done(&out);
     if (is_end || err != ERR_OK) {

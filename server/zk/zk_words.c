@@ -520,7 +520,7 @@ enum err zk_word(struct replica *replica, struct client *client, const uint8_t n
         err = word->answer(replica, &out);
     }
     if (err == ERR_OK && out.len != 0) {
-        replica->env.client_send_bytes(replica->env.context, client->conn, out.data, out.len);
+        client_send_bytes(replica, client, out.data, out.len);
     }
     buffer_done(&out);
     if (err == ERR_OK && !is_refused && word->lines != NULL) {

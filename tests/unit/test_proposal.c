@@ -11,7 +11,12 @@
 #include <cmocka.h>
 
 #include "common/limits.h"
+#include "server/clients/client.h"
 #include "server/clients/proposal.h"
+#include "server/raft/raft.h"
+
+static struct client first;
+static struct client second;
 
 struct taken {
     size_t count;
@@ -35,19 +40,27 @@ static void add(struct proposals *proposals, uint64_t sequence, struct client *c
         .key = {.kind = PROPOSAL_COMMAND, .a = 1, .b = sequence},
         .client = client,
         .call = sequence,
+        .entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1),
     };
-    assert_int_equal(buffer_append(&proposal.bytes, "x", 1), ERR_OK);
+    assert_non_null(proposal.entry);
     assert_int_equal(proposals_add(proposals, &proposal), ERR_OK);
-    assert_null(proposal.bytes.data);
+    raft_entry_unref(proposal.entry);
+}
+
+static void end(struct proposals *proposals)
+{
+    proposals_drop_client(proposals, &first);
+    proposals_drop_client(proposals, &second);
+    proposals_free(proposals);
 }
 
 static void each_proposal_is_offered_once_in_order_of_admission(void **state)
 {
     (void)state;
-    struct proposals *proposals = proposals_new();
-    add(proposals, 3, NULL);
-    add(proposals, 1, NULL);
-    add(proposals, 2, NULL);
+    struct proposals *proposals = proposals_new(/* seed */ 1);
+    add(proposals, 3, &first);
+    add(proposals, 1, &first);
+    add(proposals, 2, &first);
     struct taken taken = {.max = 8};
     proposals_offer(proposals, 100, 1000, take, &taken);
     assert_int_equal(taken.count, 3);
@@ -55,15 +68,15 @@ static void each_proposal_is_offered_once_in_order_of_admission(void **state)
     assert_int_equal(taken.sequence[2], 2);
     proposals_offer(proposals, 101, 1000, take, &taken);
     assert_int_equal(taken.count, 3);
-    proposals_free(proposals);
+    end(proposals);
 }
 
 static void a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_turn(void **state)
 {
     (void)state;
-    struct proposals *proposals = proposals_new();
-    add(proposals, 1, NULL);
-    add(proposals, 2, NULL);
+    struct proposals *proposals = proposals_new(/* seed */ 1);
+    add(proposals, 1, &first);
+    add(proposals, 2, &first);
     struct taken taken = {.max = 1};
     proposals_offer(proposals, 100, 1000, take, &taken);
     assert_int_equal(taken.count, 1);
@@ -71,14 +84,14 @@ static void a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_tu
     proposals_offer(proposals, 100, 1000, take, &taken);
     assert_int_equal(taken.count, 2);
     assert_int_equal(taken.sequence[1], 2);
-    proposals_free(proposals);
+    end(proposals);
 }
 
 static void after_a_change_of_leader_and_after_a_while_all_are_offered_again(void **state)
 {
     (void)state;
-    struct proposals *proposals = proposals_new();
-    add(proposals, 1, NULL);
+    struct proposals *proposals = proposals_new(/* seed */ 1);
+    add(proposals, 1, &first);
     struct taken taken = {.max = 8};
     proposals_offer(proposals, 100, 1000, take, &taken);
     proposals_unsend(proposals, 0);
@@ -86,61 +99,55 @@ static void after_a_change_of_leader_and_after_a_while_all_are_offered_again(voi
     assert_int_equal(taken.count, 2);
     proposals_offer(proposals, 1101, 1000, take, &taken);
     assert_int_equal(taken.count, 3);
-    proposals_free(proposals);
+    end(proposals);
 }
 
 static void proposals_end_with_their_client_and_a_resend_replaces_the_original(void **state)
 {
     (void)state;
-    struct proposals *proposals = proposals_new();
-    int one = 0; /* any address */
-    struct client *client = (struct client *)(void *)&one;
-    add(proposals, 1, client);
-    add(proposals, 1, client);
-    add(proposals, 2, NULL);
+    struct proposals *proposals = proposals_new(/* seed */ 1);
+    add(proposals, 1, &second);
+    add(proposals, 1, &second);
+    add(proposals, 2, &first);
     assert_int_equal(proposals_count(proposals), 2);
-    proposals_drop_client(proposals, client);
+    proposals_drop_client(proposals, &second);
     assert_int_equal(proposals_count(proposals), 1);
     struct proposal_key key = {.kind = PROPOSAL_COMMAND, .a = 1, .b = 2};
     proposals_remove(proposals, proposals_find(proposals, &key));
     assert_null(proposals_find(proposals, &key));
-    proposals_free(proposals);
+    end(proposals);
 }
 
 /* This would take minutes if the end of each client visited all proposals. */
 static void the_end_of_a_client_does_not_look_at_the_writes_of_others(void **state)
 {
     (void)state;
-    struct proposals *proposals = proposals_new();
-    static int clients[30000];
-    struct client *busy = (struct client *)(void *)&clients[0];
+    struct proposals *proposals = proposals_new(/* seed */ 1);
     for (uint64_t i = 1; i <= PROPOSALS_MAX; i++) {
-        add(proposals, i, busy);
+        add(proposals, i, &first);
     }
-    for (size_t round = 0; round < 10; round++) {
-        for (size_t i = 1; i < sizeof clients / sizeof clients[0]; i++) {
-            proposals_drop_client(proposals, (struct client *)(void *)&clients[i]);
-        }
+    for (size_t i = 0; i < 300000; i++) {
+        proposals_drop_client(proposals, &second);
     }
     assert_int_equal(proposals_count(proposals), PROPOSALS_MAX);
-    add(proposals, 7, (struct client *)(void *)&clients[1]); /* asked again by another connection */
-    proposals_drop_client(proposals, busy);
+    add(proposals, 7, &second); /* asked again by another connection */
+    proposals_drop_client(proposals, &first);
     assert_int_equal(proposals_count(proposals), 1);
-    proposals_drop_client(proposals, (struct client *)(void *)&clients[1]);
+    proposals_drop_client(proposals, &second);
     assert_int_equal(proposals_count(proposals), 0);
-    proposals_free(proposals);
+    end(proposals);
 }
 
 static void bytes_are_counted_and_a_removed_proposal_is_not_offered(void **state)
 {
     (void)state;
-    struct proposals *proposals = proposals_new();
+    struct proposals *proposals = proposals_new(/* seed */ 1);
     struct proposal_key key = {.kind = PROPOSAL_COMMAND, .a = 1, .b = 2};
     struct taken taken = {.max = 1};
     for (uint64_t i = 1; i <= 4; i++) {
-        add(proposals, i, NULL);
+        add(proposals, i, &first);
     }
-    add(proposals, 4, NULL); /* asked again: counted once */
+    add(proposals, 4, &first); /* asked again: counted once */
     assert_int_equal(proposals_bytes(proposals), 4);
     proposals_offer(proposals, 100, 1000, take, &taken);
     proposals_remove(proposals, proposals_find(proposals, &key)); /* the next one */
@@ -150,11 +157,11 @@ static void bytes_are_counted_and_a_removed_proposal_is_not_offered(void **state
     assert_int_equal(taken.count, 3);
     assert_int_equal(taken.sequence[1], 3);
     assert_int_equal(taken.sequence[2], 4);
-    add(proposals, 3, NULL); /* offered before: once more, and nothing else */
+    add(proposals, 3, &first); /* offered before: once more, and nothing else */
     proposals_offer(proposals, 101, 1000, take, &taken);
     assert_int_equal(taken.count, 4);
     assert_int_equal(taken.sequence[3], 3);
-    proposals_free(proposals);
+    end(proposals);
 }
 
 int main(void)

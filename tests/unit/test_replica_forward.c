@@ -12,8 +12,8 @@
 
 #include "common/version.h"
 #include "server/base/state.h"
-#include "server/clients/forward.h"
 #include "server/clients/proposal.h"
+#include "server/ensemble/peer.h"
 #include "server/native/native.h"
 #include "server/replica.h"
 #include "tests/lib/replica_fixture.h"
@@ -115,6 +115,7 @@ static void clients_are_told_once_that_there_is_no_leader_or_one_again(void **st
 struct follower {
     struct replica replica;
     struct peers peers;
+    struct client client;
     char sent[16]; /* commands are letters */
     uint64_t round;
     uint64_t first;
@@ -145,15 +146,18 @@ static void admit(struct follower *follower, char letter)
 {
     struct proposal proposal = {
         .key = {.kind = PROPOSAL_COMMAND, .a = 1, .b = (uint64_t)letter},
+        .client = &follower->client,
+        .entry = raft_entry_new(RAFT_ENTRY_COMMAND, &letter, 1),
     };
-    assert_int_equal(buffer_append(&proposal.bytes, &letter, 1), ERR_OK);
+    assert_non_null(proposal.entry);
     assert_int_equal(proposals_add(follower->replica.proposals, &proposal), ERR_OK);
+    raft_entry_unref(proposal.entry);
 }
 
 static void expect_sent(struct follower *follower, const char *letters)
 {
     memset(follower->sent, 0, sizeof follower->sent);
-    (void)forward_turn(&follower->replica);
+    (void)proposals_turn(&follower->replica);
     assert_string_equal(follower->sent, letters);
 }
 
@@ -183,9 +187,8 @@ static void a_follower_offers_the_refused_command_and_all_later_ones_again(void 
     replica->leader = OTHER;
     replica->role = RAFT_FOLLOWER;
     replica->now_ms = 1000;
-    replica->proposals = proposals_new();
-    replica->forward = forward_new(/* seed */ 1);
-    assert_true(replica->proposals != NULL && replica->forward != NULL);
+    replica->proposals = proposals_new(/* seed */ 1);
+    assert_non_null(replica->proposals);
 
     admit(follower, 'a');
     admit(follower, 'b');
@@ -207,8 +210,8 @@ static void a_follower_offers_the_refused_command_and_all_later_ones_again(void 
     replica->now_ms += 50;
     expect_sent(follower, "");
 
+    proposals_drop_client(replica->proposals, &follower->client);
     proposals_free(replica->proposals);
-    forward_free(replica->forward);
     free(follower);
 }
 

@@ -33,7 +33,7 @@ static void keep(char *to, const ProtobufCBinaryData *text)
     to[text->len] = '\0';
 }
 
-static void client_send(void *context, struct client_conn *conn, const Wire__ToClient *message)
+static void note_send(void *context, struct client_conn *conn, const Wire__ToClient *message)
 {
     (void)context;
     (void)conn;
@@ -55,7 +55,7 @@ static void send(size_t name_bytes_max, const Wire__ToClient *message)
     struct replica *replica = calloc(1, sizeof *replica);
 
     assert_non_null(replica);
-    replica->env.client_send = client_send;
+    replica->env.client_send = note_send;
     short_names_send(replica, &client, message);
     free(replica);
 }
