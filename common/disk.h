@@ -1,15 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes large files without stalling other users of the disk.
+ * Durable writes of files and folders. The functions block, and return 0, or -1 with errno.
  */
 #ifndef QUORUMFS_COMMON_DISK_H
 #define QUORUMFS_COMMON_DISK_H
+
+#include <stddef.h>
+
+#include "common/err.h"
+
+/* Converts the result of another function of this file, by its errno. */
+enum err disk_err(int result);
+
+/* Writes all bytes, also after short or interrupted writes. */
+int disk_write_all(int fd, const void *bytes, size_t len) __attribute__((warn_unused_result));
+
+/* Writes all bytes and syncs the file. Closes `fd` in any case. */
+int disk_write_and_close(int fd, const void *bytes, size_t len) __attribute__((warn_unused_result));
+
+/* Makes the content of a file, or the entries of a folder, durable. */
+int disk_sync(const char *path) __attribute__((warn_unused_result));
+
+/* Makes the name of a folder durable. Syncs the whole file system if the parent cannot be read (mode 0711). */
+int disk_sync_parent(const char *folder) __attribute__((warn_unused_result));
+
+/* Removes a folder and its files; it must have no subfolders. A missing folder is no error. */
+int disk_remove_folder(const char *folder);
 
 /* Waits for the previous writeback of the file, then starts writeback of the data written since. Call it every few
  * hundred KiB: one final fsync of a hundred MiB would delay all other fsyncs, including the log's, by a quarter of
  * a second. The final fsync is still needed.
  *
- * Returns 0, or -1 with errno like fsync; some or all earlier writes are then lost. The kernel reports each error
+ * After an error, some or all earlier writes are lost. The kernel reports each error
  * only once, so a later fsync may still succeed. Returns 0 for pipes and for file systems without support. */
 int disk_flow(int fd) __attribute__((warn_unused_result));
 

@@ -18,6 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/disk.h"
 #include "common/ini.h"
 #include "common/parse.h"
 #include "fs/ctl/setup.h"
@@ -118,15 +119,13 @@ static bool find_own(struct setup *setup, bool *out_hidden)
 static bool write_file(const char *path, mode_t mode, const char *text)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-    size_t len = strlen(text);
 
     if (fd < 0) {
         return setup_complain("%s: %s%s", path, strerror(errno),
                               errno == EACCES ? ": run it as root" : "");
     }
-    bool is_written = write(fd, text, len) == (ssize_t)len && fsync(fd) == 0;
-    int error = errno;
-    if (close(fd) != 0 || !is_written) {
+    if (disk_write_and_close(fd, text, strlen(text)) != 0) {
+        int error = errno;
         (void)unlink(path);
         return setup_complain("%s: %s", path, strerror(error));
     }

@@ -17,6 +17,7 @@
 #include <zlib.h>
 
 #include "common/acl.h"
+#include "common/disk.h"
 #include "common/table.h"
 #include "fs/zookeeper/files.h"
 #include "fs/zookeeper/record.h"
@@ -289,17 +290,6 @@ void files_write_drop(struct files_writer *writer)
     }
 }
 
-static enum err sync_folder(const char *folder)
-{
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    enum err err = fd >= 0 && fsync(fd) == 0 ? ERR_OK : err_from_errno(errno);
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return err;
-}
-
 enum err files_write_end(struct files_writer *writer, uint64_t zxid, struct buffer *error)
 {
     char path[PATH_MAX + 64];
@@ -313,10 +303,10 @@ enum err files_write_end(struct files_writer *writer, uint64_t zxid, struct buff
         err = err_from_errno(errno);
     }
     if (err == ERR_OK) {
-        err = sync_folder(writer->version);
+        err = disk_err(disk_sync(writer->version));
     }
     if (err == ERR_OK) {
-        err = sync_folder(writer->folder);
+        err = disk_err(disk_sync(writer->folder));
     }
     if (err != ERR_OK) {
         (void)buffer_printf(error, "%s: %s", path, err_text(err));

@@ -30,6 +30,7 @@
 #include <xxhash.h>
 
 #include "common/check.h"
+#include "common/disk.h"
 #include "common/parse.h"
 
 #define PATH_BYTES     600u
@@ -46,38 +47,7 @@ static enum err failed(struct buffer *error, const char *what, const char *path,
 /* Makes the folder's entries durable. */
 static enum err sync_folder(const char *folder, struct buffer *error)
 {
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    enum err err = ERR_OK;
-
-    if (fd < 0 || fsync(fd) != 0) {
-        err = failed(error, "sync", folder, errno);
-    }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return err;
-}
-
-/* Makes the folder's own entry durable. A parent that is searchable but not readable (mode 0711) cannot be opened
- * for fsync; then the whole file system is synced. */
-static enum err sync_parent(const char *data, struct buffer *error)
-{
-    char parent[PATH_BYTES];
-    enum err err = ERR_OK;
-    int fd = -1;
-
-    (void)snprintf(parent, sizeof(parent), "%s/..", data);
-    if (access(parent, R_OK) == 0) {
-        return sync_folder(parent, error);
-    }
-    fd = open(data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 || syncfs(fd) != 0) {
-        err = failed(error, "sync", data, errno);
-    }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return err;
+    return disk_sync(folder) == 0 ? ERR_OK : failed(error, "sync", folder, errno);
 }
 
 /* ---- the lock ---- */
@@ -193,26 +163,11 @@ static enum err print_identity(const struct replica_identity *identity, struct b
 static enum err write_file(const char *path, const struct buffer *text, struct buffer *error)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    enum err err = ERR_OK;
-    size_t done = 0;
 
-    if (fd < 0) {
+    if (fd < 0 || disk_write_and_close(fd, text->data, text->len) != 0) {
         return failed(error, "write", path, errno);
     }
-    while (done <
-           text->len) { /* After a short write on a full disk, the next write reports the error. */
-        ssize_t len = write(fd, text->data + done, text->len - done);
-        if (len < 0) {
-            err = failed(error, "write", path, errno);
-            break;
-        }
-        done += (size_t)len;
-    }
-    if (err == ERR_OK && fsync(fd) != 0) {
-        err = failed(error, "sync", path, errno);
-    }
-    (void)close(fd);
-    return err;
+    return ERR_OK;
 }
 
 enum err identity_save(const char *data, const struct replica_identity *identity,
@@ -516,7 +471,9 @@ static enum err make_identity(const char *data, uint64_t id, uint64_t incarnatio
 {
     enum err err = refuse_old(data, error);
 
-    err = err == ERR_OK ? sync_parent(data, error) : err;
+    if (err == ERR_OK && disk_sync_parent(data) != 0) {
+        err = failed(error, "sync the folder above", data, errno);
+    }
     if (err != ERR_OK) {
         return err;
     }

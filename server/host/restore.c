@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/disk.h"
 #include "server/host/backup.h"
 #include "server/host/identity.h"
 #include "server/host/recover.h"
@@ -144,9 +145,9 @@ static enum err fill(const struct config *config, const char *path, struct resto
     err = err == ERR_OK ? restore_log(config, out, error) : err;
     if (err != ERR_OK) {
         (void)snprintf(folder, sizeof(folder), "%s/store", config->data);
-        (void)snapshot_remove_folder(folder);
+        (void)disk_remove_folder(folder);
         (void)snprintf(folder, sizeof(folder), "%s/log", config->data);
-        (void)snapshot_remove_folder(folder);
+        (void)disk_remove_folder(folder);
     }
     return err;
 }

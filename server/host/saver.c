@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/disk.h"
 #include "common/logging.h"
 #include "server/host/backup.h"
 #include "server/store/snapshot.h"
@@ -51,7 +52,7 @@ struct saver {
 static void forget(struct saver *saver)
 {
     (void)unlink(saver->file);
-    (void)snapshot_remove_folder(saver->checkpoint);
+    (void)disk_remove_folder(saver->checkpoint);
     saver->state = SAVER_IDLE;
 }
 
@@ -114,7 +115,7 @@ static void write_file(uv_work_t *work)
 
     saver->err = backup_write(&wanted);
     /* Do this here, off the loop: the checkpoint may hold the last links to files, and deleting those is slow. */
-    (void)snapshot_remove_folder(saver->checkpoint);
+    (void)disk_remove_folder(saver->checkpoint);
 }
 
 static void on_written(uv_work_t *work, int status)

@@ -15,6 +15,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "common/disk.h"
+
 static int system_open(void *context, const char *path, int flags, mode_t mode)
 {
     (void)context;
@@ -105,19 +107,8 @@ static int system_unlink(void *context, const char *path)
 
 static int system_sync_folder(void *context, const char *folder)
 {
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int result = -1;
-    int errno_value = 0;
-
     (void)context;
-    if (fd < 0) {
-        return -1;
-    }
-    result = fsync(fd);
-    errno_value = errno;
-    (void)close(fd);
-    errno = errno_value;
-    return result;
+    return disk_sync(folder);
 }
 
 static int system_list(void *context, const char *folder, void (*each)(void *arg, const char *name),

@@ -20,6 +20,7 @@
 
 #include "common/check.h"
 #include "common/clock.h"
+#include "common/disk.h"
 #include "common/limits.h"
 #include "common/logging.h"
 #include "server/store/snapshot.h"
@@ -96,7 +97,7 @@ static void remove_folder(uv_work_t *work)
 {
     const struct snapshot_sender *sender = work->data;
 
-    (void)snapshot_remove_folder(sender->folder); /* open files stay readable */
+    (void)disk_remove_folder(sender->folder); /* open files stay readable */
 }
 
 static void on_removed(uv_work_t *work, int status);

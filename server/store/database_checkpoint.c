@@ -20,6 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/disk.h"
 #include "common/limits.h"
 #include "common/logging.h"
 #include "server/store/database_internal.h"
@@ -52,12 +53,6 @@ static enum err for_each_file(int folder_fd, int to_fd,
     return err;
 }
 
-static enum err remove_file(int folder_fd, int to_fd, const char *name)
-{
-    (void)to_fd;
-    return unlinkat(folder_fd, name, 0) == 0 ? ERR_OK : err_from_errno(errno);
-}
-
 static enum err sync_file(int folder_fd, int to_fd, const char *name)
 {
     (void)to_fd;
@@ -73,21 +68,7 @@ static enum err sync_file(int folder_fd, int to_fd, const char *name)
     return err;
 }
 
-/* Removes the folder, if it is there, with the files in it. */
-static void remove_folder(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-    if (fd < 0) {
-        return;
-    }
-    /* Ignore failures: the caller has an error to report anyway. */
-    (void)for_each_file(fd, -1, remove_file);
-    (void)close(fd);
-    (void)rmdir(path);
-}
-
-static enum err sync_folder(const char *path)
+static enum err sync_folder_and_files(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     enum err err = fd >= 0 ? ERR_OK : err_from_errno(errno);
@@ -98,18 +79,6 @@ static enum err sync_folder(const char *path)
     if (err == ERR_OK) {
         err = sync_file(fd, -1, ".");
     }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return err;
-}
-
-/* Makes the name of the folder durable. */
-static enum err sync_parent(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    enum err err = fd >= 0 ? sync_file(fd, -1, "..") : err_from_errno(errno);
-
     if (fd >= 0) {
         (void)close(fd);
     }
@@ -130,19 +99,6 @@ static enum err take_error(char *error, const char *what, const char *folder)
     return err;
 }
 
-static enum err write_all(int fd, const uint8_t *bytes, size_t len)
-{
-    while (len > 0) {
-        ssize_t done = write(fd, bytes, len);
-        if (done < 0) {
-            return err_from_errno(errno);
-        }
-        bytes += done;
-        len -= (size_t)done;
-    }
-    return ERR_OK;
-}
-
 /* Copies the current content of a file. */
 static enum err copy_file(int from_folder, int to_folder, const char *name)
 {
@@ -154,7 +110,7 @@ static enum err copy_file(int from_folder, int to_folder, const char *name)
 
     while (err == ERR_OK && len > 0) {
         len = read(from, bytes, sizeof(bytes));
-        err = len < 0 ? err_from_errno(errno) : write_all(to, bytes, (size_t)len);
+        err = len < 0 ? err_from_errno(errno) : disk_err(disk_write_all(to, bytes, (size_t)len));
     }
     if (from >= 0) {
         (void)close(from);
@@ -280,21 +236,21 @@ enum err database_checkpoint(struct database *database, const char *folder)
     if (access(folder, F_OK) == 0) {
         return ERR_EXISTS;
     }
-    remove_folder(unfinished); /* left by an interrupted process */
+    (void)disk_remove_folder(unfinished); /* left by an interrupted process */
     err = create(database, unfinished);
     if (err == ERR_OK) {
-        err = sync_folder(unfinished);
+        err = sync_folder_and_files(unfinished);
     }
     if (err == ERR_OK && rename(unfinished, folder) != 0) {
         err = err_from_errno(errno);
     }
     if (err == ERR_OK) {
-        err = sync_parent(folder);
+        err = disk_err(disk_sync_parent(folder));
     }
     if (err != ERR_OK) {
         log_warn("store", "checkpoint_failed", "folder=\"%s\" error=\"%s\"", folder, err_text(err));
-        remove_folder(unfinished);
-        remove_folder(folder);
+        (void)disk_remove_folder(unfinished);
+        (void)disk_remove_folder(folder);
         err = err == ERR_NO_SPACE ? err : ERR_IO; /* callers expect no other error */
     }
     return err;

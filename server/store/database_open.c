@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/check.h"
+#include "common/disk.h"
 #include "common/limits.h"
 #include "server/store/database_internal.h"
 #include "server/store/start_room.h"
@@ -199,21 +200,6 @@ static enum err folder_error(int code)
     return code == ENOSPC || code == EDQUOT ? ERR_NO_SPACE : code == ENOMEM ? ERR_MEMORY : ERR_IO;
 }
 
-/* The folder must not vanish at a power loss: its name is written in its parent. */
-static enum err sync_parent(int folder_fd)
-{
-    int fd = openat(folder_fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    enum err err = ERR_OK;
-
-    if (fd < 0 || fsync(fd) != 0) {
-        err = folder_error(errno);
-    }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return err;
-}
-
 /* Creates the folder if it is missing, and checks that it is usable. */
 static enum err prepare_folder(const char *path, struct buffer *error)
 {
@@ -237,12 +223,10 @@ static enum err prepare_folder(const char *path, struct buffer *error)
         (void)buffer_printf(error, "cannot write to the data folder %s: %s", path, strerror(errno));
         goto out;
     }
-    if (is_new) {
-        err = sync_parent(fd);
-        if (err != ERR_OK) {
-            (void)buffer_printf(error, "cannot sync the folder above %s: %s", path, err_text(err));
-        }
-    } else if (has_lost_current(fd)) {
+    if (is_new && disk_sync_parent(path) != 0) {
+        err = folder_error(errno);
+        (void)buffer_printf(error, "cannot sync the folder above %s: %s", path, err_text(err));
+    } else if (!is_new && has_lost_current(fd)) {
         err = ERR_CORRUPT;
         (void)buffer_printf(error, "data folder %s is damaged: it has tables but no CURRENT", path);
     }

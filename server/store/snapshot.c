@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/disk.h"
 #include "common/limits.h"
 
 #define PATH_BYTES 700u
@@ -23,23 +24,9 @@ static void path_of(char to[PATH_BYTES], const char *folder, const char *name)
     (void)snprintf(to, PATH_BYTES, "%.600s/%.90s", folder, name);
 }
 
-static enum err sync_path(const char *path, int flags)
+static enum err sync_path(const char *path)
 {
-    int fd = open(path, flags | O_CLOEXEC);
-    enum err err = ERR_OK;
-
-    if (fd < 0 || fsync(fd) != 0) {
-        err = err_from_errno(errno);
-    }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return err;
-}
-
-static enum err sync_folder(const char *folder)
-{
-    return sync_path(folder, O_RDONLY | O_DIRECTORY);
+    return disk_err(disk_sync(path));
 }
 
 static bool exists(const char *path)
@@ -137,27 +124,6 @@ enum err snapshot_list(const char *folder, struct snapshot *out)
     return err;
 }
 
-enum err snapshot_remove_folder(const char *folder)
-{
-    DIR *handle = opendir(folder);
-    const struct dirent *entry = NULL;
-    char path[PATH_BYTES];
-
-    if (handle == NULL) {
-        return errno == ENOENT ? ERR_OK : err_from_errno(errno);
-    }
-    while ((entry = readdir(handle)) != NULL) {
-        path_of(path, folder, entry->d_name);
-        if (!is_dots(entry->d_name) && unlink(path) != 0 && errno != ENOENT) {
-            enum err err = err_from_errno(errno);
-            (void)closedir(handle);
-            return err;
-        }
-    }
-    (void)closedir(handle);
-    return rmdir(folder) == 0 || errno == ENOENT ? ERR_OK : err_from_errno(errno);
-}
-
 /* ---- receiving ---- */
 
 static enum err remove_mark(const char *data)
@@ -168,7 +134,7 @@ static enum err remove_mark(const char *data)
     if (unlink(mark) != 0) {
         return errno == ENOENT ? ERR_OK : err_from_errno(errno);
     }
-    return sync_folder(data);
+    return sync_path(data);
 }
 
 enum err snapshot_take_begin(const char *data)
@@ -177,7 +143,7 @@ enum err snapshot_take_begin(const char *data)
     enum err err = remove_mark(data);
 
     path_of(incoming, data, "incoming");
-    err = err == ERR_OK ? snapshot_remove_folder(incoming) : err;
+    err = err == ERR_OK ? disk_err(disk_remove_folder(incoming)) : err;
     if (err == ERR_OK && mkdir(incoming, 0700) != 0) {
         err = err_from_errno(errno);
     }
@@ -193,7 +159,7 @@ static enum err check_and_sync(const char *folder, const struct snapshot_file *f
     if (lstat(path, &attr) != 0) {
         return err_from_errno(errno);
     }
-    return (uint64_t)attr.st_size == file->bytes ? sync_path(path, O_RDONLY) : ERR_CORRUPT;
+    return (uint64_t)attr.st_size == file->bytes ? sync_path(path) : ERR_CORRUPT;
 }
 
 enum err snapshot_take_end(const char *data, const struct snapshot *snapshot)
@@ -208,8 +174,8 @@ enum err snapshot_take_end(const char *data, const struct snapshot *snapshot)
     for (size_t i = 0; i < snapshot->file_count && err == ERR_OK; i++) {
         err = check_and_sync(incoming, &snapshot->files[i]);
     }
-    err = err == ERR_OK ? sync_folder(incoming) : err;
-    err = err == ERR_OK ? sync_folder(data) : err;
+    err = err == ERR_OK ? sync_path(incoming) : err;
+    err = err == ERR_OK ? sync_path(data) : err;
     if (err != ERR_OK) {
         return err;
     }
@@ -218,7 +184,7 @@ enum err snapshot_take_end(const char *data, const struct snapshot *snapshot)
         return err_from_errno(errno);
     }
     (void)close(fd);
-    return sync_folder(data);
+    return sync_path(data);
 }
 
 /* ---- installing ---- */
@@ -237,7 +203,7 @@ static enum err swap(const char *data)
         return ERR_OK; /* it was done before a crash */
     }
     if (exists(store)) {
-        err = snapshot_remove_folder(old);
+        err = disk_err(disk_remove_folder(old));
         if (err == ERR_OK && rename(store, old) != 0) {
             err = err_from_errno(errno);
         }
@@ -245,7 +211,7 @@ static enum err swap(const char *data)
     if (err == ERR_OK && rename(incoming, store) != 0) {
         err = err_from_errno(errno);
     }
-    return err == ERR_OK ? sync_folder(data) : err;
+    return err == ERR_OK ? sync_path(data) : err;
 }
 
 enum err snapshot_install(const char *data, bool *out_installing, struct buffer *error)
@@ -254,14 +220,14 @@ enum err snapshot_install(const char *data, bool *out_installing, struct buffer 
     enum err err = ERR_OK;
 
     path_of(path, data, "checkpoint");
-    err = snapshot_remove_folder(path);
+    err = disk_err(disk_remove_folder(path));
     path_of(path, data, "incoming.complete");
     *out_installing = err == ERR_OK && exists(path);
     if (*out_installing) {
         err = swap(data);
     } else if (err == ERR_OK) {
         path_of(path, data, "incoming");
-        err = snapshot_remove_folder(path);
+        err = disk_err(disk_remove_folder(path));
     }
     if (err != ERR_OK) {
         (void)buffer_printf(error, "cannot install the snapshot in %s: %s", data, err_text(err));
@@ -274,7 +240,7 @@ enum err snapshot_install_end(const char *data)
     char old[PATH_BYTES];
 
     path_of(old, data, "store.old");
-    enum err err = snapshot_remove_folder(old);
+    enum err err = disk_err(disk_remove_folder(old));
     /* Remove the mark last: while it exists, the next start repeats this step. */
     return err == ERR_OK ? remove_mark(data) : err;
 }

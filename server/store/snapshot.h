@@ -50,9 +50,6 @@ enum err snapshot_list(const char *folder, struct snapshot *out);
 /* True if a file name from another replica is acceptable: letters, digits, `-`, `_` and `.`, but no leading dot. */
 bool snapshot_name_is_good(const char *name, size_t len);
 
-/* Removes the folder with the files in it; one that is not there is fine. */
-enum err snapshot_remove_folder(const char *folder);
-
 /* Creates an empty DATA/incoming and removes incoming.complete. */
 enum err snapshot_take_begin(const char *data);
 

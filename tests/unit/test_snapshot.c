@@ -16,6 +16,8 @@
 
 #include <cmocka.h>
 
+#include "common/disk.h"
+
 struct fixture {
     char data[64];
 };
@@ -93,7 +95,7 @@ static int teardown(void **state)
 
     for (size_t i = 0; i < sizeof(folders) / sizeof(folders[0]); i++) {
         path_of(fixture, folders[i], path);
-        assert_int_equal(snapshot_remove_folder(path), ERR_OK);
+        assert_int_equal(disk_remove_folder(path), 0);
     }
     path_of(fixture, "incoming.complete", path);
     (void)unlink(path);

@@ -16,6 +16,7 @@
 
 #include <cmocka.h>
 
+#include "common/disk.h"
 #include "server/store/snapshot.h"
 
 #define GIVER    2u
@@ -157,7 +158,7 @@ static int teardown(void **state)
     store_close(fixture->store);
     for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
         path_of(fixture, folders[i], path);
-        assert_int_equal(snapshot_remove_folder(path), ERR_OK);
+        assert_int_equal(disk_remove_folder(path), 0);
     }
     path_of(fixture, "incoming.complete", path);
     (void)unlink(path);
