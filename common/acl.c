@@ -53,10 +53,18 @@ enum err acl_append(struct buffer *list, const struct acl_line *line)
     size_t before = list->len;
     enum err err = buffer_append_be32(list, line->perms);
 
-    err = err == ERR_OK ? buffer_append_u8(list, line->scheme_len) : err;
-    err = err == ERR_OK ? buffer_append(list, line->scheme, line->scheme_len) : err;
-    err = err == ERR_OK ? buffer_append_be16(list, line->id_len) : err;
-    err = err == ERR_OK ? buffer_append(list, line->id, line->id_len) : err;
+    if (err == ERR_OK) {
+        err = buffer_append_u8(list, line->scheme_len);
+    }
+    if (err == ERR_OK) {
+        err = buffer_append(list, line->scheme, line->scheme_len);
+    }
+    if (err == ERR_OK) {
+        err = buffer_append_be16(list, line->id_len);
+    }
+    if (err == ERR_OK) {
+        err = buffer_append(list, line->id, line->id_len);
+    }
     list->len = err == ERR_OK ? list->len : before;
     return err;
 }
@@ -263,9 +271,15 @@ static enum err print_line(const struct acl_line *line, struct buffer *out)
 {
     enum err err = buffer_append(out, line->scheme, line->scheme_len);
 
-    err = err == ERR_OK ? buffer_append_u8(out, ':') : err;
-    err = err == ERR_OK ? buffer_append(out, line->id, line->id_len) : err;
-    err = err == ERR_OK ? buffer_append_u8(out, ':') : err;
+    if (err == ERR_OK) {
+        err = buffer_append_u8(out, ':');
+    }
+    if (err == ERR_OK) {
+        err = buffer_append(out, line->id, line->id_len);
+    }
+    if (err == ERR_OK) {
+        err = buffer_append_u8(out, ':');
+    }
     for (size_t i = 0; i < LETTERS && err == ERR_OK; i++) {
         if ((line->perms & (uint32_t)letters[i].perm) != 0) {
             err = buffer_append_u8(out, (uint8_t)letters[i].letter);

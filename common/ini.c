@@ -171,9 +171,15 @@ enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buf
 
     *text = (struct ini){.line = 0};
     err = read_all(path, is_secret, &text->bytes, error);
-    err = err == ERR_OK ? to_utf8(text, error) : err;
-    err = err == ERR_OK ? refuse_zeros(text, error) : err;
-    err = err == ERR_OK ? buffer_append_u8(&text->bytes, 0) : err;
+    if (err == ERR_OK) {
+        err = to_utf8(text, error);
+    }
+    if (err == ERR_OK) {
+        err = refuse_zeros(text, error);
+    }
+    if (err == ERR_OK) {
+        err = buffer_append_u8(&text->bytes, 0);
+    }
     text->rest = (char *)text->bytes.data;
     return err;
 }

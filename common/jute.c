@@ -67,7 +67,9 @@ size_t jute_count(struct jute_in *in, size_t least)
 
 static void note(struct jute_out *out, enum err err)
 {
-    out->err = out->err == ERR_OK ? err : out->err;
+    if (out->err == ERR_OK) {
+        out->err = err;
+    }
 }
 
 void jute_put_bool(struct jute_out *out, bool value)

@@ -190,7 +190,10 @@ static enum err append_entry(const X509_NAME_ENTRY *entry, struct buffer *out)
         (void)OBJ_obj2txt(number, sizeof(number), object, /* no_name */ 1);
     }
     enum err err = buffer_printf(out, "%s=", name != NULL ? name : number);
-    return err == ERR_OK ? append_value(X509_NAME_ENTRY_get_data(entry), name == NULL, out) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return append_value(X509_NAME_ENTRY_get_data(entry), name == NULL, out);
 }
 
 /* Returns the first entry of the set that ends at `last`. Entries of one set are joined by a plus. */
@@ -218,7 +221,9 @@ enum err tls_append_name(const X509_NAME *name, struct buffer *out)
             if (i > first || end < count) {
                 err = buffer_append_u8(out, i > first ? '+' : ',');
             }
-            err = err == ERR_OK ? append_entry(X509_NAME_get_entry(name, i), out) : err;
+            if (err == ERR_OK) {
+                err = append_entry(X509_NAME_get_entry(name, i), out);
+            }
         }
         end = first;
     }

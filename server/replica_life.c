@@ -192,7 +192,10 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
     };
     err = newest_members_find(replica->tree, &replica->identity.founders, state->last_index,
                               replica->env.log_read, replica->env.context, &newest);
-    err = err == ERR_OK ? losses_check(replica, state, &newest, &start) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = losses_check(replica, state, &newest, &start);
     if (err != ERR_OK) {
         return err;
     }

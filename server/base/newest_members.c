@@ -53,8 +53,10 @@ enum err newest_members_find(struct tree *tree, const struct raft_members *found
     }
     buffer_done(&bytes);
     out->before.count = 0; /* Applied entries are never truncated. */
-    return err == ERR_OK ? find_in_log(tree_applied_index(tree) + 1, last_index, read, context, out)
-                         : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return find_in_log(tree_applied_index(tree) + 1, last_index, read, context, out);
 }
 
 bool newest_members_is_alone(const struct newest_members *newest, const struct log_state *state,

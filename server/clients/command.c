@@ -191,7 +191,10 @@ enum err command_change(struct replica *replica, struct client *client, const st
     command.identity = &identity;
     command.op = change->op;
     enum err err = change->is_checked ? ERR_OK : command_check_op(replica, change->op);
-    return err == ERR_OK ? propose(replica, &proposal, &command) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return propose(replica, &proposal, &command);
 }
 
 enum err command_open(struct replica *replica, struct client *client,

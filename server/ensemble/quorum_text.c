@@ -173,7 +173,10 @@ static enum err take_line(char *line, struct quorum_server *out, struct buffer *
         *clients = '\0';
         err = take_clients(clients + 1, out, error);
     }
-    return err == ERR_OK ? take_server(equals + 1, out, error) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return take_server(equals + 1, out, error);
 }
 
 static enum err add(struct quorum_servers *to, const struct quorum_server *server,
@@ -209,7 +212,9 @@ enum err quorum_text_read(const uint8_t *text, size_t len, struct quorum_servers
             continue;
         }
         err = take_line(line, &server, error);
-        err = err == ERR_OK ? add(out, &server, error) : err;
+        if (err == ERR_OK) {
+            err = add(out, &server, error);
+        }
     }
     return err;
 }

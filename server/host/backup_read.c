@@ -121,7 +121,9 @@ enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(voi
     } else {
         (void)gzbuffer(reading.file, GZIP_BYTES);
         err = read_head(&reading);
-        err = err == ERR_OK ? read_rows(&reading, to, each_mib, arg) : err;
+        if (err == ERR_OK) {
+            err = read_rows(&reading, to, each_mib, arg);
+        }
     }
     if (reading.file != NULL) {
         (void)gzclose(reading.file);

@@ -242,7 +242,10 @@ static enum err read_key_files(struct reading *reading)
         return complain(reading, "old_key_file = %s: key_file must be set too",
                         config->old_key_file);
     }
-    return err == ERR_OK ? read_key_file(reading, &old) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return read_key_file(reading, &old);
 }
 
 static enum err check_addresses(struct reading *reading)
@@ -325,8 +328,14 @@ static enum err check_all(struct reading *reading)
     }
     reading->config->zookeeper.has_certificates = config->tls_cert[0] != '\0';
     err = check_members(reading);
-    err = err == ERR_OK ? check_timers(reading) : err;
-    return err == ERR_OK ? read_key_files(reading) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = check_timers(reading);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return read_key_files(reading);
 }
 
 /* Prefixes the error message with "FILE: " or "FILE:LINE: ". */
@@ -360,7 +369,9 @@ enum err config_read(const char *path, struct config *config, struct buffer *err
     if (!reading.seen[key_find("listen")]) {
         config->listen_count = 1; /* the default address */
     }
-    err = err == ERR_OK ? check_all(&reading) : err;
+    if (err == ERR_OK) {
+        err = check_all(&reading);
+    }
     return err == ERR_OK ? ERR_OK : refused(&reading);
 }
 

@@ -612,25 +612,33 @@ static enum err open_all(struct daemon *daemon, struct buffer *error)
     enum err err = open_loop(daemon);
 
     /* Take the lock before the sockets, which may be in the data folder. Start threads only after that succeeded. */
-    err = err == ERR_OK ? identity_lock(config->data, &daemon->lock_fd, error) : err;
-    err = err == ERR_OK ? ports_open(&daemon->ports, &daemon->loop, config, daemon->lock_fd, error)
-                        : err;
-    err = err == ERR_OK ? data_open(&daemon->data, config, random_u64(), wake, daemon, error) : err;
+    if (err == ERR_OK) {
+        err = identity_lock(config->data, &daemon->lock_fd, error);
+    }
+    if (err == ERR_OK) {
+        err = ports_open(&daemon->ports, &daemon->loop, config, daemon->lock_fd, error);
+    }
+    if (err == ERR_OK) {
+        err = data_open(&daemon->data, config, random_u64(), wake, daemon, error);
+    }
     if (err == ERR_OK && config->tls_cert[0] != '\0') {
         err = tls_certificates_read(config->tls_cert, config->tls_key, config->tls_ca,
                                     &daemon->certificates, error);
     }
-    err = err == ERR_OK ? open_replica(daemon) : err;
+    if (err == ERR_OK) {
+        err = open_replica(daemon);
+    }
     if (err == ERR_OK) {
         uint64_t term = 0;
         uint64_t index = replica_applied(daemon->replica, &term);
         err = data_fit_log(&daemon->data, index, term, error);
     }
-    err = err == ERR_OK
-              ? ports_start(&daemon->ports, PORT_CLIENTS, client_conns_accept, daemon->clients)
-              : err;
-    err = err == ERR_OK ? ports_start(&daemon->ports, PORT_PEERS, peer_conns_accept, daemon->peers)
-                        : err;
+    if (err == ERR_OK) {
+        err = ports_start(&daemon->ports, PORT_CLIENTS, client_conns_accept, daemon->clients);
+    }
+    if (err == ERR_OK) {
+        err = ports_start(&daemon->ports, PORT_PEERS, peer_conns_accept, daemon->peers);
+    }
     return err == ERR_OK && config->http.host[0] != '\0' ? open_http(daemon) : err;
 }
 

@@ -69,10 +69,18 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
 
     *data = (struct data){.folder = config->data, .segment_bytes = config_segment_bytes(config)};
     err = identity_open(data->folder, config->id, incarnation, &data->identity, error);
-    err = err == ERR_OK ? identity_refuse_diverged(data->folder, error) : err;
-    err = err == ERR_OK ? snapshot_install(data->folder, &data->installing, error) : err;
-    err = err == ERR_OK ? open_log(data, error) : err;
-    err = err == ERR_OK ? open_store(data, config->cache_bytes_max, wake, arg, error) : err;
+    if (err == ERR_OK) {
+        err = identity_refuse_diverged(data->folder, error);
+    }
+    if (err == ERR_OK) {
+        err = snapshot_install(data->folder, &data->installing, error);
+    }
+    if (err == ERR_OK) {
+        err = open_log(data, error);
+    }
+    if (err == ERR_OK) {
+        err = open_store(data, config->cache_bytes_max, wake, arg, error);
+    }
     if (err == ERR_OK) {
         const struct kv rows = store_kv(data->store);
         err = data_inspect_vote(data->folder, &data->identity, &rows, data->log, &data->log_state,
@@ -113,7 +121,9 @@ enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct b
     if (err == ERR_NO_NODE || (err == ERR_OK && term_in_log != term)) {
         err = begin_log_anew(data, index, term);
     }
-    err = err == ERR_OK ? snapshot_install_end(data->folder) : err;
+    if (err == ERR_OK) {
+        err = snapshot_install_end(data->folder);
+    }
     if (err != ERR_OK) {
         (void)buffer_printf(error,
                             "cannot fit the log in %s, from entry %" PRIu64

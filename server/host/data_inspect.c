@@ -105,7 +105,9 @@ static enum err try_store(const struct config *config, const struct replica_iden
     tree = tree_new(&rows);
     err = tree != NULL ? check_tree(config, tree, log, state, error) : ERR_MEMORY;
     tree_free(tree);
-    err = err == ERR_OK ? data_inspect_vote(config->data, identity, &rows, log, state, error) : err;
+    if (err == ERR_OK) {
+        err = data_inspect_vote(config->data, identity, &rows, log, state, error);
+    }
     store_close(store);
     return err;
 }
@@ -117,8 +119,9 @@ enum err data_inspect(const struct config *config, const struct replica_identity
     struct log_state state;
     enum err err = identity_refuse_diverged(config->data, error);
 
-    err = err == ERR_OK ? log_inspect_open(config, /* give_up_damaged */ false, &log, &state, error)
-                        : err;
+    if (err == ERR_OK) {
+        err = log_inspect_open(config, /* give_up_damaged */ false, &log, &state, error);
+    }
     if (err == ERR_OK && identity->formed && state.last_index == 0) {
         (void)buffer_printf(error, "%s/log is empty, but the identity file says that it held data",
                             config->data);

@@ -189,7 +189,10 @@ enum err identity_save(const char *data, const struct replica_identity *identity
     if (err == ERR_OK && rename(temporary, path) != 0) {
         err = failed(error, "replace", path, errno);
     }
-    return err == ERR_OK ? sync_folder(data, error) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return sync_folder(data, error);
 }
 
 /* ---- divergence ---- */
@@ -462,8 +465,14 @@ static enum err refuse_old(const char *data, struct buffer *error)
 {
     enum err err = refuse_files(data, "log", error);
 
-    err = err == ERR_OK ? refuse_files(data, "store", error) : err;
-    return err == ERR_OK ? refuse_commented_name(data, error) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = refuse_files(data, "store", error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return refuse_commented_name(data, error);
 }
 
 static enum err make_identity(const char *data, uint64_t id, uint64_t incarnation,
@@ -560,12 +569,18 @@ enum err identity_inspect(const char *data, uint64_t id, struct identity_found *
     if (stat(data, &attr) != 0) {
         split(data, folder, path);
         err = try_writing(data, folder, "make", error);
-        return err == ERR_OK ? refuse_commented_name(data, error) : err;
+        if (err != ERR_OK) {
+            return err;
+        }
+        return refuse_commented_name(data, error);
     }
     (void)snprintf(path, sizeof(path), "%s/lock", data);
     err = try_writing(path, data, "write", error);
     (void)snprintf(path, sizeof(path), "%s/log", data);
-    err = err == ERR_OK ? try_writing(path, data, "make", error) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = try_writing(path, data, "make", error);
     if (err != ERR_OK) {
         return err;
     }

@@ -200,7 +200,9 @@ static int check(const struct config *config, const char *path)
     bool is_running = false;
     enum err err = preflight(config, &is_running, &error);
 
-    err = err == ERR_OK ? as_service_check(config, path, &error) : err;
+    if (err == ERR_OK) {
+        err = as_service_check(config, path, &error);
+    }
     if (err != ERR_OK) {
         int status = complain(&error);
         return err == ERR_CONFIG ? status : EXIT_FAILURE;

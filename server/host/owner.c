@@ -253,5 +253,8 @@ enum err owner_give(const struct config *config, const char *config_path, const 
     for (size_t i = 0; i < count && err == ERR_OK; i++) {
         err = owner_gives_file(files[i].path, config_path) ? give_all(files[i].path) : ERR_OK;
     }
-    return err == ERR_OK ? give_data(config->data) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return give_data(config->data);
 }

@@ -102,9 +102,15 @@ enum err preflight(const struct config *config, bool *out_is_running, struct buf
     enum err err = identity_inspect(config->data, config->id, &found, error);
 
     *out_is_running = found.is_used;
-    err = err == ERR_OK ? try_addresses(config, &found, error) : err;
-    err = err == ERR_OK ? try_certificates(config, error) : err;
-    err = err == ERR_OK ? try_members(config, &found, error) : err;
+    if (err == ERR_OK) {
+        err = try_addresses(config, &found, error);
+    }
+    if (err == ERR_OK) {
+        err = try_certificates(config, error);
+    }
+    if (err == ERR_OK) {
+        err = try_members(config, &found, error);
+    }
     return err == ERR_OK && found.has_identity && !found.is_used
                ? data_inspect(config, &found.identity, error)
                : err;

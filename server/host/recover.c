@@ -183,12 +183,30 @@ static enum err open_all(struct survivor *survivor, bool yes, struct buffer *err
 {
     enum err err = check_folder(survivor, error);
 
-    err = err == ERR_OK ? identity_lock(survivor->config->data, &survivor->lock_fd, error) : err;
-    err = err == ERR_OK ? open_identity(survivor, error) : err;
-    err = err == ERR_OK ? open_log(survivor, yes, error) : err;
-    err = err == ERR_OK ? open_tree(survivor, error) : err;
-    err = err == ERR_OK ? fit_cut_log(survivor) : err;
-    return err == ERR_OK ? check_fit(survivor, error) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = identity_lock(survivor->config->data, &survivor->lock_fd, error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = open_identity(survivor, error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = open_log(survivor, yes, error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = open_tree(survivor, error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = fit_cut_log(survivor);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return check_fit(survivor, error);
 }
 
 static void close_all(struct survivor *survivor)
@@ -354,7 +372,9 @@ static enum err append_members(struct survivor *survivor)
     entry->time_ns = latest(latest(state->last_time_ns, tree_applied_time_ns(survivor->tree)),
                             clock_realtime_ns());
     err = log_save_term(survivor->log, term, survivor->identity.id);
-    err = err == ERR_OK ? log_append(survivor->log, &entry, 1) : err;
+    if (err == ERR_OK) {
+        err = log_append(survivor->log, &entry, 1);
+    }
     raft_entry_unref(entry);
 out:
     buffer_done(&bytes);
@@ -369,8 +389,14 @@ static enum err cut_log(struct survivor *survivor, struct buffer *error)
 
     log_close(survivor->log);
     survivor->log = NULL;
-    err = err == ERR_OK ? open_log_files(survivor, /* give_up_damaged */ true, error) : err;
-    return err == ERR_OK ? fit_cut_log(survivor) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = open_log_files(survivor, /* give_up_damaged */ true, error);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return fit_cut_log(survivor);
 }
 
 static enum err carry_out(struct survivor *survivor, struct buffer *text, struct buffer *error)
@@ -400,7 +426,9 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
     bool is_alone = false;
 
     *out = RECOVER_NEEDED;
-    err = err == ERR_OK ? find_members(&survivor, error) : err;
+    if (err == ERR_OK) {
+        err = find_members(&survivor, error);
+    }
     err = err == ERR_OK && survivor.is_damaged ? cut_log(&survivor, error) : err;
     if (err != ERR_OK) {
         goto out;

@@ -90,7 +90,9 @@ static enum err restore_log(const struct config *config, const struct restored *
 
     (void)snprintf(folder, sizeof(folder), "%s/log", config->data);
     err = log_open(&options, &log, &state, error);
-    err = err == ERR_OK ? log_reset(log, at->index, at->term) : err;
+    if (err == ERR_OK) {
+        err = log_reset(log, at->index, at->term);
+    }
     log_close(log);
     return err;
 }
@@ -142,7 +144,9 @@ static enum err fill(const struct config *config, const char *path, struct resto
     char folder[PATH_BYTES];
     enum err err = restore_store(config, path, out, error);
 
-    err = err == ERR_OK ? restore_log(config, out, error) : err;
+    if (err == ERR_OK) {
+        err = restore_log(config, out, error);
+    }
     if (err != ERR_OK) {
         (void)snprintf(folder, sizeof(folder), "%s/store", config->data);
         (void)disk_remove_folder(folder);
@@ -161,14 +165,22 @@ enum err restore(const struct config *config, const char *path, struct buffer *t
     int lock_fd = -1;
     enum err err = check_empty(config, error);
 
-    err = err == ERR_OK ? identity_lock(config->data, &lock_fd, error) : err;
-    err = err == ERR_OK ? fill(config, path, &at, error) : err;
-    err = err == ERR_OK ? make_identity(config, &at, error) : err;
+    if (err == ERR_OK) {
+        err = identity_lock(config->data, &lock_fd, error);
+    }
+    if (err == ERR_OK) {
+        err = fill(config, path, &at, error);
+    }
+    if (err == ERR_OK) {
+        err = make_identity(config, &at, error);
+    }
     if (lock_fd >= 0) {
         (void)close(lock_fd);
     }
     /* The snapshot names the members of the old ensemble, so this replica must leave it. */
-    err = err == ERR_OK ? recover_alone(config, /* yes */ true, &result, &report, error) : err;
+    if (err == ERR_OK) {
+        err = recover_alone(config, /* yes */ true, &result, &report, error);
+    }
     buffer_done(&report);
     if (err != ERR_OK) {
         if (error->len == 0) {

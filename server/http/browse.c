@@ -106,7 +106,9 @@ enum err answer_tree(const struct question *question, struct answer *answer)
     struct tree_address at = {.path = path.data, .path_len = path.len};
     json_t *json = NULL;
 
-    err = err == ERR_OK ? tree_lookup(replica->tree, &at, &who, &attr, /* parent */ NULL) : err;
+    if (err == ERR_OK) {
+        err = tree_lookup(replica->tree, &at, &who, &attr, /* parent */ NULL);
+    }
     if (err != ERR_OK) {
         buffer_done(&path);
         return tell_error(answer, err);

@@ -53,7 +53,9 @@ static char *text_of(struct replica *replica, const char *word, struct buffer *m
     static char none[1];
     enum err err = zk_word_text(replica, word, memory);
 
-    err = err == ERR_OK ? buffer_append_u8(memory, '\0') : err;
+    if (err == ERR_OK) {
+        err = buffer_append_u8(memory, '\0');
+    }
     return err == ERR_OK ? (char *)memory->data : none;
 }
 

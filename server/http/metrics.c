@@ -126,17 +126,21 @@ static enum err put_requests(struct buffer *out, const struct stats *stats)
     enum err err = prometheus_head(out, "change_seconds", "histogram",
                                    "time from the arrival of a change to its answer");
 
-    err = err == ERR_OK ? put_kinds(out, "change_seconds", &wire__op__descriptor, stats->operation,
-                                    STATS_OPERATIONS)
-                        : err;
-    err = err == ERR_OK
-              ? prometheus_head(
-                    out, "read_seconds", "histogram",
-                    "time from the arrival of a read to its answer; one read in 16 is measured")
-              : err;
-    return err == ERR_OK ? put_kinds(out, "read_seconds", &wire__request__descriptor, stats->read,
-                                     STATS_READS)
-                         : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err =
+        put_kinds(out, "change_seconds", &wire__op__descriptor, stats->operation, STATS_OPERATIONS);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = prometheus_head(
+        out, "read_seconds", "histogram",
+        "time from the arrival of a read to its answer; one read in 16 is measured");
+    if (err != ERR_OK) {
+        return err;
+    }
+    return put_kinds(out, "read_seconds", &wire__request__descriptor, stats->read, STATS_READS);
 }
 
 static enum err put_latencies(struct buffer *out, const struct stats *stats)
@@ -155,7 +159,9 @@ static enum err put_latencies(struct buffer *out, const struct stats *stats)
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]) && err == ERR_OK; i++) {
         err = prometheus_head(out, rows[i].name, "histogram", rows[i].help);
-        err = err == ERR_OK ? prometheus_histogram(out, rows[i].name, "", rows[i].from) : err;
+        if (err == ERR_OK) {
+            err = prometheus_histogram(out, rows[i].name, "", rows[i].from);
+        }
     }
     return err;
 }
@@ -179,13 +185,25 @@ enum err answer_metrics(const struct question *question, struct answer *answer)
     for (size_t i = 0; i < sizeof(metrics) / sizeof(metrics[0]) && err == ERR_OK; i++) {
         const struct metric *metric = &metrics[i];
         err = prometheus_head(out, metric->name, metric->type, metric->help);
-        err =
-            err == ERR_OK ? prometheus_value(out, metric->name, "", metric->value(&sources)) : err;
+        if (err == ERR_OK) {
+            err = prometheus_value(out, metric->name, "", metric->value(&sources));
+        }
     }
-    err = err == ERR_OK ? put_latencies(out, &replica->stats) : err;
-    err = err == ERR_OK ? put_requests(out, &replica->stats) : err;
-    err = err == ERR_OK ? histories_metrics(replica, out) : err;
-    err = err == ERR_OK ? rollout_survey_metrics(question->survey, out) : err;
+    if (err == ERR_OK) {
+        err = put_latencies(out, &replica->stats);
+    }
+    if (err == ERR_OK) {
+        err = put_requests(out, &replica->stats);
+    }
+    if (err == ERR_OK) {
+        err = histories_metrics(replica, out);
+    }
+    if (err == ERR_OK) {
+        err = rollout_survey_metrics(question->survey, out);
+    }
     answer->type = "text/plain; version=0.0.4";
-    return err == ERR_OK ? metrics_put_health(out, &sources.health) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return metrics_put_health(out, &sources.health);
 }

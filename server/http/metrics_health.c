@@ -111,5 +111,8 @@ enum err metrics_put_health(struct buffer *out, const struct health *health)
     if (err == ERR_OK) {
         err = put_versions(out, health);
     }
-    return err == ERR_OK ? put_risks(out, health) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return put_risks(out, health);
 }

@@ -78,7 +78,10 @@ enum err log_segment_publish(struct log *log, uint64_t first_index, int fd)
     enum err err = log_disk_sync(&log->disk, fd, LOG_SEGMENT_TMP_NAME);
 
     log_segment_name(name, first_index);
-    return err == ERR_OK ? log_disk_rename(&log->disk, LOG_SEGMENT_TMP_NAME, name) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return log_disk_rename(&log->disk, LOG_SEGMENT_TMP_NAME, name);
 }
 
 enum err log_segment_give_up(struct log *log, enum err err, int *fd)
@@ -344,7 +347,10 @@ static enum err append_group(struct log *log, struct raft_entry *const *entries,
             log_end_note_members(log, entries[i]->index);
         }
     }
-    return err == ERR_OK ? log_end_note(log) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return log_end_note(log);
 }
 
 enum err log_append(struct log *log, struct raft_entry *const *entries, size_t count)

@@ -219,7 +219,9 @@ enum err log_reset(struct log *log, uint64_t index, uint64_t term)
         log->tail_fd = fd;
         err = remove_others(log, index + 1);
         begin_with(log, &header);
-        err = err == ERR_OK ? log_end_note(log) : err;
+        if (err == ERR_OK) {
+            err = log_end_note(log);
+        }
     }
     log->failed = err != ERR_OK;
     return err;

@@ -114,7 +114,10 @@ enum err log_end_cut(struct log *log, const struct log_position *before)
     enum err err =
         PLANT(END_NOT_CUT, true, log_end_is_ahead(log)) ? ERR_OK : write_end(log, before);
 
-    return err == ERR_OK ? log_sync_end(log) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return log_sync_end(log);
 }
 
 enum err log_save_end(struct log *log, uint64_t index, uint64_t term)
@@ -126,7 +129,9 @@ enum err log_save_end(struct log *log, uint64_t index, uint64_t term)
         log_end_note_members(log, index); /* The types of the lost entries are unknown. */
         err = write_end(log, &end);
     }
-    err = err == ERR_OK ? log_sync_end(log) : err;
+    if (err == ERR_OK) {
+        err = log_sync_end(log);
+    }
     log->failed = log->failed || (err != ERR_OK && err != ERR_NO_SPACE);
     return err;
 }

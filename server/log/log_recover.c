@@ -282,7 +282,10 @@ static enum err recover_segment(struct recovery *recovery, uint64_t first_index)
             err = take_group(recovery, &group, bytes);
         }
     }
-    return err == ERR_OK ? check_rest(recovery) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return check_rest(recovery);
 }
 
 /* Writes the intact part of the tail to tail_fd. */
@@ -335,7 +338,10 @@ static enum err renew_tail_in_place(struct recovery *recovery)
     if (err == ERR_OK && recovery->torn_bytes != 0) {
         err = log_disk_cut(&log->disk, log->tail_fd, name, log_tail(log)->end);
     }
-    return err == ERR_OK ? log_disk_sync(&log->disk, log->tail_fd, name) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return log_disk_sync(&log->disk, log->tail_fd, name);
 }
 
 static enum err renew_tail(struct recovery *recovery)

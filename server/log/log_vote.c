@@ -153,7 +153,10 @@ static enum err write_in_place(struct log *log, const struct record *record)
 {
     enum err err = log_disk_open(&log->disk, VOTE_NAME, O_RDWR, &log->vote_fd);
 
-    return err == ERR_OK ? write_slots(log, record) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return write_slots(log, record);
 }
 
 struct found {

@@ -129,7 +129,10 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
     const struct tree_address at = {.path = watch->path.data, .path_len = watch->path.len};
     enum err err = path_check(path, watch->path.len, NAME_BYTES_MAX);
 
-    err = err == ERR_OK ? tree_scope_check(replica->tree, client->origin.key, &at) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = tree_scope_check(replica->tree, client->origin.key, &at);
     if (err != ERR_OK) {
         return err;
     }

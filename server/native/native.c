@@ -320,7 +320,9 @@ enum err native_message(struct replica *replica, struct client *client,
                         const Wire__ToReplica *message)
 {
     enum err err = client->protocol == NULL ? begin(client) : ERR_OK;
-    err = err == ERR_OK ? take(replica, client, message) : err;
+    if (err == ERR_OK) {
+        err = take(replica, client, message);
+    }
     client_touch(replica, client); /* Every packet counts as a touch. */
     return err;
 }

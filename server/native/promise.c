@@ -58,7 +58,9 @@ static void resync(struct replica *replica, struct client *client, const Wire__R
     struct tree_identity trusted = {.trusted = true};
     struct node_attr attr;
     enum err err = tree_scope_check(replica->tree, client->origin.key, &at);
-    err = err == ERR_OK ? tree_lookup(replica->tree, &at, &trusted, &attr, NULL) : err;
+    if (err == ERR_OK) {
+        err = tree_lookup(replica->tree, &at, &trusted, &attr, NULL);
+    }
     if (err == ERR_OK && attr.azxid <= known->zxid) {
         return;
     }

@@ -84,8 +84,12 @@ void read_xattrs(struct replica *replica, struct client *client, const Wire__Req
     who.free_of_modes =
         replica->is_free_of_modes; /* as for the ZooKeeper clients that the ACL applies to */
     enum err err = tree_xattrs(replica->tree, &at, &who, xattrs_add, &xattrs, &attr, &holder);
-    err = err == ERR_OK ? xattrs.err : err;
-    err = err == ERR_OK ? tree_acl(replica->tree, &at, &who, &attr, &acl, &is_of_mode) : err;
+    if (err == ERR_OK) {
+        err = xattrs.err;
+    }
+    if (err == ERR_OK) {
+        err = tree_acl(replica->tree, &at, &who, &attr, &acl, &is_of_mode);
+    }
     if (err == ERR_OK) {
         err = answer.past ? buffer_append(&path, at.path, at.path_len)
                           : tree_path(replica->tree, attr.ino, &path);
@@ -220,7 +224,9 @@ void read_children(struct replica *replica, struct client *client, const Wire__R
         end = tree_past_children(replica->tree, &attr, &cookie, page_add, &page);
         answer.next_cookie = cookie;
     }
-    err = err == ERR_OK ? page.err : err;
+    if (err == ERR_OK) {
+        err = page.err;
+    }
     Wire__Attr wire_attr;
     if (err == ERR_OK) {
         attr_to_wire(&attr, &wire_attr);

@@ -177,7 +177,9 @@ static enum err take_change(struct replica *replica, struct client *client,
         .program = request->program,
         .program_uid = request->program_uid,
     };
-    err = err == ERR_OK ? command_change(replica, client, &change) : err;
+    if (err == ERR_OK) {
+        err = command_change(replica, client, &change);
+    }
     complete_op_done(&complete);
     return err;
 }

@@ -52,7 +52,10 @@ enum err handshake_begin(struct handshake *handshake, const struct replica_hello
     message.hello = &hello;
     *handshake = (struct handshake){.is_dialer = is_dialer};
     err = wire_pack(&message.base, &handshake->own);
-    return err == ERR_OK ? wire_frame(&message.base, NULL, 0, out) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return wire_frame(&message.base, NULL, 0, out);
 }
 
 /* The role byte of an HMAC over both hellos. */
@@ -71,8 +74,12 @@ static enum err prove(const struct handshake *handshake, const struct handshake_
     unsigned int len = PROOF_BYTES;
     enum err err = buffer_append_u8(&text, (uint8_t)purpose);
 
-    err = err == ERR_OK ? buffer_append(&text, dialer->data, dialer->len) : err;
-    err = err == ERR_OK ? buffer_append(&text, acceptor->data, acceptor->len) : err;
+    if (err == ERR_OK) {
+        err = buffer_append(&text, dialer->data, dialer->len);
+    }
+    if (err == ERR_OK) {
+        err = buffer_append(&text, acceptor->data, acceptor->len);
+    }
     if (err == ERR_OK &&
         HMAC(EVP_sha256(), key->bytes, (int)key->len, text.data, text.len, out, &len) == NULL) {
         err = ERR_MEMORY;
@@ -94,7 +101,9 @@ static enum err append_proofs(const struct handshake *handshake, const struct ha
         uint8_t hmac[PROOF_BYTES];
 
         err = prove(handshake, &self->key[i], purpose, hmac);
-        err = err == ERR_OK ? buffer_append(out, hmac, sizeof(hmac)) : err;
+        if (err == ERR_OK) {
+            err = buffer_append(out, hmac, sizeof(hmac));
+        }
     }
     return err;
 }
@@ -140,7 +149,9 @@ static enum err take_hello(struct handshake *handshake, const struct handshake_s
         memcpy(handshake->said.clients, hello->clients.data, hello->clients.len);
     }
     err = buffer_append(&handshake->other, frame->message, frame->message_len);
-    err = err == ERR_OK ? append_proofs(handshake, self, &proofs) : err;
+    if (err == ERR_OK) {
+        err = append_proofs(handshake, self, &proofs);
+    }
     if (err == ERR_OK) {
         proof.hmac = wire_bytes(proofs.data, proofs.len);
         message.body_case = WIRE__PEER_MESSAGE__BODY_PROOF;

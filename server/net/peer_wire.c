@@ -18,11 +18,26 @@ static enum err append_entry(struct buffer *out, const struct raft_entry *entry)
 {
     enum err err = buffer_append_be64(out, entry->index);
 
-    err = err == ERR_OK ? buffer_append_be64(out, entry->term) : err;
-    err = err == ERR_OK ? buffer_append_be64(out, (uint64_t)entry->time_ns) : err;
-    err = err == ERR_OK ? buffer_append_u8(out, entry->type) : err;
-    err = err == ERR_OK ? buffer_append_be32(out, entry->len) : err;
-    return err == ERR_OK ? buffer_append(out, entry->data, entry->len) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = buffer_append_be64(out, entry->term);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = buffer_append_be64(out, (uint64_t)entry->time_ns);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = buffer_append_u8(out, entry->type);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = buffer_append_be32(out, entry->len);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return buffer_append(out, entry->data, entry->len);
 }
 
 enum err peer_wire_pack(const struct raft_message *message, struct buffer *out)

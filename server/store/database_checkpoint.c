@@ -221,7 +221,10 @@ static enum err create(struct database *database, const char *folder)
     error = NULL;
     ALLOW_DELETIONS(database->db, &error);
     enabled = take_error(error, "release", folder);
-    return err == ERR_OK ? enabled : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return enabled;
 }
 
 enum err database_checkpoint(struct database *database, const char *folder)

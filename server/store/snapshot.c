@@ -143,7 +143,9 @@ enum err snapshot_take_begin(const char *data)
     enum err err = remove_mark(data);
 
     path_of(incoming, data, "incoming");
-    err = err == ERR_OK ? disk_err(disk_remove_folder(incoming)) : err;
+    if (err == ERR_OK) {
+        err = disk_err(disk_remove_folder(incoming));
+    }
     if (err == ERR_OK && mkdir(incoming, 0700) != 0) {
         err = err_from_errno(errno);
     }
@@ -174,8 +176,14 @@ enum err snapshot_take_end(const char *data, const struct snapshot *snapshot)
     for (size_t i = 0; i < snapshot->file_count && err == ERR_OK; i++) {
         err = check_and_sync(incoming, &snapshot->files[i]);
     }
-    err = err == ERR_OK ? sync_path(incoming) : err;
-    err = err == ERR_OK ? sync_path(data) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = sync_path(incoming);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = sync_path(data);
     if (err != ERR_OK) {
         return err;
     }
@@ -211,7 +219,10 @@ static enum err swap(const char *data)
     if (err == ERR_OK && rename(incoming, store) != 0) {
         err = err_from_errno(errno);
     }
-    return err == ERR_OK ? sync_path(data) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return sync_path(data);
 }
 
 enum err snapshot_install(const char *data, bool *out_installing, struct buffer *error)
@@ -242,5 +253,8 @@ enum err snapshot_install_end(const char *data)
     path_of(old, data, "store.old");
     enum err err = disk_err(disk_remove_folder(old));
     /* Remove the mark last: while it exists, the next start repeats this step. */
-    return err == ERR_OK ? remove_mark(data) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return remove_mark(data);
 }

@@ -270,9 +270,18 @@ static enum err check_room(struct apply *apply, const Wire__CreateOp *op,
     struct zk_quota_step step = {.dir = dir->ino, .name = name, .nodes = 1, .bytes = bytes};
     enum err err = check_session(apply, op, dir);
 
-    err = err == ERR_OK ? xattrs_check_new(apply, op->xattrs, op->n_xattrs) : err;
-    err = err == ERR_OK ? quota_check(apply->tree, dir->ino, step.nodes, step.bytes) : err;
-    return err == ERR_OK ? zk_quota_check(apply, &step, 1) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = xattrs_check_new(apply, op->xattrs, op->n_xattrs);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = quota_check(apply->tree, dir->ino, step.nodes, step.bytes);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return zk_quota_check(apply, &step, 1);
 }
 
 static bool has_plain_data(const Wire__CreateOp *op)
@@ -335,12 +344,16 @@ enum err tree_create(struct apply *apply, const void *message)
     const struct stage stage = sources.stage;
     int64_t bytes = err == ERR_OK ? (int64_t)lengths.bytes : 0;
 
-    err = err == ERR_OK ? find_free(apply, op, at, &whole) : err;
+    if (err == ERR_OK) {
+        err = find_free(apply, op, at, &whole);
+    }
     /* Not with long data: it is written over several turns, and nothing may change before it is complete. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
         is_left_over(tree, &at->node->attr)) {
         err = access_check(apply->tree, &at->parent->attr, &apply->who, ACCESS_WRITE);
-        err = err == ERR_OK ? check_room(apply, op, &at->parent->attr, whole, bytes) : err;
+        if (err == ERR_OK) {
+            err = check_room(apply, op, &at->parent->attr, whole, bytes);
+        }
         if (err != ERR_OK) {
             return err; /* nothing has changed yet */
         }
@@ -361,7 +374,10 @@ enum err tree_create(struct apply *apply, const void *message)
         lengths = (struct lengths){.bytes = op->data.len};
         bytes = (int64_t)op->data.len;
     }
-    err = err == ERR_OK ? check_room(apply, op, &at->parent->attr, whole, bytes) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = check_room(apply, op, &at->parent->attr, whole, bytes);
     if (err != ERR_OK) {
         return err;
     }

@@ -184,12 +184,18 @@ static enum err find_removed_by_acl(const struct apply *apply, const Wire__Remov
     size_t name_len = 0;
     enum err err = place_split(apply->tree, op->at, &dir_at, &name, &name_len);
 
-    err = err == ERR_OK ? place_find_dir(apply, &dir_at, ACL_DELETE, at) : err;
+    if (err == ERR_OK) {
+        err = place_find_dir(apply, &dir_at, ACL_DELETE, at);
+    }
     if (err == ERR_ACCESS) {
         return err;
     }
-    err = err == ERR_OK ? path_name_check(name, name_len, tree_name_bytes_max(apply->tree)) : err;
-    err = err == ERR_OK ? place_step(apply->tree, &apply->who, at, name, name_len) : err;
+    if (err == ERR_OK) {
+        err = path_name_check(name, name_len, tree_name_bytes_max(apply->tree));
+    }
+    if (err == ERR_OK) {
+        err = place_step(apply->tree, &apply->who, at, name, name_len);
+    }
     if (err == ERR_OK && at->has_node) {
         return acl_check_removal(apply->tree, &at->parent->attr, &at->node->attr, &apply->who);
     }

@@ -54,7 +54,10 @@ enum err file_check_first(struct apply *apply, const Wire__WriteOp *op, struct s
     enum err err = stage_find(apply, op->stage, op->stage_parts, &out_sources->stage);
 
     out_sources->from = NULL;
-    return err == ERR_OK ? measure(op, out_sources, /* old_bytes */ 0, out_lengths) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return measure(op, out_sources, /* old_bytes */ 0, out_lengths);
 }
 
 /* Finds the node to copy from and checks read permission. *out is NULL if the patch names none. */
@@ -218,7 +221,10 @@ enum err tree_file_write(struct apply *apply, const void *message)
         return ERR_LOCK_LOST;
     }
     err = stage_find(apply, op->stage, op->stage_parts, &sources.stage);
-    err = err == ERR_OK ? find_from(apply, op, &sources.from) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = find_from(apply, op, &sources.from);
     if (err != ERR_OK) {
         return err;
     }
@@ -235,7 +241,10 @@ enum err tree_file_write(struct apply *apply, const void *message)
     if (err == ERR_OK && op->if_version && op->version != at->node->attr.version) {
         err = ERR_BAD_VERSION;
     }
-    err = err == ERR_OK ? quota_check(tree, at->node->attr.ino, 0, growth) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = quota_check(tree, at->node->attr.ino, 0, growth);
     if (err != ERR_OK) {
         return err;
     }

@@ -358,7 +358,10 @@ static enum err check(struct apply *apply, const struct place *from, const struc
     if (err == ERR_OK) {
         err = history_check_move(apply->tree, attr->parent, to->parent->attr.ino);
     }
-    return err == ERR_OK ? zk_quota_check(apply, &step, 1) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return zk_quota_check(apply, &step, 1);
 }
 
 /* Turns a PLAIN node into a FILE; else it could get children and be a directory with two parents. `native` is
@@ -396,7 +399,10 @@ enum err tree_link(struct apply *apply, const void *message)
     struct tree_address to_at = address_from_wire(op->to);
     enum err err = place_find(tree, &from_at, &apply->who, from);
 
-    err = err == ERR_OK ? place_resolve(tree, &to_at, &apply->who, to) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = place_resolve(tree, &to_at, &apply->who, to);
     if (err != ERR_OK) {
         return err;
     }

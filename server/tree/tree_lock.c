@@ -228,9 +228,10 @@ static enum err check_access(struct apply *apply, uint64_t ino)
         return ino < apply->tree->next_ino ? ERR_OK : ERR_STALE;
     }
     err = place_find(apply->tree, &address, &apply->who, &apply->tree->at);
-    return err == ERR_OK
-               ? access_check(apply->tree, &apply->tree->at.node->attr, &apply->who, ACCESS_READ)
-               : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return access_check(apply->tree, &apply->tree->at.node->attr, &apply->who, ACCESS_READ);
 }
 
 bool lock_is_valid(const void *message)
@@ -284,7 +285,10 @@ enum err tree_lock(struct apply *apply, const void *message)
     }
     apply->out->lock_space = (uint8_t)set.space;
     err = check_access(apply, op->ino);
-    return err == ERR_OK ? acquire(apply, set, &wanted, op->wait) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return acquire(apply, set, &wanted, op->wait);
 }
 
 /* ---- undo ---- */

@@ -168,7 +168,10 @@ enum err operation_do(struct apply *apply, const ProtobufCMessage *message)
                        ? scope_check_operation(apply->tree, apply->who.key, row->scope, message)
                        : ERR_OK;
 
-    return err == ERR_OK ? row->apply(apply, message) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return row->apply(apply, message);
 }
 
 uint32_t operation_level(const ProtobufCMessageDescriptor *message)

@@ -310,7 +310,9 @@ static enum err count_all(struct tree *tree, const struct node_attr *attr, struc
     struct buffer linked = {0};
     enum err err = quota_count_below(tree, attr, quota, &linked);
 
-    err = err == ERR_OK ? count_once(tree, &linked, quota) : err;
+    if (err == ERR_OK) {
+        err = count_once(tree, &linked, quota);
+    }
     buffer_done(&linked);
     return err;
 }

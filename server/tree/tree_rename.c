@@ -141,7 +141,10 @@ static enum err check_zk_quotas(struct apply *apply, const struct place *from,
         err = zk_quota_check_move(apply->tree, to->node, from->parent->attr.ino, from->name);
     }
     zk_quota_steps(from, to, exchange, steps);
-    return err == ERR_OK ? zk_quota_check(apply, steps, ZK_QUOTA_STEPS_MAX) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return zk_quota_check(apply, steps, ZK_QUOTA_STEPS_MAX);
 }
 
 static enum err check(struct apply *apply, const Wire__RenameOp *op)

@@ -48,7 +48,10 @@ enum err tree_stamp(struct apply *apply, const void *message)
     if (err == ERR_OK && op->whole && apply->who.key != 0) {
         err = scope_check_operation(apply->tree, apply->who.key, MANAGES, &op->base);
     }
-    err = err == ERR_OK ? place_find(apply->tree, &address, &apply->who, at) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = place_find(apply->tree, &address, &apply->who, at);
 
     if (err != ERR_OK) {
         return err;

@@ -471,7 +471,10 @@ enum err tree_xattr_set(struct apply *apply, const void *message)
     struct change change;
     enum err err = place_find(tree, &address, &apply->who, at);
 
-    err = err == ERR_OK ? check(apply, &at->node->attr, op, &new) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = check(apply, &at->node->attr, op, &new);
     if (err != ERR_OK) {
         return err;
     }

@@ -83,8 +83,14 @@ static enum err digest_of(const struct jute_bytes *proof, struct buffer *out)
     CHECK_OP(hash_len, ==, SHA1_BYTES);
     text_len = EVP_EncodeBlock(text, hash, (int)hash_len);
     err = buffer_append(out, proof->data, user_len);
-    err = err == ERR_OK ? buffer_append_u8(out, ':') : err;
-    return err == ERR_OK ? buffer_append(out, text, (size_t)text_len) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = buffer_append_u8(out, ':');
+    if (err != ERR_OK) {
+        return err;
+    }
+    return buffer_append(out, text, (size_t)text_len);
 }
 
 static enum err add_digest(const struct zk_options *options, struct zk_client *zk,
@@ -98,7 +104,9 @@ static enum err add_digest(const struct zk_options *options, struct zk_client *z
         memcmp(id.data, options->super_digest, super_len) == 0) {
         err = add_id(zk, "super", "", 0);
     }
-    err = err == ERR_OK ? add_id(zk, "digest", id.data, id.len) : err;
+    if (err == ERR_OK) {
+        err = add_id(zk, "digest", id.data, id.len);
+    }
     buffer_done(&id);
     return err;
 }
@@ -127,7 +135,10 @@ enum err zk_auth_user_is(const struct zk_options *options, struct zk_client *zk,
 {
     enum err err = is_super(options, scheme, user) ? add_id(zk, "super", "", 0) : ERR_OK;
 
-    return err == ERR_OK ? add_id(zk, scheme, user, strlen(user)) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return add_id(zk, scheme, user, strlen(user));
 }
 
 struct jute_bytes zk_auth_user(const struct acl_line *id)

@@ -472,7 +472,9 @@ enum err zk_packet(struct replica *replica, struct client *client, const uint8_t
 
     if (client->protocol == NULL) {
         err = zk_client_begin(replica, client);
-        err = err == ERR_OK ? zk_address_take(replica->zk, client) : err;
+        if (err == ERR_OK) {
+            err = zk_address_take(replica->zk, client);
+        }
         if (err == ERR_LIMIT) {
             refusal_log("zk", "client_refused", "client", client->origin.address,
                         "too many connections from its address", "max=%" PRIu32,

@@ -63,8 +63,12 @@ enum err zk_descendants_begin(struct replica *replica, struct client *client, co
     enum err err = in.bad || path.is_null ? ERR_MALFORMED : ERR_OK;
 
     *out = (struct zk_descendants){.total = 0};
-    err = err == ERR_OK ? tree_lookup(replica->tree, &at, &who, &attr, /* parent */ NULL) : err;
-    err = err == ERR_OK ? tree_acl_check(replica->tree, &attr, &who, ACL_READ) : err;
+    if (err == ERR_OK) {
+        err = tree_lookup(replica->tree, &at, &who, &attr, /* parent */ NULL);
+    }
+    if (err == ERR_OK) {
+        err = tree_acl_check(replica->tree, &attr, &who, ACL_READ);
+    }
     if (err == ERR_OK && attr.ino == ROOT_INO) {
         /* ZooKeeper finds the root below the empty path, too. */
         out->total = tree_node_count(replica->tree) - (path.len != 0 ? 1 : 0);

@@ -116,7 +116,10 @@ static enum err gather_connection(struct zk_dump *dump, const struct zk_client *
                             .address = dump->addresses.len};
     enum err err = buffer_append(&dump->addresses, address, strlen(address) + 1);
 
-    return err == ERR_OK ? buffer_append(&dump->endings, &ending, sizeof ending) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return buffer_append(&dump->endings, &ending, sizeof ending);
 }
 
 /* ---- lines ---- */
@@ -298,7 +301,10 @@ static enum err begin_connection_lines(struct zk_dump *dump, struct buffer *out)
     enum err err = buffer_printf(out, "Connections dump:\n");
 
     dump->step = CONNECTION_LINES;
-    return err == ERR_OK ? put_sets(dump, "Connections", out) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return put_sets(dump, "Connections", out);
 }
 
 static enum err put_next(struct replica *replica, struct zk_report *report, struct buffer *out,

@@ -155,7 +155,9 @@ static inline struct zk_client *zk_of(const struct client *client)
 /* Keeps the first error of several steps. */
 static inline void zk_note(enum err *err, enum err now)
 {
-    *err = *err == ERR_OK ? now : *err;
+    if (*err == ERR_OK) {
+        *err = now;
+    }
 }
 
 /* ---- zk_client.c ---- */

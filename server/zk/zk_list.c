@@ -186,12 +186,16 @@ static enum err find_moment(struct replica *replica, struct zk_listing *listing)
     bool is_now = false;
     enum err err = find_dir(replica, listing->client, &path, &dir);
 
-    err = err == ERR_OK ? find_names(replica, listing, &dir, &names_bytes, &is_now) : err;
+    if (err == ERR_OK) {
+        err = find_names(replica, listing, &dir, &names_bytes, &is_now);
+    }
     if (err != ERR_OK || !is_now) {
         return err;
     }
     err = begin_answer(replica, listing, &dir, watches ? &path : NULL);
-    err = err == ERR_OK ? send_head(replica, listing, names_bytes) : err;
+    if (err == ERR_OK) {
+        err = send_head(replica, listing, names_bytes);
+    }
     if (!listing->is_packed) {
         zk_names_take(&listing->names, replica->tree, &dir, &listing->packet);
     }
@@ -324,9 +328,10 @@ static enum err gather_data(struct replica *replica, struct zk_listing *listing,
                           node.azxid != listing->node.azxid)) {
         err = begin_data(listing, &node, at);
     }
-    err = err == ERR_OK ? tree_read(replica->tree, &address, &who, packet->len - data_at,
-                                    DATA_BYTES_PAGE, &node, packet)
-                        : err;
+    if (err == ERR_OK) {
+        err = tree_read(replica->tree, &address, &who, packet->len - data_at, DATA_BYTES_PAGE,
+                        &node, packet);
+    }
     if (err == ERR_OK && packet->len - data_at == node.data_bytes) {
         put_be32(packet->data + at, (uint32_t)node.data_bytes);
         zk_put_stat(replica->tree, &out, &listing->node);
@@ -449,7 +454,9 @@ static enum err put_names_part(struct replica *replica, struct zk_listing *listi
 
     if (listing->names.ino == UINT64_MAX) {
         listing->left--;
-        err = err == ERR_OK ? find_dir(replica, listing->client, path, &dir) : err;
+        if (err == ERR_OK) {
+            err = find_dir(replica, listing->client, path, &dir);
+        }
         if (err != ERR_OK) {
             return fail_part(listing, listing->packet.len, err);
         }
@@ -528,7 +535,9 @@ static enum err count_below(struct replica *replica, struct zk_listing *listing,
         err = zk_descendants_begin(replica, listing->client, listing->body, listing->len,
                                    &listing->below);
     }
-    err = err == ERR_OK ? zk_descendants_go_on(replica->tree, &listing->below, out_end) : err;
+    if (err == ERR_OK) {
+        err = zk_descendants_go_on(replica->tree, &listing->below, out_end);
+    }
     if (err == ERR_OK && *out_end) {
         jute_put_int(&out, (int32_t)listing->below.total);
         err = out.err;

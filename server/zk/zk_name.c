@@ -205,7 +205,9 @@ struct jute_bytes zk_path_unescaped(struct jute_bytes path, struct buffer *memor
     for (size_t at = 0; at < path.len && err == ERR_OK;) {
         size_t end = name_end(path.data, path.len, at + 1);
         err = buffer_append_u8(memory, '/');
-        err = err == ERR_OK ? take_name(memory, path.data + at + 1, end - at - 1) : err;
+        if (err == ERR_OK) {
+            err = take_name(memory, path.data + at + 1, end - at - 1);
+        }
         at = end;
     }
     return err == ERR_OK ? (struct jute_bytes){.data = memory->data, .len = memory->len} : path;

@@ -126,7 +126,9 @@ enum err zk_parts_take(struct replica *replica, struct client *client, const Wir
     }
     parts->count += (uint32_t)op->multi->n_parts;
     err = parts->count > MULTI_PARTS_LIMIT ? ERR_MALFORMED : err;
-    err = err == ERR_OK ? command_check_op(replica, op) : err;
+    if (err == ERR_OK) {
+        err = command_check_op(replica, op);
+    }
     zk_note(&parts->err, err);
     stage.stage = parts->stage;
     stage.part = parts->packets++;
@@ -159,7 +161,10 @@ enum err zk_parts_name(struct replica *replica, const struct client *client, con
     multi->stage_parts = parts->packets;
     multi->part_count = parts->count + (uint32_t)multi->n_parts;
     err = err == ERR_OK && multi->part_count > MULTI_PARTS_LIMIT ? ERR_MALFORMED : err;
-    return err == ERR_OK ? command_check_op(replica, op) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return command_check_op(replica, op);
 }
 
 enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused)

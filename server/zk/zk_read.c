@@ -79,9 +79,10 @@ static enum err look_up(const struct reading *reading, const struct jute_bytes *
     struct tree_address at = zk_address_of(path);
     enum err err = check_path(path);
 
-    return err == ERR_OK
-               ? tree_lookup(reading->replica->tree, &at, &reading->who, out, /* parent */ NULL)
-               : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return tree_lookup(reading->replica->tree, &at, &reading->who, out, /* parent */ NULL);
 }
 
 static enum err read_exists(struct reading *reading)
@@ -185,9 +186,10 @@ static enum err put_children(struct reading *reading, const struct jute_bytes *p
     bool is_end = false;
     enum err err = check_path(path);
 
-    err = err == ERR_OK ? tree_children(tree, &at, &reading->who, /* after all names */ UINT64_MAX,
-                                        /* each */ NULL, /* arg */ NULL, out_attr, &is_end)
-                        : err;
+    if (err == ERR_OK) {
+        err = tree_children(tree, &at, &reading->who, /* after all names */ UINT64_MAX,
+                            /* each */ NULL, /* arg */ NULL, out_attr, &is_end);
+    }
     /* If later commands are already proposed, the read must finish in this turn. */
     reading->is_long = err == ERR_OK && zk_of(reading->client)->proposed == 0 &&
                        out_attr->children > ZK_LISTING_PAGE;
@@ -243,8 +245,12 @@ static void put_line(struct jute_out *out, const struct acl_line *line, bool sho
     }
     user_len = (size_t)(colon - line->id) + 1;
     jute_put_int(out, (int32_t)(user_len + 1));
-    out->err = out->err == ERR_OK ? buffer_append(out->buffer, line->id, user_len) : out->err;
-    out->err = out->err == ERR_OK ? buffer_append(out->buffer, hidden, 1) : out->err;
+    if (out->err == ERR_OK) {
+        out->err = buffer_append(out->buffer, line->id, user_len);
+    }
+    if (out->err == ERR_OK) {
+        out->err = buffer_append(out->buffer, hidden, 1);
+    }
 }
 
 static void put_acl(struct jute_out *out, const struct buffer *acl, bool shows_proofs)
@@ -273,8 +279,12 @@ static enum err read_acl(struct reading *reading)
     bool is_of_mode = false;
     enum err err = reading->in.bad ? ERR_MALFORMED : check_path(&path);
 
-    err = err == ERR_OK ? tree_acl(tree, &at, &reading->who, &attr, &acl, &is_of_mode) : err;
-    err = err == ERR_OK ? tree_acl_check(tree, &attr, &reading->who, ACL_READ | ACL_ADMIN) : err;
+    if (err == ERR_OK) {
+        err = tree_acl(tree, &at, &reading->who, &attr, &acl, &is_of_mode);
+    }
+    if (err == ERR_OK) {
+        err = tree_acl_check(tree, &attr, &reading->who, ACL_READ | ACL_ADMIN);
+    }
     if (err == ERR_OK) {
         put_acl(&reading->out, &acl,
                 tree_acl_check(tree, &attr, &reading->who, ACL_ADMIN) == ERR_OK);
@@ -332,7 +342,9 @@ static enum err read_all_children_number(struct reading *reading)
     enum err err = zk_descendants_begin(reading->replica, reading->client, reading->in.at,
                                         reading->in.left, &below);
 
-    err = err == ERR_OK ? zk_descendants_go_on(reading->replica->tree, &below, &is_end) : err;
+    if (err == ERR_OK) {
+        err = zk_descendants_go_on(reading->replica->tree, &below, &is_end);
+    }
     if (err == ERR_OK) {
         jute_put_int(&reading->out, (int32_t)below.total);
         reading->is_long = !is_end;

@@ -109,7 +109,10 @@ static enum err read_request(const struct zk_call *call, struct wish *out, struc
         err = quorum_text_read_ids(leaving.data, leaving.len, out->leaving, &out->leaving_count,
                                    error);
     }
-    return err == ERR_OK ? check_joining(out, error) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return check_joining(out, error);
 }
 
 /* The members as this replica knows them. */
@@ -252,7 +255,9 @@ static enum err plan_now(struct replica *replica, const struct zk_reconfig *reco
     struct buffer error = {0};
     enum err err = read_config(replica, &now, out_version);
 
-    err = err == ERR_OK ? make_plan(&reconfig->wish, &now, plan, &error) : err;
+    if (err == ERR_OK) {
+        err = make_plan(&reconfig->wish, &now, plan, &error);
+    }
     if (err == ERR_INVALID) {
         log_refused(reconfig, (const char *)error.data);
     }
@@ -358,7 +363,10 @@ static enum err check_access(struct replica *replica, const struct client *clien
     struct node_attr attr;
     enum err err = look_up(replica, &attr);
 
-    return err == ERR_OK ? tree_acl_check(replica->tree, &attr, &who, ACL_WRITE) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return tree_acl_check(replica->tree, &attr, &who, ACL_WRITE);
 }
 
 enum err zk_reconfig_begin(struct replica *replica, struct client *client, struct zk_call *call)
@@ -376,7 +384,9 @@ enum err zk_reconfig_begin(struct replica *replica, struct client *client, struc
     if (reconfig->err == ERR_INVALID) {
         log_refused(reconfig, (const char *)error.data);
     }
-    reconfig->err = reconfig->err == ERR_OK ? check_access(replica, client) : reconfig->err;
+    if (reconfig->err == ERR_OK) {
+        reconfig->err = check_access(replica, client);
+    }
     buffer_done(&error);
     zk_of(client)->reconfig = reconfig;
     LIST_INSERT_HEAD(&replica->zk->reconfigs, reconfig, link);

@@ -498,7 +498,9 @@ static enum err gather_below(const struct zk_watches *watches, struct side sides
         for (size_t i = 0; i < 2; i++) {
             if (is_below(path, sides[i].top->path, sides[i].top->len)) {
                 err = buffer_append_be16(&sides[i].paths, (uint16_t)path->len);
-                err = err == ERR_OK ? buffer_append(&sides[i].paths, path->bytes, path->len) : err;
+                if (err == ERR_OK) {
+                    err = buffer_append(&sides[i].paths, path->bytes, path->len);
+                }
             }
         }
     }
@@ -527,7 +529,9 @@ static enum err subtree_event(const struct side *side, enum zk_event event,
         below.subject.who = VISIBILITY_UNKNOWN;
         buffer_clear(&path);
         err = buffer_append(&path, now->path, now->len);
-        err = err == ERR_OK ? buffer_append(&path, below.path + top.len, below.len - top.len) : err;
+        if (err == ERR_OK) {
+            err = buffer_append(&path, below.path + top.len, below.len - top.len);
+        }
         if (err == ERR_OK && look_up(top.replica, path.data, path.len, &below_attr)) {
             node_event(&below);
         }
@@ -549,7 +553,9 @@ static enum err renamed_event(const struct watch_event *from, const struct watch
     if (attr->children != 0 || (other != NULL && other->children != 0)) {
         err = gather_below(from->replica->zk->watches, sides);
     }
-    err = err == ERR_OK ? subtree_event(&sides[0], ZK_NODE_DELETED, attr, to) : err;
+    if (err == ERR_OK) {
+        err = subtree_event(&sides[0], ZK_NODE_DELETED, attr, to);
+    }
     if (err == ERR_OK && other != NULL) {
         err = subtree_event(&sides[1], ZK_NODE_DELETED, other, from);
     } else if (change->replaced) {
@@ -557,7 +563,9 @@ static enum err renamed_event(const struct watch_event *from, const struct watch
         set_node(&replaced, &change->replaced_attr, change->to_parent);
         node_event(&replaced);
     }
-    err = err == ERR_OK ? subtree_event(&sides[1], ZK_NODE_CREATED, attr, to) : err;
+    if (err == ERR_OK) {
+        err = subtree_event(&sides[1], ZK_NODE_CREATED, attr, to);
+    }
     if (err == ERR_OK && other != NULL) {
         err = subtree_event(&sides[0], ZK_NODE_CREATED, other, from);
     }

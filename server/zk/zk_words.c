@@ -169,7 +169,10 @@ static enum err word_srvr(struct replica *replica, struct buffer *out)
 {
     enum err err = put_version(out);
 
-    return err == ERR_OK ? put_server(replica, out) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return put_server(replica, out);
 }
 
 static enum err word_stat(struct replica *replica, struct buffer *out)
@@ -185,7 +188,10 @@ static enum err put_stat_end(struct replica *replica, struct buffer *out)
 {
     enum err err = buffer_printf(out, "\n");
 
-    return err == ERR_OK ? put_server(replica, out) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return put_server(replica, out);
 }
 
 static const struct zk_report_kind connections_short = {put_short, put_stat_end};
@@ -295,8 +301,12 @@ static enum err word_mntr(struct replica *replica, struct buffer *out)
                                     : strcmp(mode_name(replica), "observer") == 0 ? "observing"
                                                                                   : "following"));
     }
-    err = err == ERR_OK ? put_counters(replica, out) : err;
-    err = err == ERR_OK ? put_tree(replica, out) : err;
+    if (err == ERR_OK) {
+        err = put_counters(replica, out);
+    }
+    if (err == ERR_OK) {
+        err = put_tree(replica, out);
+    }
     if (err == ERR_OK && leads && !is_alone(replica)) {
         err = put_followers(replica, out);
         zk_note(&err, put_sizes(out, &replica->zk->proposals, "proposal_size"));

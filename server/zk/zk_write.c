@@ -203,7 +203,9 @@ static void take_create(struct jute_in *in, int32_t type, const struct zk_client
     if (err == ERR_OK && !has_slash(&path)) {
         err = path.is_null ? ERR_MALFORMED : ERR_INVALID;
     }
-    err = err == ERR_OK ? acl_err : err;
+    if (err == ERR_OK) {
+        err = acl_err;
+    }
     if (err != ERR_OK || !set_address(part, &path, ERR_NAME_TOO_LONG)) {
         refuse(part, err != ERR_OK ? err : ERR_NAME_TOO_LONG);
         return;
@@ -501,7 +503,10 @@ static enum err end_multi(struct replica *replica, struct client *client, Wire__
     }
     err = zk_propose(replica, client, is_refused ? &refusal : op, /* is_checked */ false);
     done = zk_parts_done(replica, client, is_refused);
-    return err == ERR_OK ? done : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return done;
 }
 
 static enum err want_stats(struct zk_client *zk, const struct part *parts, size_t count)
@@ -525,7 +530,9 @@ static enum err write_multi(struct replica *replica, struct client *client, stru
     bool knows_null = tree_feature_level(replica->tree) >= FEATURE_POSIX;
     enum err err = take_parts(in, zk_of(client), knows_null, goes_on, &parts, &count);
 
-    err = err == ERR_OK ? want_stats(zk_of(client), parts, count) : err;
+    if (err == ERR_OK) {
+        err = want_stats(zk_of(client), parts, count);
+    }
     if (err == ERR_OK && count != 0) {
         pointers = calloc(count, sizeof(Wire__Part *));
         err = pointers != NULL ? ERR_OK : ERR_MEMORY;
