@@ -30,22 +30,32 @@ has_risen() { [ "$(ctl "$1" status | awk '/^feature level/ { print $3 }')" -gt "
     rm -r "$T/a/etc" "$T/a/zk"
 }
 
-@test "a data folder of feature level 10 is served with all that was stored in it" {
+# serves_all LEVEL: for the levels that also store links, ACLs and keys.
+serves_all()
+{
     local old=$BATS_TEST_DIRNAME/compat
     write_configs 1
-    tar -C "$T/1" -xf "$old/level10.tar.xz"
+    tar -C "$T/1" -xf "$old/level$1.tar.xz"
     start_replicas
     mount_tree a 1
     python3 "$old/dump.py" "$T/a" extended >"$T/found"
-    xz -dc "$old/level10.listing.xz" | diff - "$T/found"
+    xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
     ctl 1 key ls | grep '^web1 .* /etc read-only$'
-    wait_for 20 has_risen 1 10
+    wait_for 20 has_risen 1 "$1"
     # Its nodes can be used, also after a start on what the new programs have written.
     echo three >"$T/a/linked/one"
     kill_replica 1
     start_replicas
     [ "$(ctl 1 get /etc/three)" = three ]
     ! grep level=error "$T/1/log"
+}
+
+@test "a data folder of feature level 10 is served with all that was stored in it" {
+    serves_all 10
+}
+
+@test "a data folder of feature level 11 is served with all that was stored in it" {
+    serves_all 11
 }
 
 @test "a check outside of a transaction is answered, as by earlier releases" {

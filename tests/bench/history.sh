@@ -1,0 +1,119 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+#
+#   history.sh [writes|versions]
+#
+# The cost of a history, beside the same load in a directory without one. For docs/performance.md.
+#   writes     three replicas; ROUNDS rounds (7) of SECONDS_EACH (2), in turns
+#   versions   one replica that keeps VERSIONS (1,000,000): memory, start, reads, and the longest turns of its loop
+set -eu
+
+cd "$(dirname "$0")/../.."
+# shellcheck source=tests/lib/ensemble.bash
+. tests/lib/ensemble.bash
+# shellcheck source=tests/lib/figures.bash
+. tests/lib/figures.bash
+# shellcheck source=tests/lib/turns.bash
+. tests/lib/turns.bash
+# The descriptor that bats has, which the functions close in their children.
+exec 3>/dev/null
+: "${QUORUMFS_TESTS:?}" "${ROUNDS:=7}" "${SECONDS_EACH:=2}" "${VERSIONS:=1000000}"
+
+# sets FOLDER IN_FLIGHT SECONDS: prints the rate.
+sets()
+{
+    "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers 1)" --folder "$1" --nodes 1000 \
+        --outstanding "$2" --seconds "$3" | value ops_per_s
+}
+
+median() { sort -n | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
+
+# ms COMMAND...: the median time of five runs.
+ms()
+{
+    local i begin
+    for i in 1 2 3 4 5; do
+        begin=${EPOCHREALTIME/./}
+        "$@" >/dev/null
+        echo $(((${EPOCHREALTIME/./} - begin) / 1000))
+    done | median
+}
+
+writes()
+{
+    local flight folder i
+    start_ensemble 3
+    ctl 1 create --dir /with
+    ctl 1 history --keep 30d /with >/dev/null
+    for flight in 1 64; do
+        for ((i = 0; i < ROUNDS; i++)); do
+            for folder in without with; do
+                sets /$folder $flight "$SECONDS_EACH" >>"$T/$folder-$flight"
+            done
+        done
+        echo "sets a second, $flight in flight: $(median <"$T/without-$flight") without a history," \
+            "$(median <"$T/with-$flight") with one"
+    done
+}
+
+# fill FOLDER: rewrites 1,000 files until the replica has applied VERSIONS more entries.
+fill()
+{
+    local until=$(($(applied 1) + VERSIONS))
+    until has_applied 1 $until; do
+        sets "$1" 256 1 >/dev/null
+    done
+}
+
+restart()
+{
+    local begin
+    stop_replica 1
+    begin=${EPOCHREALTIME/./}
+    start_replica 1
+    until ctl 1 stat / >/dev/null 2>&1; do :; done
+    echo "$1: start $(((${EPOCHREALTIME/./} - begin) / 1000)) ms, then $(($(rss_kib "${PIDS[1]}") / 1024)) MiB"
+}
+
+is_empty() { ctl 1 --json history /with | grep -q '"bytes": *0\b'; }
+
+longest()
+{
+    turns_begin
+    "${@:2}" >/dev/null
+    echo "longest turn, $1: $(longest_turn) ms"
+}
+
+forget()
+{
+    ctl 1 history --forget /with
+    wait_for 300 is_empty
+}
+
+versions()
+{
+    local file=/with/000000/000007 middle
+    BATS_FILE_TMPDIR=$T write_turns_library
+    PREFIX=with_turns
+    start_ensemble 1
+    fill /without
+    echo "without a history: $(($(rss_kib "${PIDS[1]}") / 1024)) MiB under load"
+    restart "without a history"
+    ctl 1 create --dir /with
+    ctl 1 history --keep 30d --bytes 10G /with >/dev/null
+    middle=$(($(applied 1) + VERSIONS / 2))
+    fill /with
+    echo "$VERSIONS versions: $(($(rss_kib "${PIDS[1]}") / 1024)) MiB under load, $(du -sm "$T/1" | cut -f 1) MiB on disk"
+    restart "$VERSIONS versions"
+    echo "quorumctl: stat $(ms ctl 1 stat $file) ms, log of a file $(ms ctl 1 log $file) ms," \
+        "ls -l of 1,000 files $(ms ctl 1 ls -l /with/000000) ms, then $(ms ctl 1 ls -l --at $middle /with/000000) ms"
+    longest "all versions expire" forget
+    longest "reading after that" ctl 1 log $file
+    head -c 64M /dev/urandom | ctl 1 create /with/large -
+    longest "64 MiB are emptied" ctl 1 set /with/large ''
+    longest "64 MiB expire" forget
+}
+
+trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
+ensemble_setup
+"${1:-writes}"
