@@ -52,7 +52,7 @@ static bool parse(struct mounted *out)
     return true;
 }
 
-static bool lies_in(const char *path, const char *folder)
+static bool is_inside(const char *path, const char *folder)
 {
     size_t len = strlen(folder);
 
@@ -72,7 +72,7 @@ bool mounted_find(const char *path, struct mounted *out)
     }
     while (getline(&next.line, &size, file) > 0) {
         /* Of two mounts on the same path, the later one hides the earlier. */
-        if (parse(&next) && lies_in(path, next.path) &&
+        if (parse(&next) && is_inside(path, next.path) &&
             (out->line == NULL || strlen(next.path) >= strlen(out->path))) {
             mounted_done(out);
             *out = next;

@@ -169,7 +169,7 @@ static void replace_node(struct omap *map, struct node *old, struct node *node)
 }
 
 /* True if the value fits the current room without wasting most of a large one. */
-static bool room_suits(const struct node *node, size_t value_len)
+static bool capacity_fits(const struct node *node, size_t value_len)
 {
     if (value_len > node->room) {
         return false;
@@ -181,7 +181,7 @@ static enum err overwrite(struct omap *map, struct node *old, const void *value,
 {
     struct node *node = NULL;
 
-    if (!room_suits(old, value_len)) {
+    if (!capacity_fits(old, value_len)) {
         node = node_new(map, old->entry.key, old->entry.key_len, value_len);
     }
     if (node == NULL) {

@@ -220,7 +220,7 @@ void stream_note_resumed(struct stream *stream)
 /* ---- TLS ---- */
 
 /* Breaks the stream. Sends the TLS alert if the kernel takes it at once. */
-static void tell_insecure(struct stream *stream)
+static void fail_handshake(struct stream *stream)
 {
     uv_buf_t alert = uv_buf_init((char *)stream->sealed.data, (unsigned)stream->sealed.len);
 
@@ -230,7 +230,7 @@ static void tell_insecure(struct stream *stream)
     stream_give_up(stream, STREAM_INSECURE, tls_reason(stream->tls));
 }
 
-static void tell_secured(struct stream *stream)
+static void report_secured(struct stream *stream)
 {
     stream->is_secured = true;
     stream_note_change(stream); /* output may have waited in `out` */
@@ -257,7 +257,7 @@ static void take_sealed(struct stream *stream, const uint8_t *bytes, size_t len)
     state = tls_take(stream->tls, bytes, len, plain, &stream->sealed);
     if (state == TLS_FAILED) {
         buffer_clear(plain);
-        tell_insecure(stream);
+        fail_handshake(stream);
         return;
     }
     if (stream->sealed.len != 0) {
@@ -265,7 +265,7 @@ static void take_sealed(struct stream *stream, const uint8_t *bytes, size_t len)
     }
     stream->has_heard_end = state == TLS_ENDED;
     if (!stream->is_secured && state != TLS_HANDSHAKE) {
-        tell_secured(stream);
+        report_secured(stream);
     }
     if (plain == &stream->in) {
         take_own(stream);
@@ -276,7 +276,7 @@ static void take_sealed(struct stream *stream, const uint8_t *bytes, size_t len)
 }
 
 /* Switches to TLS. The bytes in `in` followed the last unencrypted frame. */
-static void cross_over(struct stream *stream)
+static void switch_to_tls(struct stream *stream)
 {
     struct buffer rest = stream->in;
 
@@ -351,7 +351,7 @@ static void on_read_end(struct stream *stream, ssize_t status)
 static void go_on(struct stream *stream)
 {
     if (!stream_is_over(stream) && stream->is_tls_next) {
-        cross_over(stream);
+        switch_to_tls(stream);
     }
     if (stream_is_over(stream)) {
         return;

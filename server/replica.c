@@ -156,7 +156,7 @@ static void apply_entry(struct replica *replica, const struct raft_entry *entry)
 static bool may_apply(const struct replica *replica, uint64_t last)
 {
     return replica->applied_index < last && replica->loop->work_left > 0 &&
-           !zk_holds_tree(replica->zk);
+           !zk_blocks_apply(replica->zk);
 }
 
 /* Applies entries that are no longer in the memory of the core. Returns how many. */

@@ -125,7 +125,7 @@ bool replica_must_encrypt(const struct replica *replica)
 
 /* ---- connections and messages ---- */
 
-static void tell_core_closed(struct replica *replica, uint64_t id)
+static void report_peer_closed(struct replica *replica, uint64_t id)
 {
     if (replica->raft != NULL) {
         struct raft_event event = {.type = RAFT_EV_PEER_CLOSED, .peer = id};
@@ -141,7 +141,7 @@ void replica_peer_connected(struct replica *replica, uint64_t id)
         reports_heard(replica, peer);
     }
     if (replica->role == RAFT_LEADER) {
-        tell_core_closed(replica, id); /* Resend the messages of the old connection. */
+        report_peer_closed(replica, id); /* Resend the messages of the old connection. */
     } else if (id == replica->leader) {
         proposals_offer_again(replica); /* Messages on the old connection may be lost. */
     } else if (replica->raft != NULL) {
@@ -158,7 +158,7 @@ void replica_peer_closed(struct replica *replica, uint64_t id)
     if (peer != NULL) {
         peer->version[0] = '\0'; /* It may come back with a program that reports nothing. */
     }
-    tell_core_closed(replica, id);
+    report_peer_closed(replica, id);
 }
 
 /* True if the message counts towards a majority. */

@@ -167,7 +167,7 @@ enum err agreement_take_digests(const struct replica *replica, struct peer *from
     return ERR_OK;
 }
 
-static void tell_digests(const struct replica *replica)
+static void send_digests(const struct replica *replica)
 {
     Wire__StateDigests digests = WIRE__STATE_DIGESTS__INIT;
     Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
@@ -251,5 +251,5 @@ void agreement_turn(const struct replica *replica)
     }
     replica->agreement->due_ms = replica->now_ms + TELL_MS;
     raise_level(replica);
-    tell_digests(replica);
+    send_digests(replica);
 }

@@ -49,8 +49,8 @@ static const char *trouble_of(const struct replica *replica, uint64_t id)
 }
 
 /* A member is unreachable if this replica or the leader cannot reach it: it would not help if a third one failed. */
-static void look_at_link(const struct replica *replica, const struct peer *peer,
-                         const struct progress *progress, struct health_member *out)
+static void check_connection(const struct replica *replica, const struct peer *peer,
+                             const struct progress *progress, struct health_member *out)
 {
     struct absence absence = peer != NULL ? reports_absence(replica, peer) : progress->absence;
 
@@ -65,8 +65,8 @@ static void look_at_link(const struct replica *replica, const struct peer *peer,
     }
 }
 
-static void look_at_disk(const struct replica *replica, const struct peer *peer,
-                         struct health_member *out)
+static void check_disk(const struct replica *replica, const struct peer *peer,
+                       struct health_member *out)
 {
     if (out->is_self) {
         out->version = version_text;
@@ -98,11 +98,11 @@ static void look_at(const struct replica *replica, const struct raft_member *mem
                                   .is_self = member->id == replica->identity.id,
                                   .has_lag = progress.has_lag,
                                   .lag_entries = progress.lag_entries};
-    look_at_link(replica, peer, &progress, out);
+    check_connection(replica, peer, &progress, out);
     if (out->has[RISK_UNREACHABLE]) {
         return;
     }
-    look_at_disk(replica, peer, out);
+    check_disk(replica, peer, out);
     out->has_clock =
         agreed_time_ahead(replica->agreed_time, member->id, replica->now_ms, &out->clock_ahead_ms);
     out->has[RISK_CLOCK] = out->has_clock && imaxabs(out->clock_ahead_ms) > CLOCK_TOLERANCE_MS;
@@ -114,7 +114,7 @@ static bool is_missing(const struct health_member *member)
     return member->has[RISK_UNREACHABLE] || member->has[RISK_BEHIND];
 }
 
-static void look_at_members(const struct replica *replica, struct health *health)
+static void check_members(const struct replica *replica, struct health *health)
 {
     const struct raft_members *members =
         replica->identity.formed ? members_now(replica) : &replica->options.configured;
@@ -385,7 +385,7 @@ static void summarize(struct health *health)
 void health_evaluate(const struct replica *replica, struct health *out)
 {
     memset(out, 0, sizeof *out);
-    look_at_members(replica, out);
+    check_members(replica, out);
     say_refusal(replica, out);
     list_reasons(replica, out);
     if (out->refusal[0] != '\0') {

@@ -150,7 +150,7 @@ static enum err edit(const Wire__MembersChange *wanted, struct raft_members *mem
 }
 
 /* True if replica `id` would hand leadership on at once: its disk is low and some other voter's is not. */
-static bool would_bounce(const struct replica *replica, uint64_t id)
+static bool would_hand_over_again(const struct replica *replica, uint64_t id)
 {
     return upkeep_is_low(replica, id) &&
            (!upkeep_is_low(replica, replica->identity.id) ||
@@ -174,7 +174,7 @@ static enum err transfer(const struct replica *replica, uint64_t id)
         event.peer = handover_choice(replica, members);
     }
     (void)reports_progress(replica, event.peer, &progress);
-    if (would_bounce(replica, event.peer)) {
+    if (would_hand_over_again(replica, event.peer)) {
         return ERR_MEMBER_FULL;
     }
     if (event.peer == 0 || progress.absence.is_absent || progress.is_behind) {

@@ -302,7 +302,7 @@ static void start_consensus(struct daemon *daemon)
     snapshots_start(daemon->snapshots);
 }
 
-static void tell_serving(struct daemon *daemon)
+static void notify_ready(struct daemon *daemon)
 {
     if (daemon->is_serving || !replica_is_serving(daemon->replica)) {
         return;
@@ -311,7 +311,7 @@ static void tell_serving(struct daemon *daemon)
     (void)sd_notify(0, "READY=1");
 }
 
-static void tell_watchdog(struct daemon *daemon, uint64_t now_ms)
+static void notify_watchdog(struct daemon *daemon, uint64_t now_ms)
 {
     if (daemon->watchdog_ms != 0 && now_ms >= daemon->watchdog_due_ms) {
         daemon->watchdog_due_ms = now_ms + daemon->watchdog_ms;
@@ -405,8 +405,8 @@ static void turn(uv_prepare_t *prepare)
         health_log_update(&daemon->health_log, daemon->replica);
         daemon->sweep_ms = now_ms + SWEEP_MS;
     }
-    tell_serving(daemon);
-    tell_watchdog(daemon, now_ms);
+    notify_ready(daemon);
+    notify_watchdog(daemon, now_ms);
     if (stream_hub_flush(&daemon->hub)) {
         uv_idle_start(&daemon->again, on_again);
     } else {

@@ -92,7 +92,7 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
 /* Resets the log to start after a snapshot. Its old entries are in the snapshot, or conflict with it and were never
  * committed. A log that starts later than that is not discarded: it has acknowledged entries that the snapshot
  * lacks. snapshots_compactable prevents this case. */
-static enum err begin_log_anew(struct data *data, uint64_t index, uint64_t term)
+static enum err restart_log(struct data *data, uint64_t index, uint64_t term)
 {
     struct log_state *state = &data->log_state;
     enum err err = index >= state->first_index ? log_reset(data->log, index, term) : ERR_CORRUPT;
@@ -119,7 +119,7 @@ enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct b
     }
     err = log_term(data->log, index, &term_in_log);
     if (err == ERR_NO_NODE || (err == ERR_OK && term_in_log != term)) {
-        err = begin_log_anew(data, index, term);
+        err = restart_log(data, index, term);
     }
     if (err == ERR_OK) {
         err = snapshot_install_end(data->folder);

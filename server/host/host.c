@@ -19,7 +19,7 @@
 #define FILES_MAX 100000u /* scanned per folder */
 
 /* Counts the entries of a folder, and the bytes of its files. */
-static void look_into(const char *path, uint64_t *out_count, uint64_t *out_bytes)
+static void measure_folder(const char *path, uint64_t *out_count, uint64_t *out_bytes)
 {
     DIR *folder = opendir(path);
     const struct dirent *entry = NULL;
@@ -51,9 +51,9 @@ static void describe_data(const struct config *config, struct replica_host *out)
 
     (void)snprintf(out->data, sizeof(out->data), "%s", config->data);
     (void)snprintf(folder, sizeof(folder), "%s/store", config->data);
-    look_into(folder, &count, &out->store_bytes);
+    measure_folder(folder, &count, &out->store_bytes);
     (void)snprintf(folder, sizeof(folder), "%s/log", config->data);
-    look_into(folder, &count, &out->log_bytes);
+    measure_folder(folder, &count, &out->log_bytes);
 }
 
 /* Counts the open descriptors. Since Linux 6.2 the size of the folder gives the count; listing tens of thousands

@@ -534,7 +534,7 @@ static enum err try_writing(const char *path, const char *folder, const char *wh
 }
 
 /* Finds out whether the lock is held, and reads the pid and the ports from the lock file. */
-static void look_at_lock(const char *data, struct identity_found *out)
+static void inspect_lock(const char *data, struct identity_found *out)
 {
     char path[PATH_BYTES];
     char text[LOCK_BYTES + 1] = "";
@@ -584,7 +584,7 @@ enum err identity_inspect(const char *data, uint64_t id, struct identity_found *
     if (err != ERR_OK) {
         return err;
     }
-    look_at_lock(data, out);
+    inspect_lock(data, out);
     err = read_own(data, id, &out->identity, error);
     out->has_identity = err == ERR_OK;
     return err == ERR_NO_NODE ? refuse_old(data, error) : err;

@@ -273,7 +273,7 @@ static void say_members(struct buffer *text, const struct survivor *survivor)
     }
 }
 
-static void say_what_is(struct buffer *text, const struct survivor *survivor)
+static void describe_survivor(struct buffer *text, const struct survivor *survivor)
 {
     (void)buffer_printf(text, "replica        %" PRIu64 ", data in %s\n", survivor->identity.id,
                         survivor->config->data);
@@ -292,7 +292,7 @@ static void say_what_is(struct buffer *text, const struct survivor *survivor)
     say_members(text, survivor);
 }
 
-static void say_what_comes(struct buffer *text, const struct survivor *survivor)
+static void describe_consequences(struct buffer *text, const struct survivor *survivor)
 {
     const struct raft_member *self = find_self(survivor);
 
@@ -433,7 +433,7 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
     if (err != ERR_OK) {
         goto out;
     }
-    say_what_is(text, &survivor);
+    describe_survivor(text, &survivor);
     if (survivor.state.gave_up) {
         (void)buffer_printf(
             text, "The log was damaged: everything after its last intact entry is lost.\n");
@@ -452,7 +452,7 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
             text, "This replica is the only voter: it needs no recovery. Nothing was changed.\n");
         goto out;
     }
-    say_what_comes(text, &survivor);
+    describe_consequences(text, &survivor);
     if (yes) {
         err = carry_out(&survivor, text, error);
         *out = RECOVER_DONE;

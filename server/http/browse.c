@@ -79,7 +79,7 @@ static json_t *data_json(struct replica *replica, const struct tree_address *at,
     return json != NULL ? json : json_null();
 }
 
-static enum err tell_error(struct answer *answer, enum err err)
+static enum err answer_with_error(struct answer *answer, enum err err)
 {
     answer->status = err == ERR_ACCESS ? 403 : err == ERR_BAD_NAME ? 400 : 404;
     return answer_json(answer, json_pack("{s:s}", "error", err_text(err)));
@@ -111,7 +111,7 @@ enum err answer_tree(const struct question *question, struct answer *answer)
     }
     if (err != ERR_OK) {
         buffer_done(&path);
-        return tell_error(answer, err);
+        return answer_with_error(answer, err);
     }
     listing.children = json_array();
     err = tree_children(replica->tree, &at, &who, cookie_of(after), add_child, &listing, &attr,

@@ -96,7 +96,7 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **c
 }
 
 /* Evicts the connection that has been idle longest, so that idle connections cannot lock others out. */
-static void send_oldest_away(struct http *http)
+static void evict_oldest(struct http *http)
 {
     struct visitor *oldest = NULL;
 
@@ -301,7 +301,7 @@ void http_accept(void *arg, int fd)
         return;
     }
     if (http->visitor_count >= CONNECTIONS_HTTP_MAX) {
-        send_oldest_away(http);
+        evict_oldest(http);
     }
     /* The library closes the descriptor, also on failure. */
     (void)MHD_add_connection(http->daemon, fd, (struct sockaddr *)&address, len);

@@ -62,7 +62,7 @@ static enum err remove_newest(struct log *log, uint64_t index)
 }
 
 /* Hides the truncated entries from readers and removes whole segments. */
-static enum err truncate_behind(struct log *log, const struct log_position *before)
+static enum err truncate_after(struct log *log, const struct log_position *before)
 {
     /* Readers must not find the entries that are about to be removed. */
     CHECK(pthread_mutex_lock(&log->lock) == 0);
@@ -115,7 +115,7 @@ enum err log_truncate(struct log *log, uint64_t index)
             }
         }
         if (err == ERR_OK) {
-            err = truncate_behind(log, &before);
+            err = truncate_after(log, &before);
         }
     }
     if (err == ERR_OK) {

@@ -308,7 +308,7 @@ static enum err write_tail(struct log *log, const char *name)
 
 /* Copies the intact part of the tail to a new file. Pages that a failed sync left only in memory are then really on
  * disk, and only zeros follow the end. */
-static enum err make_tail_anew(struct log *log)
+static enum err recreate_tail(struct log *log)
 {
     const struct log_segment *tail = log_tail(log);
     enum err err = log_segment_begin(log, tail->end, &log->tail_fd);
@@ -350,7 +350,7 @@ static enum err renew_tail(struct recovery *recovery)
     enum err err = ERR_OK;
 
     do {
-        err = make_tail_anew(log);
+        err = recreate_tail(log);
     } while (log_make_room(log, &err));
     if (err == ERR_NO_SPACE) {
         err = renew_tail_in_place(recovery);

@@ -212,7 +212,7 @@ static void wait_until(struct log_thread *thread, uint64_t until_us)
     CHECK(code == 0 || code == ETIMEDOUT);
 }
 
-static void tell_low_space(struct log_thread *thread, bool low)
+static void report_low_space(struct log_thread *thread, bool low)
 {
     bool is_news = false;
 
@@ -238,7 +238,7 @@ static void look_for_space(struct log_thread *thread)
     if (err != ERR_OK) {
         give_up(thread, &nothing, "checking free space", err);
     }
-    tell_low_space(thread, low);
+    report_low_space(thread, low);
 }
 
 /* The caller holds the lock. */
@@ -308,7 +308,7 @@ static bool wait_for_space(struct log_thread *thread)
     uint64_t until_us = now_us() + RETRY_MS * 1000;
     bool go_on = true;
 
-    tell_low_space(thread, true);
+    report_low_space(thread, true);
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     while (!thread->stop && thread->compact_index == 0 && now_us() < until_us) {
         wait_until(thread, until_us);

@@ -121,7 +121,7 @@ static enum err write_slots(struct log *log, const struct record *record)
 }
 
 /* Writes both slots to a new file and renames it durably. */
-static enum err write_anew(struct log *log, const struct record *record)
+static enum err rewrite_file(struct log *log, const struct record *record)
 {
     uint8_t slots[SLOTS][LOG_SECTOR_BYTES];
     struct record next = *record;
@@ -181,7 +181,7 @@ static enum err renew(struct log *log, const struct record *record, bool has_fil
 
     next.counter += has_file ? SLOTS - record->counter % SLOTS : 0;
     do {
-        err = write_anew(log, &next);
+        err = rewrite_file(log, &next);
     } while (log_make_room(log, &err));
     next.counter = record->counter + 1;
     return err == ERR_NO_SPACE && has_file ? write_in_place(log, &next) : err;
@@ -217,7 +217,7 @@ enum err log_save_term(struct log *log, uint64_t term, uint64_t vote)
     }
     do {
         err = log->vote_fd >= 0 ? write_slots(log, &record)
-                                : write_anew(log, &(struct record){0, term, vote});
+                                : rewrite_file(log, &(struct record){0, term, vote});
     } while (log_make_room(log, &err));
     log->failed = err != ERR_OK && err != ERR_NO_SPACE;
     return err;

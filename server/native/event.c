@@ -27,7 +27,8 @@ static void send_event(void *arg, struct watcher *watcher)
 }
 
 /* If the node still has other links, reports that only the name is gone. */
-static void tell_left(const struct tree_change *change, Wire__Event *event, Wire__Attr *left_attr)
+static void set_remaining_link(const struct tree_change *change, Wire__Event *event,
+                               Wire__Attr *left_attr)
 {
     if (change->kind == CHANGE_REMOVED && change->attr.links != 0) {
         attr_to_wire(&change->attr, left_attr);
@@ -80,7 +81,7 @@ static void send_change(struct replica *replica, const struct tree_change *chang
             event.replaced_attr = &replaced_attr;
         }
     }
-    tell_left(change, &event, &left_attr);
+    set_remaining_link(change, &event, &left_attr);
     Wire__ToClient message = WIRE__TO_CLIENT__INIT;
     message.body_case = WIRE__TO_CLIENT__BODY_EVENT;
     message.event = &event;

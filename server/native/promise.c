@@ -26,7 +26,7 @@ struct naming {
 
 /* Sends an event for one link of a file. The client knows the file by one name, but its programs may watch the
  * directories of the others. */
-static void tell_at_name(void *arg, uint64_t parent, struct node_name name, uint64_t moved)
+static void add_event_at_name(void *arg, uint64_t parent, struct node_name name, uint64_t moved)
 {
     const struct naming *naming = arg;
     const struct node_attr *attr = naming->attr;
@@ -80,7 +80,7 @@ static void resync(struct replica *replica, struct client *client, const Wire__R
     if (err == ERR_OK && attr.links > 1) {
         struct naming naming = {
             .replica = replica, .client = client, .known_zxid = known->zxid, .attr = &attr};
-        tree_names(replica->tree, known->ino, tell_at_name, &naming);
+        tree_names(replica->tree, known->ino, add_event_at_name, &naming);
     }
 }
 

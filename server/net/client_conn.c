@@ -85,7 +85,7 @@ static void not_silent(struct client_conn *conn)
 /* ---- closing ---- */
 
 /* Removes the client from the replica. Later calls do nothing. */
-static void let_go(struct client_conn *conn)
+static void detach(struct client_conn *conn)
 {
     struct client *client = conn->client;
 
@@ -99,7 +99,7 @@ static void let_go(struct client_conn *conn)
 
 static void drop(struct client_conn *conn)
 {
-    let_go(conn);
+    detach(conn);
     stream_close(conn->stream);
 }
 
@@ -168,7 +168,7 @@ static void on_closed(void *arg)
 {
     struct client_conn *conn = arg;
 
-    let_go(conn);
+    detach(conn);
     LIST_REMOVE(conn, link);
     conn->conns->count--;
     set_watches_done(&conn->set_watches);

@@ -223,7 +223,7 @@ static void replace_older(struct peer_conn *conn)
 }
 
 /* Refuses a peer. The replica has logged the reason here, once; a peer that dialed is sent it for its own log. */
-static void turn_away(struct peer_conn *conn, const char *why)
+static void refuse_peer(struct peer_conn *conn, const char *why)
 {
     Wire__PeerRefused refused = WIRE__PEER_REFUSED__INIT;
     Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
@@ -255,7 +255,7 @@ static void introduced(struct peer_conn *conn)
         return;
     }
     if (replica_peer_hello(conns->replica, other, &why) != ERR_OK) {
-        turn_away(conn, why);
+        refuse_peer(conn, why);
         return;
     }
     conn->limit_ms = 0;

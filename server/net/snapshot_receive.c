@@ -83,7 +83,7 @@ static void forget(struct snapshot_receiver *receiver)
 }
 
 /* Tells the sender that the transfer is over. `installed`: this replica has, or will have, the snapshot's content. */
-static void tell_end(struct snapshot_receiver *receiver, uint64_t to, uint64_t snapshot,
+static void send_end(struct snapshot_receiver *receiver, uint64_t to, uint64_t snapshot,
                      bool installed)
 {
     Wire__SnapshotEnd end = WIRE__SNAPSHOT_END__INIT;
@@ -102,7 +102,7 @@ static void remove_files(uv_work_t *work)
     char folder[PATH_BYTES];
 
     (void)snprintf(folder, sizeof(folder), "%.600s/incoming", receiver->data);
-    (void)snapshot_take_begin(receiver->data);
+    (void)snapshot_receive_begin(receiver->data);
     (void)rmdir(folder);
 }
 
@@ -130,7 +130,7 @@ static void give_up(struct snapshot_receiver *receiver, const char *why, enum er
 {
     log_warn("snapshot", "not_taken", "peer=%" PRIu64 " index=%" PRIu64 " reason=\"%s\" err=%s",
              receiver->from, receiver->snapshot.index, why, err_name(err));
-    tell_end(receiver, receiver->from, receiver->snapshot.id, false /* installed */);
+    send_end(receiver, receiver->from, receiver->snapshot.id, false /* installed */);
     discard(receiver);
 }
 
@@ -140,7 +140,7 @@ static void sync_all(uv_work_t *work)
 {
     struct snapshot_receiver *receiver = work->data;
 
-    receiver->work_err = snapshot_take_end(receiver->data, &receiver->snapshot);
+    receiver->work_err = snapshot_receive_end(receiver->data, &receiver->snapshot);
 }
 
 static void on_synced(uv_work_t *work, int status)
@@ -155,7 +155,7 @@ static void on_synced(uv_work_t *work, int status)
     } else {
         log_info("snapshot", "taken", "peer=%" PRIu64 " index=%" PRIu64 " files=%zu",
                  receiver->from, receiver->snapshot.index, receiver->snapshot.file_count);
-        tell_end(receiver, receiver->from, receiver->snapshot.id, true /* installed */);
+        send_end(receiver, receiver->from, receiver->snapshot.id, true /* installed */);
         receiver->is_complete = true;
         close_conn(receiver);
         receiver->complete(receiver->arg);
@@ -310,7 +310,7 @@ void snapshot_receiver_turn(struct snapshot_receiver *receiver, uint64_t applied
     if (applied >= receiver->snapshot.index) {
         log_info("snapshot", "not_needed", "peer=%" PRIu64 " index=%" PRIu64 " applied=%" PRIu64,
                  receiver->from, receiver->snapshot.index, applied);
-        tell_end(receiver, receiver->from, receiver->snapshot.id, true /* installed */);
+        send_end(receiver, receiver->from, receiver->snapshot.id, true /* installed */);
         discard(receiver);
     } else if (now_ms > receiver->heard_ms + SENDER_SILENT_MS) {
         give_up(receiver, "no answer", ERR_TIMEOUT);
@@ -363,7 +363,7 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
     receiver->offset = 0;
     receiver->heard_ms = clock_monotonic_ms();
     receiver->bytes = malloc(SNAPSHOT_CHUNK_BYTES);
-    err = receiver->bytes != NULL ? snapshot_take_begin(receiver->data) : ERR_MEMORY;
+    err = receiver->bytes != NULL ? snapshot_receive_begin(receiver->data) : ERR_MEMORY;
     if (err != ERR_OK) {
         give_up(receiver, "preparing the folder", err);
         return ERR_OK; /* the offer was good */
@@ -386,7 +386,7 @@ enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t fr
         return ERR_OK;
     }
     if (offer->index <= applied) {
-        tell_end(receiver, from, offer->snapshot, true /* installed */);
+        send_end(receiver, from, offer->snapshot, true /* installed */);
         return ERR_OK;
     }
     return is_newer ? begin(receiver, from, offer) : ERR_OK;

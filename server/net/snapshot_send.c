@@ -301,7 +301,7 @@ static void on_timer_closed(uv_handle_t *handle)
 }
 
 /* Detaches the reader from its closed connection. The reader is freed once it is not busy. */
-static void let_go(struct reader *reader)
+static void detach(struct reader *reader)
 {
     reader->conn = NULL;
     if (!reader->is_busy) {
@@ -317,7 +317,7 @@ static void fail(struct reader *reader, enum err err)
     log_warn("snapshot", "read_failed", "peer=%" PRIu64 " err=%s", peer_conn_replica(reader->conn),
              err_name(err));
     peer_conn_close_bulk(reader->conn);
-    let_go(reader);
+    detach(reader);
 }
 
 static void send_chunk(struct reader *reader, size_t len)
@@ -352,7 +352,7 @@ static void on_read(uv_fs_t *request)
     uv_fs_req_cleanup(request);
     reader->is_busy = false;
     if (reader->conn == NULL) {
-        let_go(reader);
+        detach(reader);
     } else if (result < 0) {
         fail(reader, err_from_errno((int)-result));
     } else {
@@ -385,7 +385,7 @@ static void on_due(uv_timer_t *timer)
 
     reader->is_busy = false;
     if (reader->conn == NULL) {
-        let_go(reader);
+        detach(reader);
     } else {
         serve(reader);
     }
@@ -505,7 +505,7 @@ void snapshot_sender_closed(struct snapshot_sender *sender, struct peer_conn *co
         receiver->offered_ms = clock_monotonic_ms();
     }
     if (reader != NULL) {
-        let_go(reader);
+        detach(reader);
     }
 }
 
@@ -544,7 +544,7 @@ void snapshot_sender_stop(struct snapshot_sender *sender)
                 (void)uv_timer_stop(&reader->timer);
                 reader->is_busy = false;
             }
-            let_go(reader);
+            detach(reader);
         }
     }
 }

@@ -137,7 +137,7 @@ static enum err remove_mark(const char *data)
     return sync_path(data);
 }
 
-enum err snapshot_take_begin(const char *data)
+enum err snapshot_receive_begin(const char *data)
 {
     char incoming[PATH_BYTES];
     enum err err = remove_mark(data);
@@ -164,7 +164,7 @@ static enum err check_and_sync(const char *folder, const struct snapshot_file *f
     return (uint64_t)attr.st_size == file->bytes ? sync_path(path) : ERR_CORRUPT;
 }
 
-enum err snapshot_take_end(const char *data, const struct snapshot *snapshot)
+enum err snapshot_receive_end(const char *data, const struct snapshot *snapshot)
 {
     char incoming[PATH_BYTES];
     char mark[PATH_BYTES];

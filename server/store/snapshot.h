@@ -51,11 +51,11 @@ enum err snapshot_list(const char *folder, struct snapshot *out);
 bool snapshot_name_is_good(const char *name, size_t len);
 
 /* Creates an empty DATA/incoming and removes incoming.complete. */
-enum err snapshot_take_begin(const char *data);
+enum err snapshot_receive_begin(const char *data);
 
 /* Call when all files of `snapshot` are written: checks their sizes, syncs them and creates incoming.complete.
  * ERR_CORRUPT: a size is wrong. */
-enum err snapshot_take_end(const char *data, const struct snapshot *snapshot);
+enum err snapshot_receive_end(const char *data, const struct snapshot *snapshot);
 
 /* At the start, before the store is opened: step 2. *out_installing: steps 3 and 4 are to follow.
  * Also removes the remains of a transfer interrupted before step 1. `error` gets one sentence. */

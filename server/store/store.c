@@ -196,7 +196,7 @@ struct merge {
 };
 
 /* Finds the next row of either side; false at the end of both. */
-static bool merge_look(struct merge *merge)
+static bool merge_peek(struct merge *merge)
 {
     const struct omap_entry *upper = overlay_cursor_get(&merge->upper);
     struct omap_entry lower;
@@ -237,7 +237,7 @@ static void row_scan(void *context, const void *from, size_t from_len, size_t pr
     CHECK_OP(prefix_len, <=, from_len);
     overlay_seek(&store->overlay, from, from_len, &merge.upper);
     merge.lower = database_cursor_open(store->database, from, from_len, prefix_len);
-    while (merge_look(&merge)) {
+    while (merge_peek(&merge)) {
         const struct omap_entry *row = &merge.row;
         if (row->key_len < prefix_len ||
             omap_compare(row->key, prefix_len, from, prefix_len) != 0) {

@@ -95,7 +95,7 @@ static void change_times(const struct apply *apply, struct node_attr *attr,
             attr->children_mtime_ns = mtime_ns;
         } else {
             attr->mtime_ns = mtime_ns;
-            reapable_lives(apply->tree, attr);
+            reapable_renew(apply->tree, attr);
         }
     }
 }

@@ -104,7 +104,7 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     attr->null_data = op->null_data;
     attr->unfinished = false;
     attr->rights_set = 0;
-    reapable_lives(apply->tree, attr);
+    reapable_renew(apply->tree, attr);
     xattr_drop_capability(apply->tree, attr);
     /* As in Linux's setattr_should_drop_sgid(), a writer outside the group clears set-group-ID even without group
      * execute permission. Below that level the bit stayed in this case. */

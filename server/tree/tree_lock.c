@@ -298,7 +298,7 @@ struct asked {
     struct tree_lock found;
 };
 
-static bool look_for_asked(void *arg, const struct tree_lock *lock)
+static bool match_requested(void *arg, const struct tree_lock *lock)
 {
     struct asked *asked = arg;
 
@@ -316,7 +316,7 @@ bool tree_lock_undo(struct apply *apply, uint64_t ino, enum lock_space space, ui
     if (cancel(apply, set, zxid) == ERR_CANCELED) {
         return true;
     }
-    lock_each_of_holder(apply->tree, set, apply->session, look_for_asked, &asked);
+    lock_each_of_holder(apply->tree, set, apply->session, match_requested, &asked);
     if (asked.found.type == LOCK_NONE) {
         return false;
     }

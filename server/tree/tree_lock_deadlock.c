@@ -130,8 +130,8 @@ static void look_at_wait(struct deadlock *deadlock, struct node_locks *node,
     }
 }
 
-static bool look_at_ticket(void *arg, struct lock_set set, enum lock_state state, uint64_t owner,
-                           uint64_t ticket)
+static bool match_ticket(void *arg, struct lock_set set, enum lock_state state, uint64_t owner,
+                         uint64_t ticket)
 {
     struct deadlock *deadlock = arg;
     struct node_locks *node = locks_of(deadlock, set);
@@ -173,7 +173,7 @@ bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_
     deadlock->wanted = wanted;
     look_at_wait(deadlock, locks_of(deadlock, set), wanted);
     for (size_t i = 0; i < deadlock->owner_count && !deadlock->is_found; i++) {
-        lock_each_range_wait(tree, &deadlock->owners[i], look_at_ticket, deadlock);
+        lock_each_range_wait(tree, &deadlock->owners[i], match_ticket, deadlock);
     }
     is_found = deadlock->is_found;
     done(deadlock);

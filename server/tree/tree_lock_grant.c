@@ -152,7 +152,7 @@ struct own {
     bool turns;
 };
 
-static bool look_at_own(void *arg, const struct tree_lock *held)
+static bool visit_own_lock(void *arg, const struct tree_lock *held)
 {
     struct own *own = arg;
 
@@ -168,7 +168,7 @@ static bool unblocks_others(struct tree *tree, struct lock_set set, const struct
     struct own own = {.wanted = wanted};
 
     if (wanted->type == LOCK_READ && owner->writes) {
-        lock_each_of_owner(tree, set, wanted, look_at_own, &own);
+        lock_each_of_owner(tree, set, wanted, visit_own_lock, &own);
     }
     return own.turns || (!owner->holds && owner->is_blocked);
 }

@@ -262,8 +262,8 @@ struct to_reader {
     void *arg;
 };
 
-static bool tell_reader(void *arg, struct lock_set set, enum lock_state state, uint64_t owner,
-                        uint64_t start_or_ticket)
+static bool visit_row(void *arg, struct lock_set set, enum lock_state state, uint64_t owner,
+                      uint64_t start_or_ticket)
 {
     const struct to_reader *reader = arg;
 
@@ -276,7 +276,7 @@ void tree_locks_of_session(struct tree *tree, uint64_t session, tree_lock_fn *ea
 {
     struct to_reader reader = {.each = each, .arg = arg};
 
-    lock_each_of_session(tree, session, tell_reader, &reader);
+    lock_each_of_session(tree, session, visit_row, &reader);
 }
 
 void lock_each_range_wait(struct tree *tree, const struct tree_lock *owner,

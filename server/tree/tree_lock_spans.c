@@ -116,7 +116,7 @@ void lock_spans_remove(struct lock_spans *spans, size_t i)
 }
 
 /* The next node in order after the subtree of `i`; ROOT: there is none. */
-static size_t node_behind(size_t i)
+static size_t node_after(size_t i)
 {
     while (i % 2 != 0 && i != ROOT) {
         i /= 2;
@@ -146,7 +146,7 @@ bool lock_spans_find(const struct lock_spans *spans, const struct tree_lock *wan
                 return true;
             }
         }
-        i = node_behind(i);
+        i = node_after(i);
     } while (i != ROOT);
     return false;
 }

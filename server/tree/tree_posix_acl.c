@@ -51,7 +51,7 @@ static bool next(const uint8_t *acl, size_t len, size_t *at, struct entry *out)
 }
 
 /* The tags that may follow `tag`; 0 means the start. Named users and groups need a mask. */
-static unsigned tags_behind(unsigned tag, bool has_users)
+static unsigned tags_after(unsigned tag, bool has_users)
 {
     switch (tag) {
     case 0:
@@ -84,7 +84,7 @@ bool posix_acl_is_valid(const uint8_t *acl, size_t len)
     memcpy(&version, acl, sizeof(version));
     while (next(acl, len, &at, &entry)) {
         bool is_one_tag = (entry.tag & (entry.tag - 1u)) == 0;
-        if (!is_one_tag || (entry.tag & tags_behind(before, has_users)) == 0 ||
+        if (!is_one_tag || (entry.tag & tags_after(before, has_users)) == 0 ||
             entry.perms > PERMS) {
             return false;
         }

@@ -90,7 +90,7 @@ bool age_is_due(struct tree *tree, uint64_t age_ms)
     return age_ms > tree_age_ms(tree) + AGE_RECORD_MS;
 }
 
-void reapable_lives(struct tree *tree, const struct node_attr *attr)
+void reapable_renew(struct tree *tree, const struct node_attr *attr)
 {
     uint64_t birthday_ms = 0;
 

@@ -15,6 +15,6 @@ bool age_is_due(struct tree *tree, uint64_t age_ms);
 void reapable_added(struct tree *tree, const struct node_attr *attr);
 void reapable_removed(struct tree *tree, const struct node_attr *attr);
 /* Restarts the node's time to live, if any, after its data was written or its mtime set. */
-void reapable_lives(struct tree *tree, const struct node_attr *attr);
+void reapable_renew(struct tree *tree, const struct node_attr *attr);
 
 #endif

@@ -195,7 +195,7 @@ bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_
 /* ---- operations ---- */
 
 /* A session may always release its own locks and nodes, wherever they are now: its end would release them too. */
-static bool gives_back(const ProtobufCMessage *message)
+static bool is_release(const ProtobufCMessage *message)
 {
     if (message->descriptor == &wire__lock_op__descriptor) {
         const Wire__LockOp *op = (const void *)message;
@@ -224,7 +224,7 @@ enum err scope_check_operation(struct tree *tree, uint64_t key, enum operation_s
     if (!scope->is_there) {
         return ERR_KEY_REMOVED;
     }
-    if (what == ADDRESSES_NOTHING || gives_back(message)) {
+    if (what == ADDRESSES_NOTHING || is_release(message)) {
         return ERR_OK;
     }
     if (what == MANAGES) {

@@ -353,7 +353,7 @@ static bool drop_ephemerals(struct apply *apply, const struct session_row *sessi
 }
 
 /* Makes the session unusable. Returns true if locks remain: with `keeps` the held ones, or too many for this entry. */
-static bool shut(struct apply *apply, const struct session_row *session, bool keeps)
+static bool disable_session(struct apply *apply, const struct session_row *session, bool keeps)
 {
     struct row_key key = key_of_nonce(session->opened_by);
     bool is_more = false;
@@ -389,7 +389,7 @@ enum err tree_session_close(struct apply *apply, const void *message)
      * now. */
     keeps_locks = is_more && ends_by_parts(tree);
     if (!session.is_ending) {
-        is_more = shut(apply, &session, keeps_locks) || is_more;
+        is_more = disable_session(apply, &session, keeps_locks) || is_more;
     } else {
         is_more = tree_locks_drop(apply, session.id, keeps_locks) || is_more;
     }

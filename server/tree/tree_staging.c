@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Staging directories: a session builds a subtree in one and then moves it out, so that it appears at once
- * (fs/ctl/restore.h). The directory is ephemeral and has an owner. Its contents belong to no session, so a subtree of
+ * (fs/ctl/restore_copy.h). The directory is ephemeral and has an owner. Its contents belong to no session, so a subtree of
  * any size can be moved out. Any remaining contents are removed with the session. They may be a million nodes, so each
  * entry removes a batch.
  *

@@ -100,6 +100,6 @@ void zk_proposed(struct zk *zk, size_t bytes);
 bool zk_turn(struct replica *replica);
 
 /* True if no entry may be applied for a few turns: a read of large data would otherwise restart forever. */
-bool zk_holds_tree(const struct zk *zk);
+bool zk_blocks_apply(const struct zk *zk);
 
 #endif

@@ -201,7 +201,7 @@ static void check_read(struct replica *replica, struct client *client, struct zk
 }
 
 /* Makes the first call the barrier: it is a read that cannot be answered at once after all. */
-static void hold_writes(struct zk_client *zk, struct zk_call *call)
+static void defer_writes(struct zk_client *zk, struct zk_call *call)
 {
     CHECK_OP(zk->proposed, ==, 0u);
     call->is_quick = false;
@@ -214,14 +214,14 @@ static bool read_in_turn(struct replica *replica, struct client *client, struct 
     struct zk_client *zk = zk_of(client);
 
     if (zk->proposed == 0 && !has_room(replica, client, call->type, call->body, call->len)) {
-        hold_writes(zk, call);
+        defer_writes(zk, call);
         stall(replica->zk, zk);
         return false;
     }
     if (read_now(replica, client, call, call->body, call->len)) {
         return true;
     }
-    hold_writes(zk, call);
+    defer_writes(zk, call);
     call->state = CALL_LISTING;
     if (zk_list_begin(replica->zk, client, call) != ERR_OK) {
         zk_client_end(replica, client, "out of memory for an answer");

@@ -212,7 +212,7 @@ static bool packet_end(struct jute_out *out)
 static void send_packet(struct replica *replica, struct client *client, const struct buffer *packet)
 {
     zk_count_sent(replica, client, packet->len);
-    if (!zk_list_hold(zk_of(client), packet)) {
+    if (!zk_list_defer(zk_of(client), packet)) {
         client_send_bytes(replica, client, packet->data, packet->len);
     }
 }
@@ -537,7 +537,7 @@ static bool is_useless(const struct replica *replica, const struct zk_client *cl
     return replica->leader != 0 || replica->now_ms - client->came_ms > client->timeout_ms;
 }
 
-static void close_useless(struct replica *replica, const char *reason)
+static void close_unserved(struct replica *replica, const char *reason)
 {
     struct zk_client *client = NULL;
 
@@ -561,7 +561,7 @@ static void follow_leader(struct replica *replica)
     if (replica->leader != 0) {
         if (zk->serves_read_only) {
             zk->serves_read_only = false;
-            close_useless(replica, "there is a leader again");
+            close_unserved(replica, "there is a leader again");
         }
         zk->leaderless_ms = 0;
         return;
@@ -573,7 +573,7 @@ static void follow_leader(struct replica *replica)
     /* Clients that connect meanwhile get a grace period too. */
     zk->leaderless_ms = replica->now_ms;
     zk->serves_read_only = zk->options.read_only;
-    close_useless(replica, "no leader");
+    close_unserved(replica, "no leader");
 }
 
 bool zk_turn(struct replica *replica)

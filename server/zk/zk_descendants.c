@@ -106,7 +106,7 @@ static enum err count_page(struct tree *tree, struct zk_descendants *below, size
     return page.err;
 }
 
-enum err zk_descendants_go_on(struct tree *tree, struct zk_descendants *below, bool *out_end)
+enum err zk_descendants_continue(struct tree *tree, struct zk_descendants *below, bool *out_end)
 {
     size_t left = ZK_LISTING_PAGE;
     enum err err = ERR_OK;

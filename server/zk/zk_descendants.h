@@ -26,7 +26,7 @@ struct zk_descendants {
 enum err zk_descendants_begin(struct replica *replica, struct client *client, const uint8_t *body,
                               size_t len, struct zk_descendants *out);
 /* Counts for one turn. Sets *out_end when below->total is final. ERR_MEMORY. */
-enum err zk_descendants_go_on(struct tree *tree, struct zk_descendants *below, bool *out_end);
+enum err zk_descendants_continue(struct tree *tree, struct zk_descendants *below, bool *out_end);
 void zk_descendants_done(struct zk_descendants *below);
 
 #endif

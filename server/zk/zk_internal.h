@@ -252,7 +252,7 @@ enum err zk_multi_read(struct replica *replica, struct client *client, const uin
 enum err zk_list_begin(struct zk *zk, struct client *client, struct zk_call *call);
 void zk_list_drop(struct zk *zk, struct zk_client *client);
 /* Queues the packet and returns true if a paged answer is being sent to the client. */
-bool zk_list_hold(struct zk_client *client, const struct buffer *packet);
+bool zk_list_defer(struct zk_client *client, const struct buffer *packet);
 /* Updates the listings after an entry was applied. */
 void zk_listings_changed(struct replica *replica, const struct tree_result *result);
 /* Call once a turn. Returns true if more work is ready. */

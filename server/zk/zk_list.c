@@ -18,7 +18,7 @@
  *
  * Answers to getEphemerals and to getData of a large node are gathered too. Gathered answers are sent in pages, because
  * copying a million paths takes more than a turn. A read of large data restarts if the node changes. After repeated
- * restarts, no entry is applied until the read ends (zk_holds_tree).
+ * restarts, no entry is applied until the read ends (zk_blocks_apply).
  *
  * Invariant: from the moment whose state a paged answer shows until the end of that answer, the client is sent nothing
  * else. Other packets for it are held, and are lost with the rest of the answer if the connection ends.
@@ -229,7 +229,7 @@ void zk_listings_changed(struct replica *replica, const struct tree_result *resu
     }
 }
 
-bool zk_list_hold(struct zk_client *client, const struct buffer *packet)
+bool zk_list_defer(struct zk_client *client, const struct buffer *packet)
 {
     struct zk_listing *listing = client->listing;
 
@@ -342,7 +342,7 @@ static enum err gather_data(struct replica *replica, struct zk_listing *listing,
     return err;
 }
 
-bool zk_holds_tree(const struct zk *zk)
+bool zk_blocks_apply(const struct zk *zk)
 {
     return zk->gathered != NULL && zk->gathered->begun >= DATA_BEGUN_MAX;
 }
@@ -536,7 +536,7 @@ static enum err count_below(struct replica *replica, struct zk_listing *listing,
                                    &listing->below);
     }
     if (err == ERR_OK) {
-        err = zk_descendants_go_on(replica->tree, &listing->below, out_end);
+        err = zk_descendants_continue(replica->tree, &listing->below, out_end);
     }
     if (err == ERR_OK && *out_end) {
         jute_put_int(&out, (int32_t)listing->below.total);

@@ -109,12 +109,13 @@ static void name_removed(struct zk_names *names, struct node_name name, uint64_t
     }
 }
 
-static struct zk_name_step comes(uint64_t dir, struct node_name name)
+static struct zk_name_step step_added(uint64_t dir, struct node_name name)
 {
     return (struct zk_name_step){.dir = dir, .name = name, .came = true};
 }
 
-static struct zk_name_step goes(uint64_t dir, struct node_name name, uint64_t ino, uint64_t moved)
+static struct zk_name_step step_removed(uint64_t dir, struct node_name name, uint64_t ino,
+                                        uint64_t moved)
 {
     return (struct zk_name_step){.dir = dir, .name = name, .ino = ino, .moved = moved};
 }
@@ -125,20 +126,20 @@ size_t zk_name_steps(const struct tree_change *change,
     size_t count = 0;
 
     if (change->kind == CHANGE_CREATED) {
-        out[count++] = comes(change->parent, change->name);
+        out[count++] = step_added(change->parent, change->name);
     }
     if (change->kind == CHANGE_REMOVED || change->kind == CHANGE_RENAMED) {
-        out[count++] = goes(change->parent, change->name, change->ino, change->moved);
+        out[count++] = step_removed(change->parent, change->name, change->ino, change->moved);
     }
     if (change->kind == CHANGE_RENAMED) {
         if (change->exchanged) {
-            out[count++] = comes(change->parent, change->name);
+            out[count++] = step_added(change->parent, change->name);
         }
         if (change->replaced || change->exchanged) {
-            out[count++] = goes(change->to_parent, change->to_name, change->replaced_attr.ino,
-                                change->to_moved);
+            out[count++] = step_removed(change->to_parent, change->to_name,
+                                        change->replaced_attr.ino, change->to_moved);
         }
-        out[count++] = comes(change->to_parent, change->to_name);
+        out[count++] = step_added(change->to_parent, change->to_name);
     }
     return count;
 }

@@ -343,7 +343,7 @@ static enum err read_all_children_number(struct reading *reading)
                                         reading->in.left, &below);
 
     if (err == ERR_OK) {
-        err = zk_descendants_go_on(reading->replica->tree, &below, &is_end);
+        err = zk_descendants_continue(reading->replica->tree, &below, &is_end);
     }
     if (err == ERR_OK) {
         jute_put_int(&reading->out, (int32_t)below.total);

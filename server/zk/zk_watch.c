@@ -408,7 +408,8 @@ static void notify_watcher(struct watch_event *what, struct zk_watcher *watcher)
 }
 
 /* Notifies the clients that watch the path `bytes` with any of `bits`, and clears their one-shot bits. */
-static void tell_watchers(struct watch_event *what, const uint8_t *bytes, size_t len, unsigned bits)
+static void notify_watchers(struct watch_event *what, const uint8_t *bytes, size_t len,
+                            unsigned bits)
 {
     struct zk_watches *watches = what->replica->zk->watches;
     struct watched_path *path = path_find(watches, bytes, len);
@@ -445,10 +446,10 @@ static void node_event(struct watch_event *what)
     unsigned recursive = is_gone ? BITS_RECURSIVE : WATCH_DATA_RECURSIVE;
 
     watches->stamp++;
-    tell_watchers(what, what->path, what->len, is_gone ? BITS_DATA | BITS_CHILD : BITS_DATA);
+    notify_watchers(what, what->path, what->len, is_gone ? BITS_DATA | BITS_CHILD : BITS_DATA);
     for (size_t at = what->len; watches->recursive != 0 && at > 0;
          at = parent_len(what->path, at)) {
-        tell_watchers(what, what->path, at, recursive);
+        notify_watchers(what, what->path, at, recursive);
     }
 }
 
@@ -462,7 +463,7 @@ static void children_event(const struct watch_event *what, const struct node_att
     set_node(&changed, dir, dir->parent);
     what->replica->zk->watches->stamp++;
     if (changed.len != 0) {
-        tell_watchers(&changed, changed.path, changed.len, BITS_CHILD);
+        notify_watchers(&changed, changed.path, changed.len, BITS_CHILD);
     }
 }
 

@@ -4,7 +4,6 @@
  */
 #include "tests/lib/store_fixture.h"
 
-#include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +11,7 @@
 
 #include "common/check.h"
 #include "common/limits.h"
+#include "tests/lib/files.h"
 
 static void wake(void *arg)
 {
@@ -77,21 +77,7 @@ void store_fixture_done(struct store_fixture *fixture)
     buffer_done(&fixture->value);
     (void)pthread_cond_destroy(&fixture->woken);
     (void)pthread_mutex_destroy(&fixture->lock);
-    store_fixture_remove_folder(fixture->folder);
-}
-
-/* RocksDB makes plain files only. */
-void store_fixture_remove_folder(const char *path)
-{
-    DIR *folder = opendir(path);
-    const struct dirent *file = NULL;
-
-    CHECK(folder != NULL);
-    while ((file = readdir(folder)) != NULL) {
-        (void)unlinkat(dirfd(folder), file->d_name, 0);
-    }
-    (void)closedir(folder);
-    CHECK_OP(rmdir(path), ==, 0);
+    test_folder_remove(fixture->folder);
 }
 
 void store_fixture_wait(struct store_fixture *fixture)

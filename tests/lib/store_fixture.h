@@ -35,9 +35,6 @@ void store_fixture_open(struct store_fixture *fixture);
 void store_fixture_close(struct store_fixture *fixture);
 void store_fixture_done(struct store_fixture *fixture);
 
-/* Removes the folder of a store, which is closed. */
-void store_fixture_remove_folder(const char *path);
-
 /* Waits for the next call of wake that no earlier wait has taken. */
 void store_fixture_wait(struct store_fixture *fixture);
 

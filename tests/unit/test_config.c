@@ -17,6 +17,7 @@
 
 #include "common/limits.h"
 #include "common/version.h"
+#include "tests/lib/files.h"
 
 #define EXAMPLE_FILE   "packaging/quorumd.conf.example"
 #define TEXT_BYTES     4096u
@@ -36,11 +37,7 @@ struct fixture {
 
 static void write_file(const char *path, const void *bytes, size_t len, mode_t mode)
 {
-    FILE *file = fopen(path, "we");
-
-    assert_non_null(file);
-    assert_int_equal(fwrite(bytes, 1, len, file), len);
-    assert_int_equal(fclose(file), 0);
+    test_file_write(path, bytes, len);
     assert_int_equal(chmod(path, mode), 0);
 }
 

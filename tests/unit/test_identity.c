@@ -18,6 +18,8 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/files.h"
+
 #define ID          7u
 #define INCARNATION 0xFEDCBA9876543210u
 #define PATH_BYTES  256u
@@ -71,15 +73,6 @@ static int teardown(void **state)
     buffer_done(&fixture->error);
     free(fixture);
     return 0;
-}
-
-static void write_file(const char *path, const void *bytes, size_t len)
-{
-    FILE *file = fopen(path, "we");
-
-    assert_non_null(file);
-    assert_int_equal(fwrite(bytes, 1, len, file), len);
-    assert_int_equal(fclose(file), 0);
 }
 
 static size_t read_file(const char *path, char *to)
@@ -203,7 +196,7 @@ static void a_file_in_place_of_the_folder_is_refused(void **state)
     int fd = -1;
     char inside[PATH_BYTES];
 
-    write_file(path_of(fixture, "identity.new"), "", 0);
+    test_file_write(path_of(fixture, "identity.new"), "", 0);
     (void)snprintf(inside, sizeof(inside), "%s", path_of(fixture, "identity.new"));
     assert_int_equal(identity_lock(inside, &fd, &fixture->error), err_from_errno(ENOTDIR));
     expect_sentence(fixture, "cannot write %s/lock: Not a directory", inside);
@@ -235,7 +228,7 @@ static void files_without_an_identity_are_refused(void **state)
     assert_int_equal(mkdir(path_of(fixture, "store"), 0700), 0);
     for (size_t i = 0; i < sizeof(folders) / sizeof(folders[0]); i++) {
         (void)snprintf(name, sizeof(name), "%s/x", folders[i]);
-        write_file(path_of(fixture, name), "", 0);
+        test_file_write(path_of(fixture, name), "", 0);
         assert_int_equal(open_it(fixture, &identity), ERR_CORRUPT);
         expect_sentence(fixture,
                         "%s/%s holds files, but %s has no identity: this replica may have "
@@ -253,7 +246,7 @@ static void an_unreadable_log_is_not_taken_for_empty(void **state)
     struct replica_identity identity;
 
     assert_int_equal(rmdir(path_of(fixture, "log")), 0);
-    write_file(path_of(fixture, "log"), "", 0);
+    test_file_write(path_of(fixture, "log"), "", 0);
     assert_int_equal(open_it(fixture, &identity), err_from_errno(ENOTDIR));
     expect_sentence(fixture, "cannot read %s: Not a directory", path_of(fixture, "log"));
     assert_int_equal(unlink(path_of(fixture, "log")), 0);
@@ -279,7 +272,7 @@ static void a_kill_before_the_first_rename_leaves_an_empty_folder(void **state)
     struct fixture *fixture = *state;
     struct replica_identity identity;
 
-    write_file(path_of(fixture, "identity.new"), "quorumfs-iden", 13);
+    test_file_write(path_of(fixture, "identity.new"), "quorumfs-iden", 13);
     assert_int_equal(open_it(fixture, &identity), ERR_OK);
     assert_false(identity.formed);
     assert_int_equal(identity.incarnation, INCARNATION);
@@ -299,7 +292,7 @@ static void a_kill_before_a_later_rename_leaves_the_old_identity(void **state)
     assert_int_equal(unlink(path_of(fixture, "identity")), 0);
     assert_int_equal(open_it(fixture, &back), ERR_OK);
     for (size_t cut = 0; cut <= len; cut += len / 16) {
-        write_file(path_of(fixture, "identity.new"), bytes, cut);
+        test_file_write(path_of(fixture, "identity.new"), bytes, cut);
         assert_int_equal(open_it(fixture, &back), ERR_OK);
         assert_false(back.formed);
     }
@@ -345,22 +338,22 @@ static void expect_all_damage_found(struct fixture *fixture)
     size_t len = read_file(path_of(fixture, "identity"), bytes);
 
     for (size_t cut = 0; cut < len; cut++) {
-        write_file(path_of(fixture, "identity"), bytes, cut);
+        test_file_write(path_of(fixture, "identity"), bytes, cut);
         expect_damaged(fixture);
     }
     for (size_t at = 0; at < len; at++) {
         for (size_t i = 0; i < sizeof(flips); i++) {
             bytes[at] = (char)(bytes[at] ^ flips[i]);
-            write_file(path_of(fixture, "identity"), bytes, len);
+            test_file_write(path_of(fixture, "identity"), bytes, len);
             expect_damaged(fixture);
             bytes[at] = (char)(bytes[at] ^ flips[i]);
         }
     }
     bytes[len] = '\n';
-    write_file(path_of(fixture, "identity"), bytes, len + 1);
+    test_file_write(path_of(fixture, "identity"), bytes, len + 1);
     expect_damaged(fixture);
     bytes[len] = '\0';
-    write_file(path_of(fixture, "identity"), bytes, len + 1);
+    test_file_write(path_of(fixture, "identity"), bytes, len + 1);
     expect_damaged(fixture);
 }
 

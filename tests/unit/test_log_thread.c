@@ -23,6 +23,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "server/log/log_internal.h"
+#include "tests/lib/files.h"
 #include "tests/lib/log_fixture.h"
 
 #define SEGMENT_BYTES (32u * KIB)
@@ -148,19 +149,6 @@ static int setup(void **state)
     return 0;
 }
 
-static void remove_folder(const char *path)
-{
-    DIR *folder = opendir(path);
-    const struct dirent *file = NULL;
-
-    assert_non_null(folder);
-    while ((file = readdir(folder)) != NULL) {
-        (void)unlinkat(dirfd(folder), file->d_name, 0);
-    }
-    (void)closedir(folder);
-    assert_int_equal(rmdir(path), 0);
-}
-
 static int teardown(void **state)
 {
     struct fixture *fixture = *state;
@@ -168,7 +156,7 @@ static int teardown(void **state)
     atomic_store(&is_full, false);
     atomic_store(&unlink_makes_room, false);
     close_log(fixture);
-    remove_folder(fixture->folder);
+    test_folder_remove(fixture->folder);
     assert_int_equal(pthread_cond_destroy(&fixture->changed), 0);
     assert_int_equal(pthread_mutex_destroy(&fixture->lock), 0);
     free(fixture);

@@ -2,7 +2,6 @@
  *
  * The limits of control groups, in a folder that has their files.
  */
-#include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,6 +15,7 @@
 
 #include "common/limits.h"
 #include "server/host/memory.h"
+#include "tests/lib/files.h"
 
 #define ROOT "/tmp/quorumfs-memory-XXXXXX"
 
@@ -45,18 +45,11 @@ static int make(void **state)
     return mkdtemp(root) == NULL;
 }
 
-static int drop_one(const char *path, const struct stat *info, int kind, struct FTW *place)
-{
-    (void)info;
-    (void)kind;
-    (void)place;
-    return remove(path);
-}
-
 static int drop(void **state)
 {
     (void)state;
-    return nftw(root, drop_one, 8, FTW_DEPTH | FTW_PHYS);
+    test_folder_remove(root);
+    return 0;
 }
 
 static void without_limits_all_memory_counts(void **state)

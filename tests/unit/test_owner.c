@@ -5,7 +5,6 @@
 #include "server/host/owner.h"
 
 #include <fcntl.h>
-#include <ftw.h>
 #include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,6 +18,8 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+
+#include "tests/lib/files.h"
 
 #define USER     "nobody"
 #define USER_UID 65534u
@@ -70,18 +71,11 @@ static int setup(void **state)
     return 0;
 }
 
-static int remove_one(const char *path, const struct stat *found, int kind, struct FTW *place)
-{
-    (void)found;
-    (void)kind;
-    (void)place;
-    return remove(path);
-}
-
 static int teardown(void **state)
 {
     (void)state;
-    return nftw(folder, remove_one, 8, FTW_DEPTH | FTW_PHYS);
+    test_folder_remove(folder);
+    return 0;
 }
 
 static void the_folder_of_a_replica_is_given_to_the_user_with_all_its_files(void **state)

@@ -6,7 +6,6 @@
 #include "server/host/recover.h"
 
 #include <fcntl.h>
-#include <ftw.h>
 #include <glob.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,6 +20,7 @@
 
 #include "server/host/identity.h"
 #include "server/log/log.h"
+#include "tests/lib/files.h"
 
 #define INCARNATION 77u
 #define FOUNDED_NS  1000
@@ -120,19 +120,11 @@ static int setup(void **state)
     return 0;
 }
 
-static int remove_one(const char *path, const struct stat *attr, int kind, struct FTW *where)
-{
-    (void)attr;
-    (void)kind;
-    (void)where;
-    return remove(path);
-}
-
 static int teardown(void **state)
 {
     struct fixture *fixture = *state;
 
-    assert_int_equal(nftw(fixture->parent, remove_one, 8, FTW_DEPTH | FTW_PHYS | FTW_MOUNT), 0);
+    test_folder_remove(fixture->parent);
     buffer_done(&fixture->text);
     buffer_done(&fixture->error);
     free(fixture);

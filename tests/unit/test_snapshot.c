@@ -17,6 +17,7 @@
 #include <cmocka.h>
 
 #include "common/disk.h"
+#include "tests/lib/files.h"
 
 struct fixture {
     char data[64];
@@ -30,13 +31,9 @@ static void path_of(const struct fixture *fixture, const char *name, char to[200
 static void write_file(const struct fixture *fixture, const char *name, const char *text)
 {
     char path[200];
-    FILE *file = NULL;
 
     path_of(fixture, name, path);
-    file = fopen(path, "w");
-    assert_non_null(file);
-    assert_true(fputs(text, file) >= 0);
-    assert_int_equal(fclose(file), 0);
+    test_file_write(path, text, strlen(text));
 }
 
 /* The content of a file, or "" if it is not there. */
@@ -111,10 +108,10 @@ static void take(const struct fixture *fixture)
     const struct snapshot snapshot = {
         .id = 9, .index = 100, .term = 3, .file_count = 2, .files = files};
 
-    assert_int_equal(snapshot_take_begin(fixture->data), ERR_OK);
+    assert_int_equal(snapshot_receive_begin(fixture->data), ERR_OK);
     write_file(fixture, "incoming/CURRENT", "new");
     write_file(fixture, "incoming/000007.sst", "bytes");
-    assert_int_equal(snapshot_take_end(fixture->data, &snapshot), ERR_OK);
+    assert_int_equal(snapshot_receive_end(fixture->data, &snapshot), ERR_OK);
 }
 
 static void install(const struct fixture *fixture)
@@ -144,7 +141,7 @@ static void an_incomplete_snapshot_is_dropped(void **state)
 {
     const struct fixture *fixture = *state;
 
-    assert_int_equal(snapshot_take_begin(fixture->data), ERR_OK);
+    assert_int_equal(snapshot_receive_begin(fixture->data), ERR_OK);
     write_file(fixture, "incoming/CURRENT", "ne");
     install(fixture);
     assert_string_equal(content(fixture, "store/CURRENT"), "old");
@@ -195,9 +192,9 @@ static void a_file_of_another_size_is_not_complete(void **state)
     struct snapshot_file files[] = {{"CURRENT", 4}};
     const struct snapshot snapshot = {.file_count = 1, .files = files};
 
-    assert_int_equal(snapshot_take_begin(fixture->data), ERR_OK);
+    assert_int_equal(snapshot_receive_begin(fixture->data), ERR_OK);
     write_file(fixture, "incoming/CURRENT", "new");
-    assert_int_equal(snapshot_take_end(fixture->data, &snapshot), ERR_CORRUPT);
+    assert_int_equal(snapshot_receive_end(fixture->data, &snapshot), ERR_CORRUPT);
     assert_false(exists(fixture, "incoming.complete"));
 }
 
@@ -206,7 +203,7 @@ static void a_new_transfer_removes_the_mark_of_the_previous_one(void **state)
     const struct fixture *fixture = *state;
 
     take(fixture);
-    assert_int_equal(snapshot_take_begin(fixture->data), ERR_OK);
+    assert_int_equal(snapshot_receive_begin(fixture->data), ERR_OK);
     assert_false(exists(fixture, "incoming.complete"));
     install(fixture);
     assert_string_equal(content(fixture, "store/CURRENT"), "old");

@@ -24,6 +24,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "tests/lib/emulator.h"
+#include "tests/lib/files.h"
 #include "tests/lib/store_fixture.h"
 
 #define MANY_ROWS 20000u
@@ -465,7 +466,7 @@ static void a_missing_folder_is_made(void **state)
     struct stat folder_stat;
     assert_int_equal(stat(folder, &folder_stat), 0);
     assert_int_equal(folder_stat.st_mode & 0777, 0700);
-    store_fixture_remove_folder(folder);
+    test_folder_remove(folder);
 }
 
 static void damaged_folders_are_refused(void **state)

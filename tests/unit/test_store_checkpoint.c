@@ -19,6 +19,7 @@
 
 #include "common/limits.h"
 #include "common/parse.h"
+#include "tests/lib/files.h"
 #include "tests/lib/store_fixture.h"
 
 #define ROUNDS    50u
@@ -52,7 +53,7 @@ static int teardown(void **out)
     struct state *state = *out;
 
     if (access(state->folder, F_OK) == 0) {
-        store_fixture_remove_folder(state->folder);
+        test_folder_remove(state->folder);
     }
     store_fixture_done(&state->fixture);
     omap_free(state->model);
@@ -175,7 +176,7 @@ static void only_one_checkpoint_is_made_at_a_time(void **arg)
     assert_int_equal(store_checkpoint_start(store, "/tmp/another"), ERR_BUSY);
     assert_int_equal(wait_for_checkpoint(state), ERR_OK);
     assert_false(store_checkpoint_poll(store, &err));
-    store_fixture_remove_folder(state->folder);
+    test_folder_remove(state->folder);
     change(state, 5);
     assert_int_equal(store_checkpoint_start(store, state->folder), ERR_OK);
     assert_int_equal(wait_for_checkpoint(state), ERR_OK);
@@ -278,7 +279,7 @@ static void close_in_the_middle_of_a_checkpoint_loses_no_row(void **arg)
         store_fixture_open(&state->fixture);
         store_fixture_check(&state->fixture, state->model);
         if (access(state->folder, F_OK) == 0) {
-            store_fixture_remove_folder(state->folder);
+            test_folder_remove(state->folder);
         }
     }
 }

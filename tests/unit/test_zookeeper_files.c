@@ -18,6 +18,7 @@
 #include "common/acl.h"
 #include "common/jute.h"
 #include "fs/zookeeper/files.h"
+#include "tests/lib/files.h"
 
 #define ZXID           0x100000000u
 #define HEAP_BYTES_MAX (1u << 20)
@@ -168,11 +169,7 @@ static const char *path_of(const struct fixture *fixture, const char *name)
 static void write_file(const struct fixture *fixture, const char *name, const void *bytes,
                        size_t len)
 {
-    FILE *file = fopen(path_of(fixture, name), "we");
-
-    assert_non_null(file);
-    assert_int_equal(fwrite(bytes, 1, len, file), len);
-    assert_int_equal(fclose(file), 0);
+    test_file_write(path_of(fixture, name), bytes, len);
 }
 
 static void remove_file(const struct fixture *fixture, const char *name)
