@@ -99,27 +99,27 @@ LIBS_fuse := $(call packages,--libs fuse3 libsystemd)
 
 # ---- Sources ----
 
-in_rooms = $(wildcard $(addsuffix /*.c,$(1)))
+in_folders = $(wildcard $(addsuffix /*.c,$(1)))
 objects = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
 
-SOURCES_common := $(call in_rooms,common)
-SOURCES_net := $(call in_rooms,net)
-SOURCES_server := $(filter-out server/host/main.c,$(call in_rooms,server server/*))
-SOURCES_fsclient := $(call in_rooms,fs/client)
-SOURCES_mount := $(filter-out fs/mount/main.c,$(call in_rooms,fs/mount fs/mount/*))
-SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_rooms,fs/ctl fs/migrate fs/zookeeper))
+SOURCES_common := $(call in_folders,common)
+SOURCES_net := $(call in_folders,net)
+SOURCES_server := $(filter-out server/host/main.c,$(call in_folders,server server/*))
+SOURCES_fsclient := $(call in_folders,fs/client)
+SOURCES_mount := $(filter-out fs/mount/main.c,$(call in_folders,fs/mount fs/mount/*))
+SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_folders,fs/ctl fs/migrate fs/zookeeper))
 # Stand-ins replace functions of the programs, so they are linked only into the tests that need them.
 SOURCES_standin := tests/lib/mount_fixture.c
 SOURCES_standin_locks := tests/lib/locks.c
-SOURCES_testlib := $(filter-out $(SOURCES_standin) $(SOURCES_standin_locks),$(call in_rooms,tests/lib))
+SOURCES_testlib := $(filter-out $(SOURCES_standin) $(SOURCES_standin_locks),$(call in_folders,tests/lib))
 SOURCES_sim := $(filter-out tests/sim/test_% tests/sim/sim_main.c tests/sim/sim_teeth.c,\
-	$(call in_rooms,tests/sim tests/model))
+	$(call in_folders,tests/sim tests/model))
 # Each of these files is a program.
 SOURCES_tests := $(wildcard tests/unit/test_*.c tests/raft/test_*.c)
 SOURCES_simtests := $(wildcard tests/sim/test_*.c)
-SOURCES_tools := $(call in_rooms,tests/cluster tests/mount tests/bench)
+SOURCES_tools := $(call in_folders,tests/cluster tests/mount tests/bench)
 # Programs that use third-party clients link only those libraries, none of ours.
-SOURCES_clients := $(call in_rooms,tests/clients)
+SOURCES_clients := $(call in_folders,tests/clients)
 SOURCES_fuzz := $(wildcard tests/fuzz/fuzz_*.c)
 
 MAINS := $(wildcard server/host/main.c fs/mount/main.c fs/ctl/main.c tests/sim/sim_main.c)

@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# What replicas must agree on: the state that the log makes, and the level of features
-# (docs/consensus.md, "Digests" and "Feature levels").
+# Replicas must agree on the state that the log produces and on the feature level (docs/consensus.md, "Digests" and
+# "Feature levels").
 
 bats_require_minimum_version 1.5.0
 load ../lib/ensemble
@@ -11,13 +11,13 @@ load ../lib/load
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-# level I: of the ensemble, as replica I has it.
+# level I: prints the ensemble's feature level, as replica I sees it.
 level() { ctl "$1" status | awk '/^feature level/ { print $3 }'; }
 has_level() { [ "$(level "$1")" = "$2" ]; }
-# The highest that this program knows.
+# Prints the highest feature level that the program supports.
 newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p'; }
 
-@test "a replica whose state is another one stops and says so, the others go on" {
+@test "a replica whose state has diverged stops and says so; the others continue" {
     start_ensemble 3
     start_load x 1 2
     wait_for 10 has_level 1 "$(newest 1)"
@@ -35,7 +35,7 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     end_load x
     check_load 2 x
     ! grep "event=state_diverged" "$T/1/log" "$T/2/log"
-    # No start serves that tree.
+    # The replica refuses to start with the diverged tree.
     status=0
     "$QUORUMFS_BIN/quorumd" --config "$T/3/conf" --check 2>"$T/checked" || status=$?
     [ $status -eq 1 ]
@@ -44,14 +44,14 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     [ $status -eq 1 ]
     grep "^quorumd: $T/3/data/diverged exists: .*; move the data folder away" "$T/started"
     diff "$T/checked" <(grep ^quorumd: "$T/started")
-    # Without its folder it is as good as new.
+    # With an empty data folder it rejoins.
     rm -rf "$T/3/data"
     start_replica 3
     wait_for 20 serves 3
     check_load 3 x
 }
 
-@test "the level of features rises when all know it, and who does not know it does not start" {
+@test "the feature level rises when all replicas support it; a replica that does not support it cannot start" {
     write_configs 3
     sed -i '1i feature_level = 1' "$T/2/conf"
     local i
@@ -60,7 +60,7 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     sleep 2.5 # the level is looked at once a second
     [ "$(level 1)" = 1 ]
     [ "$(level 2)" = 1 ]
-    # Upgraded: now all know it.
+    # Upgrade replica 2: now all replicas support the level.
     stop_replica 2
     sed -i '/^feature_level/d' "$T/2/conf"
     start_replica 2
@@ -70,7 +70,7 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     ctl 2 set /a y
     local newest
     newest=$(newest 1)
-    # And back: it would not understand what it is to apply.
+    # Downgrade it: it must stop, because it cannot apply the new entries.
     stop_replica 2
     sed -i '1i feature_level = 1' "$T/2/conf"
     : >"$T/2/log"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Snapshots in a file, and ensembles that begin with one.
+# Saving a snapshot to a file, and starting a new ensemble from that file.
 
 bats_require_minimum_version 1.5.0
 load ../lib/ensemble
@@ -9,7 +9,7 @@ load ../lib/ensemble
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-# restore FILE: a replica of its own, number 9.
+# restore FILE: restores the snapshot into a new single replica in $T/9.
 restore()
 {
     local ports
@@ -20,7 +20,7 @@ restore()
     "$QUORUMFS_BIN/quorumd" --config "$T/9/conf" --restore "$1"
 }
 
-# All that a tree has but for data that changes: names, attributes, ACLs, links.
+# Prints the names, attributes, ACLs and links of a tree, without the files that keep changing.
 tree_of()
 {
     (cd "$1" && find . -path ./.quorumfs -prune -o -path ./busy -prune -o ! -path . -printf '%P %y %m %U %G %n %s %T@ %l\n' | sort)
@@ -46,7 +46,7 @@ tree_of()
     ctl 1 quota --nodes 100 /q
     ctl 1 key add web1 >/dev/null
     tree_of "$T/a" >"$T/before"
-    # Two files that are written one after the other: the snapshot has the second one only with the first.
+    # Write two files in turn. The snapshot must never have a write to the second without the write to the first.
     in_background bash -c 'while echo "$((++i))" >'"'$T/a/busy/1'"' && echo "$i" >'"'$T/a/busy/2'"'; do :; done'
     wait_for 10 test -s "$T/a/busy/2"
     ctl 2 snapshot save "$T/snapshot"
@@ -63,10 +63,10 @@ tree_of()
     first=$(cat "$T/n/busy/1")
     second=$(cat "$T/n/busy/2")
     [ "$first" = "$second" ] || [ "$first" = $((second + 1)) ]
-    # Keys of hosts are secret.
+    # Host keys are secret, so the snapshot omits them.
     [[ $(ctl 1 key ls) == *web1* ]]
     [[ $(ctl 9 key ls) != *web1* ]]
-    # It is an ensemble like any other.
+    # The restored ensemble accepts writes.
     echo new >"$T/n/d/new"
     [ "$(ctl 9 get /d/new)" = new ]
     # Nothing stays in the data folder.
@@ -89,7 +89,7 @@ tree_of()
     python3 "$BATS_TEST_DIRNAME/prefix.py" check "$(sed -n 's/^listen = //p' "$T/9/conf")"
 }
 
-@test "a snapshot that is damaged or cut off is refused, and a folder in use stays as it is" {
+@test "a damaged or truncated snapshot is refused, and a data folder in use is left unchanged" {
     start_ensemble 1
     ctl 1 create /a x
     ctl 1 snapshot save --with-keys "$T/good"
@@ -106,7 +106,7 @@ tree_of()
         run -1 restore "$T/$bad"
         [[ $output == *"$T/$bad"* ]]
     done
-    restore "$T/good" # the others have left nothing in its way
+    restore "$T/good" # the failed restores have left no files behind
     run -1 "$QUORUMFS_BIN/quorumd" --config "$T/1/conf" --restore "$T/good"
     [[ $output == *"already holds data of a replica"* ]]
     [ "$(ctl 1 get /a)" = x ]
@@ -114,7 +114,7 @@ tree_of()
     [[ $output == *"No such file"* ]]
 }
 
-@test "a snapshot for the disk of the replica takes its space once, and one that was killed holds up no other" {
+@test "a snapshot saved on the replica's disk is not copied, and a killed save does not block the next one" {
     start_ensemble 1
     mount_tree a 1
     head -c 8M /dev/urandom | split -b 1M - "$T/a/"
@@ -122,7 +122,7 @@ tree_of()
     wait_for 10 test -e "$T/1/data/saving"
     kill -9 "$!"
     echo "of another host" >"$T/snapshot.partial"
-    # It is not copied: this program may not write so much.
+    # The file size limit proves that quorumctl does not copy the snapshot.
     (ulimit -f 1 && timeout 10 "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" snapshot save "$T/snapshot")
     [ "$(stat -c '%a %u %h' "$T/snapshot")" = "600 0 1" ]
     ctl 1 snapshot show "$T/snapshot" | grep "^nodes 9"
@@ -130,7 +130,7 @@ tree_of()
     [ "$(cat "$T"/snapshot.*)" = "of another host" ]
 }
 
-@test "a client that was stopped while another one saved begins anew; pipes and links are written to, not replaced" {
+@test "a save that was stopped during another save starts again; pipes and links are written to, not replaced" {
     start_ensemble 1
     mount_tree a 1
     head -c 8M /dev/urandom | split -b 1M - "$T/a/"
@@ -165,7 +165,7 @@ tree_of()
     grep -A 1 ^rename "$T/calls" | grep '^fsync(.*/backups>) *= 0'
 }
 
-@test "on another host the snapshot of its own replica is not taken for that of the one that answers" {
+@test "snapshot save on another host does not take the snapshot file of that host's own replica" {
     [ "$(id -u)" -eq 0 ] || skip "needs root"
     start_ensemble 1
     mkdir "$T/other"

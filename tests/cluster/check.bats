@@ -1,28 +1,28 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumd --check tells what a start would refuse, in the same words, and changes nothing.
+# quorumd --check reports the errors that a start would report, in the same words, and changes nothing.
 
 load ../lib/ensemble
 
 setup()
 {
     ensemble_setup
-    AS=() # what runs the daemon
+    AS=() # command prefix for the daemon
 }
 
 teardown() { ensemble_teardown; }
 
 quorumd() { "${AS[@]}" "$QUORUMFS_BIN/quorumd" "$@"; }
 
-# State of all files below $T/1 but the log of the daemon.
+# Prints the state of all files below $T/1, except the daemon's log.
 files()
 {
     find "$T/1" -not -name log -printf '%P %y %m %s %T@\n' | sort
     find "$T/1/data" -type f -size -10M -exec sha1sum {} + 2>/dev/null | sort
 }
 
-# refuses WORDS [CONF]: --check fails with the status and the sentence of a start, which has these words.
+# refuses WORDS [CONF]: --check and a start fail with the same status and message, which contains WORDS.
 refuses()
 {
     local words=$1 conf=${2:-$T/1/conf} before checked=0 started=0
@@ -37,13 +37,13 @@ refuses()
     diff <(grep ^quorumd: "$T/checked") <(grep ^quorumd: "$T/started")
 }
 
-# with KEY VALUE: $T/bad is the configuration with another value.
+# with KEY VALUE: writes the configuration to $T/bad with KEY set to VALUE.
 with()
 {
     sed "s|^$1 = .*|$1 = $2|" "$T/1/conf" >"$T/bad"
 }
 
-# A replica that has served and left.
+# Starts a replica, writes a node and stops the replica.
 left_replica()
 {
     start_ensemble 1
@@ -53,7 +53,7 @@ left_replica()
     quorumd --config "$T/1/conf" --check
 }
 
-@test "a data folder that cannot be made or is that of another replica" {
+@test "--check refuses a data folder that cannot be created or belongs to another replica" {
     write_configs 1
     quorumd --config "$T/1/conf" --check
     [ ! -e "$T/1/data" ]
@@ -73,7 +73,7 @@ left_replica()
     quorumd --config "$T/bad" --check
 }
 
-@test "damage of identity, vote and log" {
+@test "--check finds damage in the identity, the vote and the log" {
     left_replica
     local data=$T/1/data segment
     cp -a "$data" "$T/good"
@@ -94,7 +94,7 @@ left_replica()
     refuses "the log is damaged"
 }
 
-# A start tells these in its log.
+# Like refuses, for errors that a start reports in its log.
 refuses_tree()
 {
     local before
@@ -107,7 +107,7 @@ refuses_tree()
     [ "$status" -eq 1 ]
 }
 
-@test "a damaged tree, one of a newer release, one that does not fit the log" {
+@test "--check refuses a tree that is damaged, comes from a newer release or does not match the log" {
     left_replica
     local data=$T/1/data
     cp -a "$data" "$T/good"
@@ -128,7 +128,7 @@ refuses_tree()
     refuses_tree "do not match"
 }
 
-@test "addresses that others have, that are not ours or cannot be made" {
+@test "--check refuses addresses that are in use, are not local or cannot be created" {
     write_configs 1
     sed -i "s|^\[members\]|peer_listen = 127.0.0.1:${PEER_PORTS[1]}\n&|" "$T/1/conf"
     in_background python3 -c '
@@ -155,7 +155,7 @@ while True: u.accept()' "$T/taken" "${CLIENT_PORTS[1]}" "${PEER_PORTS[1]}"
     refuses "sock: No such file or directory" "$T/bad"
 }
 
-@test "two addresses of the replica that overlap, also while it runs" {
+@test "--check refuses two listen addresses that overlap, also while the replica runs" {
     start_ensemble 1
     local port=${CLIENT_PORTS[1]} line
     sed "1i listen = 127.0.0.2:$port" "$T/1/conf" >"$T/bad"
@@ -171,7 +171,7 @@ while True: u.accept()' "$T/taken" "${CLIENT_PORTS[1]}" "${PEER_PORTS[1]}"
     done
 }
 
-# Without a network no name server is asked.
+# Runs --check without a network, so that no name server is asked.
 check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - "$QUORUMFS_BIN/quorumd" --check --config "$1"; }
 
 @test "a member's name that does not resolve is an error before the first start, and a warning later" {
@@ -186,7 +186,7 @@ check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - "$QUORUMFS
     [[ $status -eq 0 && $output == *"level=warn"*"cannot resolve no-such-host.invalid"* ]]
 }
 
-@test "what nobody may write, as the user who starts it" {
+@test "--check finds the files that the calling user cannot read or write" {
     write_configs 1
     AS=(setpriv --reuid=65534 --regid=65534 --clear-groups)
     "${AS[@]}" test -x "$QUORUMFS_BIN/quorumd" || skip "nobody cannot run the programs where they lie"
@@ -206,7 +206,7 @@ check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - "$QUORUMFS
     refuses "ca.pem: cannot read any certificates: No such file" "$T/tls"
 }
 
-@test "beside the replica that runs: its own addresses are no error, those of others are" {
+@test "--check beside a running replica accepts that replica's addresses and refuses those of others" {
     start_ensemble 3
     local i
     for i in 1 2 3; do

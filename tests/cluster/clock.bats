@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Wall clocks of replicas jump by days and hours while clients write. Files get the date of a
-# majority, and nothing else comes from these clocks (docs/consensus.md, "Dates and clocks").
+# Wall clocks of replicas jump by days and hours while clients write. Files get the date of a majority, and nothing else
+# depends on these clocks (docs/consensus.md, "Dates and clocks").
 
 load ../lib/ensemble
 load ../lib/load
@@ -31,7 +31,7 @@ start_clocked_ensemble()
     start_replicas
 }
 
-# hours_ahead PATH [TIME]: of the true clock, as the time at which the node was made says, or another one.
+# hours_ahead PATH [FIELD]: prints how many hours a time of the node (default: birth_ns) is ahead of the true clock.
 hours_ahead()
 {
     local time
@@ -57,14 +57,14 @@ PYTHON
 
 said() { grep "event=$2 replica=$3 " "$T/$1/log"; }
 
-# born_now PATH: a node that is made now gets the true date.
+# born_now PATH: a node created now gets the true date.
 born_now()
 {
     ctl_any create "$1"
     [ "$(hours_ahead "$1")" -eq 0 ]
 }
 
-@test "clocks jump by days, of the leader and of others: files get the date of the majority, nobody else notices" {
+@test "when the clock of the leader or a follower jumps, files get the majority's date and clients are unaffected" {
     start_clocked_ensemble
     local leader follower before i
     leader=$(leader)
@@ -80,7 +80,7 @@ born_now()
     wait_for 10 said "$leader" clock_wrong "$leader"
     born_now /ahead
     goes_on x 50
-    # Three clocks, three dates: time goes on as it was.
+    # All three clocks disagree: the ensemble's time continues from its last value.
     jump "$follower" -86400
     wait_for 10 grep event=clocks_disagree "$T/$leader/log"
     born_now /disagree
@@ -89,7 +89,7 @@ born_now()
     jump "$follower" +0
     wait_for 10 grep event=clocks_agree "$T/$leader/log"
     born_now /back
-    # Also under another leader, whose clock is true.
+    # The date stays correct under a new leader with a correct clock.
     hands_over() { ctl_any members transfer --wait 3 "$follower"; }
     wait_for 20 hands_over
     wait_for 10 has_leader_but "$leader"
@@ -102,11 +102,11 @@ born_now()
         check_load "$i" x
         times_are_near "$i"
     done
-    # No jump made another leader: that did the transfer alone.
+    # Only the transfer changed the leader; no clock jump did.
     [ "$(leaderships)" -le $((before + 1)) ]
 }
 
-@test "all clocks jump: dates follow them forward and back, and no node ends before its time to live" {
+@test "when all clocks jump, dates follow them forward and back, and no node expires before its time to live" {
     start_clocked_ensemble
     local i
     ctl 1 create -t 3600000 /hour

@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Data folders of older programs. compat/levelN.tar.xz is one of feature level N, of a replica that was
-# killed, so that a part lies in the log alone; the listing beside it is what the older programs showed.
+# Data folders of older releases. compat/levelN.tar.xz is a folder of feature level N. Its replica was killed, so some
+# changes are only in the log. The listing beside it shows the tree as the older release served it.
 
 load ../lib/ensemble
 load ../lib/zookeeper
@@ -10,7 +10,7 @@ load ../lib/zookeeper
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-# has_risen I [LEVEL]: replica I has a newer feature level than that one, or than 4.
+# has_risen I [LEVEL]: the feature level of replica I is above LEVEL (default 4).
 has_risen() { [ "$(ctl "$1" status | awk '/^feature level/ { print $3 }')" -gt "${2:-4}" ]; }
 
 @test "a data folder of feature level 4 is served with all that was stored in it" {
@@ -23,7 +23,7 @@ has_risen() { [ "$(ctl "$1" status | awk '/^feature level/ { print $3 }')" -gt "
     python3 "$old/dump.py" "$T/a" >"$T/found"
     xz -dc "$old/level4.listing.xz" | diff - "$T/found"
     wait_for 20 has_risen 1
-    # Its nodes can be used.
+    # The old nodes can be used.
     echo v3 >"$T/a/etc/app/conf"
     mkdir "$T/a/zk/b"
     [ "$(ctl 1 create -s --plain /zk/s-)" = /zk/s-0000000006 ]
@@ -42,7 +42,7 @@ serves_all()
     xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
     ctl 1 key ls | grep '^web1 .* /etc read-only$'
     wait_for 20 has_risen 1 "$1"
-    # Its nodes can be used, also after a start on what the new programs have written.
+    # The old nodes can be used, also after a restart on data that the new release has written.
     echo three >"$T/a/linked/one"
     kill_replica 1
     start_replicas
@@ -73,8 +73,8 @@ assert codes == [0, -103], codes
 PYTHON
 }
 
-# Writes more entries than lie between two digests, through each replica. Prints what a client may do with files
-# of root; NAME is new.
+# write_all NAME: creates the directory NAME and writes, through each replica, more entries than lie between two
+# digests. Prints the access that a ZooKeeper client has to root's files.
 write_all()
 {
     local i
@@ -123,7 +123,7 @@ PYTHON
     write_all five >"$T/out"
     [ "$(sort -u "$T/out" | grep -v /)" = "False True False" ]
     sync "$T/a"
-    # Nodes from before stay what they are.
+    # Nodes created at level 4 keep their type.
     [ "$(stat -c %F "$T/a/four/p" "$T/a/five/p" | tr '\n' ,)" = "regular file,directory," ]
     ! grep -h event=state_diverged "$T"/?/log
 }

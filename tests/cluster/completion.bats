@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# What bash offers for the three programs. It comes from their --help, so that new options need no line.
+# Bash completion for the three programs. It parses their --help, so new options need no change in it.
 
 setup()
 {
@@ -10,14 +10,14 @@ setup()
     . packaging/completion/quorumfs.bash
 }
 
-# offers LINE: a word a line, sorted.
+# offers LINE: prints the completions of LINE, one per line, sorted.
 offers()
 {
     local words
     read -ra words <<<"$1x"
     words=("${words[0]}" "${words[-1]%x}")
     COMP_LINE=$1 COMP_POINT=${#1}
-    # Readline parts words at : and =.
+    # Readline splits words at : and =.
     _quorumfs "$QUORUMFS_BIN/${words[0]}" "${words[1]##*[:=]}"
     printf '%s\n' "${COMPREPLY[@]}" | sort
 }
@@ -47,7 +47,7 @@ long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
     for option in $options; do
         case $option in
         subtree=) option+=/a ;;
-        *=) option+=10000000 ;; # good for all that is a number, and a name too
+        *=) option+=10000000 ;; # valid as a number and as a name
         esac
         [ "$option" != umask=10000000 ] || option=umask=022
         [ "$option" != timeo=10000000 ] || option=timeo=5
@@ -56,7 +56,7 @@ long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
     done
 }
 
-@test "words behind an option, a command or a comma are the right ones" {
+@test "the right words are offered after an option, a command or a comma" {
     [ "$(offers "quorumctl members pro")" = promote ]
     [ "$(offers "quorumctl session ")" = "$(printf 'kill\nls')" ]
     [ "$(offers "quorumctl --server 127.0.0.1:2181 mem")" = members ]

@@ -70,7 +70,7 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
     in_application 'echo v1 >/q/tree/conf'
     [ "$(podman exec quorumfs-2 quorumctl get /conf)" = v1 ]
 
-    # The mount ends in order, or is killed and leaves a dead mount behind.
+    # The mount either stops cleanly, or is killed and leaves a dead mount behind.
     local seconds
     for seconds in 20 0; do
         podman rm --force --time "$seconds" quorumfs-mount
@@ -139,7 +139,7 @@ make_secret()
     wait_for 10 in_application 'test -d /q/tree/services; test ! -e /q/tree/services/web'
 }
 
-# refuses STATUS TEXT ARGUMENT...: `podman run` ends so, and its last line has the text.
+# refuses STATUS TEXT ARGUMENT...: `podman run` exits with STATUS, and its last line contains TEXT.
 refuses()
 {
     run "-$1" podman run --rm "${@:3}"

@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153
 # SPDX-License-Identifier: Apache-2.0
 #
-# Disks that return something else than was written (docs/consensus.md, "Damaged and old disks"). A replica
-# has promised its votes and the entries that it acknowledged: it knows them, or does not vote.
+# Disks that return other data than was written (docs/consensus.md, "Damaged and old disks"). A replica that has lost
+# its vote or entries that it acknowledged must not vote.
 
 load ../lib/ensemble
 
@@ -11,7 +11,7 @@ teardown() { ensemble_teardown; }
 
 QUORUMD=$QUORUMFS_BIN/quorumd
 
-# vote I: term and vote that both slots of replica I have; fails if they differ.
+# vote I: prints the term and vote of replica I; fails if its two slots differ.
 vote()
 {
     python3 - "$T/$1/data/log/vote" <<'PYTHON'
@@ -23,7 +23,7 @@ print(*slots[0])
 PYTHON
 }
 
-# groups I: how many there are in the newest segment of replica I; behind the first one `groups I N` leaves N.
+# groups I [N]: prints the number of groups in the newest segment of replica I. With N, zeroes all but the first N.
 groups()
 {
     python3 - "$(ls "$T/$1"/data/log/*.log | tail -n 1)" "${2:-}" <<'PYTHON'
@@ -49,7 +49,7 @@ kill_all()
     done
 }
 
-# Replica I comes so far that it would vote.
+# Starts replica I, waits until it is ready to vote, and kills it.
 starts_and_ends()
 {
     : >"$T/$1/log"
@@ -58,7 +58,7 @@ starts_and_ends()
     kill_replica "$1"
 }
 
-# refused I WORDS: a start of replica I ends with that sentence.
+# refused I WORDS: replica I fails to start with a message that contains WORDS.
 refused()
 {
     local status=0
@@ -87,7 +87,7 @@ grow_to_three()
     ctl 3 sync
 }
 
-@test "one bad sector takes no vote, and a replica that has lost its vote does not start" {
+@test "one bad sector does not lose the vote, and a replica that has lost its vote does not start" {
     start_ensemble 3
     local i before
     kill_replica "$(leader)"
@@ -116,7 +116,7 @@ grow_to_three()
     wait_for 20 serves 2
 }
 
-@test "a single replica that has lost its vote goes on" {
+@test "a single replica that has lost its vote continues" {
     start_ensemble 1
     ctl 1 create /a x
     kill_replica 1
@@ -128,7 +128,7 @@ grow_to_three()
     ctl 1 set /a y
 }
 
-@test "zeros at the end of a log: no leader without the lost entries, and all is well with a replica that has them" {
+@test "zeros at the end of a log: no leader is elected until a replica with the lost entries returns" {
     start_ensemble 3
     ctl 1 create /a old
     ctl 3 sync
@@ -148,13 +148,13 @@ grow_to_three()
     wait_for 20 takes_changes 3
     [ "$(ctl 3 get /a)" = new ]
     ctl 2 set /a newer
-    # It takes part again.
+    # Replica 2 counts towards the majority again.
     catches_up 2 1
     kill_replica 1
     wait_for 20 ctl 2 --timeout 1 set /a newest
 }
 
-@test "a single replica goes on without what its disk has lost, and says so" {
+@test "a single replica continues without the entries that its disk has lost, and says so" {
     start_ensemble 1
     ctl 1 create /a old
     ctl 1 set /a new
@@ -171,8 +171,7 @@ grow_to_three()
     ! grep "event=entries_lost" "$T/1/log"
 }
 
-# Replica 1 ends up down, and its log has lost the entries that added two more voters.
-# Only `end` and `vote` are new.
+# Leaves replica 1 stopped, with a log that has lost the entries that added two voters. Only `end` and `vote` are new.
 grow_and_lose_the_members()
 {
     start_ensemble 1
@@ -196,7 +195,7 @@ grow_and_lose_the_members()
     wait_for 20 takes_changes 1
     ctl 1 sync
     [ "$(ctl 1 get /a)" = new ]
-    # It takes part again.
+    # Replica 1 counts towards the majority again.
     catches_up 1 2
     kill_replica 2
     wait_for 20 ctl 1 --timeout 1 set /a newer
@@ -210,7 +209,7 @@ grow_and_lose_the_members()
     [ "$(ctl 1 get /a)" = old ]
 }
 
-@test "a copy from before the other voters were added ends when it meets one of them" {
+@test "a replica on a copy from before the other voters were added stops when it meets one of them" {
     start_ensemble 1
     ctl 1 create /a old
     kill_replica 1
@@ -233,7 +232,7 @@ grow_and_lose_the_members()
     [ "$(ctl 1 get /a)" = old ]
 }
 
-@test "an older copy of a data folder: the leader knows, and the replica helps nobody who has no more" {
+@test "the leader detects a replica on an older copy of its data folder, and no acknowledged change is lost" {
     start_ensemble 3
     local leader other behind
     leader=$(leader)
@@ -254,7 +253,7 @@ grow_and_lose_the_members()
     : >"$T/$other/log"
     start_replica "$other"
     wait_for 20 grep -q "level=error .*event=entries_lost .*leader=$leader" "$T/$other/log"
-    # It catches up, and has what it had.
+    # The replica catches up and has the lost entries again.
     wait_for 20 serves "$other"
     kill_replica "$leader"
     start_replica "$behind"
@@ -262,7 +261,7 @@ grow_and_lose_the_members()
     [ "$(ctl "$behind" get /a)" = new ]
 }
 
-@test "--check accepts a record of the log's end that is old, zeros or empty, and leaves it so" {
+@test "--check accepts a record of the log's end that is old, zeroed or empty, and leaves it unchanged" {
     start_ensemble 1
     local end=$T/1/data/log/end file
     cp "$end" "$T/old"

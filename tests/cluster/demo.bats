@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# `make up` and `make down`: what they start, say and end, and what they leave alone.
+# `make up` and `make down`: the processes that they start and stop, and their output.
 
 load ../lib/ensemble
 
@@ -11,7 +11,7 @@ setup()
     unset RUN # the developer's
     ensemble_setup
     export RUN="$T/with blank"
-    PORT=$(free_ports 1 0 1 2 707 708 709) # all that up.sh uses
+    PORT=$(free_ports 1 0 1 2 707 708 709) # every port that up.sh uses
     export PORT
 }
 
@@ -31,10 +31,10 @@ down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
 # has_content FILE TEXT
 has_content() { [ "$(cat "$1")" = "$2" ]; }
 
-# has_no_thread PID: all of the process has ended.
+# has_no_thread PID: all threads of the process have exited.
 has_no_thread() { ! cat /proc/"$1"/task/*/status 2>/dev/null | grep -q '^State:[[:space:]]*[^ZX[:space:]]'; }
 
-# runs PID: it has not ended, or nobody has asked for its status.
+# runs PID: the process exists and is not a zombie.
 runs()
 {
     local state
@@ -42,7 +42,7 @@ runs()
     [ -n "$state" ] && [ "$state" != Z ]
 }
 
-@test "make up starts three replicas and two mounts, says when they run; make down ends them, not the data" {
+@test "make up starts three replicas and two mounts and reports them; make down stops them and keeps the data" {
     run up
     echo "$output"
     [ "$status" -eq 0 ]
@@ -59,13 +59,12 @@ runs()
     kill -9 "$(cat "$RUN/1/pid")"
     echo v2 >"$RUN/a/conf"
     wait_for 5 has_content "$RUN/b/conf" v2
-    # What was killed is started again, and what had ended before its start was noted; the rest is
-    # left as it is.
+    # make up restarts killed replicas, also one that died before its start time was recorded. The others keep running.
     local second pids pid
     pid=$(cat "$RUN/3/pid")
     kill -9 "$pid"
     : >"$RUN/3/started"
-    wait_for 10 has_no_thread "$pid" # which might have its port
+    wait_for 10 has_no_thread "$pid" # a remaining thread might hold the port
     second=$(cat "$RUN/2/pid")
     run up
     [ "$status" -eq 0 ]
@@ -113,7 +112,7 @@ runs()
     mkdir -p "$T/tour/build"
     ln -s "$RUN" "$T/tour/run"
     ln -s "${QUORUMFS_BIN%/bin}" "$T/tour/build/release"
-    # Before each command both mounts have what was done by the ones before.
+    # Before each command, sync both mounts so that they show the results of the earlier commands.
     echo "trap 'sync run/a run/b' DEBUG" >"$T/tour/commands"
     sed -n '/^## A tour/,/^## On/s/^    //p' "$BATS_TEST_DIRNAME/../../README.md" |
         sed -e "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/" -e 's/& sleep 1;/\& sleep 4;/' \
@@ -122,10 +121,10 @@ runs()
     cd "$T/tour"
     PATH=$PATH:/usr/share/zookeeper/bin timeout 60 bash -ex commands 3>&- 8>&-
     [ "$(cat run/b/conf)" = v5 ]
-    wait_for 5 test ! -e run/b/locks/job # it goes when its shell has ended
+    wait_for 5 test ! -e run/b/locks/job # the node is removed when its shell exits
 }
 
-@test "two of them at once start one ensemble" {
+@test "two concurrent runs of make up start one ensemble" {
     up >"$T/first" 2>&1 &
     local first=$!
     up >"$T/second" 2>&1
@@ -135,7 +134,7 @@ runs()
     [ "$(cat "$T/first" "$T/second" | grep -c "runs already")" -eq 1 ]
 }
 
-@test "make down leaves alone what has the number of a process that has ended" {
+@test "make down does not kill a process that has reused a recorded pid" {
     sleep 1000 3>&- 8>&- &
     local sleeper=$!
     OTHERS+=("$sleeper")
@@ -173,7 +172,7 @@ time.sleep(1000)"
     [ "$status" -ne 0 ]
 }
 
-@test "a port or folder that cannot be is one line" {
+@test "an invalid port or folder gives a one-line error" {
     local wrong
     for wrong in 0 70000 abc 08 -1; do
         PORT=$wrong run up

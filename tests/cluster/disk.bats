@@ -1,9 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Disks without space: data folders on small file systems of their own (ext4 in an image), filled to
-# the last block while clients write, and emptied again. No replica ends and none needs a restart
-# (docs/consensus.md, "Disk space").
+# Full disks: data folders on small file systems of their own (ext4 in an image), filled to the last block while clients
+# write, and emptied again. No replica exits and none needs a restart (docs/consensus.md, "Disk space").
 
 bats_require_minimum_version 1.5.0
 load ../lib/ensemble
@@ -17,7 +16,7 @@ setup() { ensemble_setup; }
 teardown()
 {
     local i
-    # Lazily: the replicas end in a moment, and with them the use of the disk.
+    # Unmount lazily: the replicas still use the disks until they exit.
     for i in 1 2 3; do
         fsfreeze --unfreeze "$T/disk$i" 2>/dev/null || true
         umount -l "$T/disk$i" 2>/dev/null || true
@@ -25,7 +24,7 @@ teardown()
     ensemble_teardown
 }
 
-# A library that makes a full disk one whose quota is used up: the process is told EDQUOT.
+# Builds a library that turns ENOSPC into EDQUOT, so that a full disk looks like an exhausted quota.
 write_quota_library()
 {
     cc -shared -fPIC -o "$T/quota.so" -x c - <<'SOURCE'
@@ -44,7 +43,7 @@ int fallocate(int fd, int mode, off_t at, off_t len) { TELL(int, NEXT(fallocate)
 SOURCE
 }
 
-# What start_replica puts before the daemon of replica 2.
+# Makes start_replica preload that library into replica 2.
 # shellcheck disable=SC2034 # start_replica uses PREFIX
 give_quota_to_2()
 {
@@ -53,7 +52,7 @@ give_quota_to_2()
 }
 with_quota() { [ "$1" != 2 ] || echo "env LD_PRELOAD=$T/quota.so"; }
 
-# Three replicas; the data of those given lies on a small disk at $T/diskI each.
+# start_on_small_disks I...: starts three replicas. Each replica I has its data on a small disk at $T/diskI.
 start_on_small_disks()
 {
     local i
@@ -68,7 +67,7 @@ start_on_small_disks()
     start_replicas
 }
 
-# Not one block is left.
+# Fills the disk to the last block.
 fill() { fill_folder "$T/disk$1"; }
 
 make_room() { rm "$T/disk$1/filler"; }
@@ -81,7 +80,7 @@ make_leader()
     wait_for 10 leads "$1"
 }
 
-@test "the disk of a follower is full for a quota: the others go on; with space it comes back by itself" {
+@test "a follower exceeds its disk quota: the others continue, and it recovers by itself when space is freed" {
     give_quota_to_2
     start_on_small_disks 2
     make_leader 1
@@ -106,12 +105,12 @@ make_leader()
         check_load "$i" x y
     done
     kill -0 "$pid"
-    # It can lead and write again.
+    # Replica 2 can lead and write again.
     make_leader 2
     ctl 2 create /after
 }
 
-@test "the disk of the leader is full: another one leads; with space it comes back by itself" {
+@test "the leader's disk is full: another replica leads, and the old leader recovers when space is freed" {
     start_on_small_disks 1
     make_leader 1
     local pid=${PIDS[1]}
@@ -138,7 +137,7 @@ make_leader()
     ctl 1 create /after
 }
 
-@test "a full disk does not keep a replica from starting, and it comes back with space" {
+@test "a replica starts on a full disk, and recovers when space is freed" {
     start_on_small_disks 2
     make_leader 1
     ctl 1 create /a x
@@ -172,7 +171,7 @@ make_leader()
         start_replica 2
         wait_for 20 grep -q "event=leader_change .* leader=1" "$T/2/log"
     done
-    # Without any space the start ends with a sentence.
+    # Without any space the start fails with a clear message.
     kill_replica 2
     rm "$T/disk2/data/store/reserve"
     fill 2
@@ -186,7 +185,7 @@ make_leader()
     [ "$(ctl 2 get /a)" = 3 ]
 }
 
-@test "all disks are full, one for a quota: what grows is refused in one clear line, deletes and reads work; then room" {
+@test "all disks are full, one by quota: deletes and reads work, growth is refused until space is freed" {
     give_quota_to_2
     start_on_small_disks 1 2 3
     local i who # i is a name that `run` uses, too
@@ -224,10 +223,10 @@ make_leader()
     done
 }
 
-@test "the disk of the leader stands still: another one leads, and clients wait for a moment only" {
+@test "the leader's disk hangs: another replica leads, and clients wait only briefly" {
     start_on_small_disks 1
     make_leader 1
-    start_load x 2 # not at the one whose disk stands still: it answers what it has applied
+    start_load x 2 # not on replica 1: it cannot apply, and so cannot answer, while its disk hangs
     goes_on x 200
     start_history 60
     fsfreeze --freeze "$T/disk1"
@@ -243,7 +242,7 @@ make_leader()
     check_load 1 x
 }
 
-@test "a snapshot for which there is no room leaves the log its space" {
+@test "a snapshot that does not fit is refused and does not take the log's space" {
     local i
     start_on_small_disks 2
     head -c 900000 /dev/urandom >"$T/data"

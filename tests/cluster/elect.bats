@@ -2,7 +2,7 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl elect: one leads, the others wait, everybody can see who.
+# quorumctl elect: one candidate leads, the others wait, and any client can query the leader.
 
 load ../lib/shared
 load ../lib/programs
@@ -15,10 +15,10 @@ candidate()
     under elect "$@" /e -- sh -c 'echo "$QUORUMFS_FENCE $0" >>"$1"; exec sleep 1000' "$n" "$T/leaders"
 }
 
-# leads N: it is the newest of the leaders.
+# leads N: candidate N is the most recent leader.
 leads() { [ "$(tail -n 1 "$T/leaders" | cut -d ' ' -f 2)" = "$1" ]; }
 
-# is_leader FRONT: as everybody sees it.
+# is_leader LAUNCHER: `quorumctl elect` names this process as the leader.
 is_leader()
 {
     [ "$(ctl_any elect /e)" = "$(hostname) $1 $(tail -n 1 "$T/leaders" | cut -d ' ' -f 1)" ]
@@ -31,7 +31,7 @@ nobody_leads()
     [ "$status" -eq 1 ] && [ ! -s "$T/out" ]
 }
 
-@test "elect: without a program it says who leads, and 1 if nobody does" {
+@test "elect: without a program it prints the leader, or exits with 1 if there is none" {
     wait_for 5 nobody_leads
     [ "$(ctl_any --json elect /e | jq .leader)" = null ]
     candidate 1
@@ -40,7 +40,7 @@ nobody_leads()
     [ "$(ctl_any --json elect /e | jq -r .leader)" = "$(ctl_any elect /e)" ]
 }
 
-@test "elect: candidates lead in their order; exit status of the program" {
+@test "elect: candidates lead in order of arrival, and each exits with the status of its program" {
     local launchers=() i
     candidate 0
     local first=$!
@@ -60,7 +60,7 @@ nobody_leads()
     wait_for 5 nobody_leads
 }
 
-@test "elect: whoever of the leader is killed, the next one leads at once" {
+@test "elect: the next candidate leads at once when the leader's launcher, keeper or program is killed" {
     local victim n=0 launcher next killed
     candidate 0
     launcher=$!
@@ -84,7 +84,7 @@ nobody_leads()
     grows "$T/leaders"
 }
 
-@test "elect: who lost the leadership is a candidate again" {
+@test "elect: a leader that loses the leadership becomes a candidate again" {
     candidate 1
     local launcher=$!
     wait_for 10 leads 1
@@ -102,7 +102,7 @@ nobody_leads()
     grows "$T/leaders"
 }
 
-@test "elect: a frozen keeper: its program is dead before another one leads" {
+@test "elect: the program of a frozen keeper is dead before another candidate leads" {
     under elect --session-timeout 4 /e -- "${BEATS[@]}" "$T/beats"
     local launcher=$! keeper
     wait_for 10 test -s "$T/beats"
@@ -113,12 +113,12 @@ nobody_leads()
     wait_for 20 test -s "$T/leaders"
     cp "$T/beats" "$T/beats.then"
     kill -CONT "$keeper" 2>/dev/null || true
-    # It queues again, behind the other one, and does not beat meanwhile.
+    # The old leader queues again behind the new one, and its program does not run meanwhile.
     wait_for 10 waiters 2
     cmp "$T/beats" "$T/beats.then"
 }
 
-@test "elect: the leader of the ensemble is killed: who leads goes on" {
+@test "elect: the elected program keeps leading when the ensemble's leader is killed" {
     candidate 1
     local launcher=$! old
     wait_for 10 leads 1
@@ -131,7 +131,7 @@ nobody_leads()
     wait_for 5 nobody_leads
 }
 
-@test "elect: 125 for a path that is no directory's, 126 and 127 for the program" {
+@test "elect: exits with 125 if the parent directory is missing, with 126 or 127 if the program cannot run" {
     local status=0
     ctl_any elect /none/e -- true 2>"$T/err" || status=$?
     [ "$status" -eq 125 ]

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# What replicas send to each other, seen from the network (docs/consensus.md, "Replica identity").
+# Encryption of the traffic between replicas, seen from the network (docs/consensus.md, "Replica identity").
 
 bats_require_minimum_version 1.5.0
 load ../lib/ensemble
@@ -15,7 +15,7 @@ teardown()
     netns_teardown
 }
 
-# on_wire TEXT: whether it passed between the replicas.
+# on_wire TEXT: true if TEXT passed between the replicas in clear.
 on_wire() { grep -qaF -- "$1" "$T/packets"; }
 
 @test "neither contents nor names nor the key pass between replicas in clear, also in a snapshot" {
@@ -35,7 +35,7 @@ on_wire() { grep -qaF -- "$1" "$T/packets"; }
     done
     compacted() { grep "event=log_compacted" "$T/1/log" && grep "event=log_compacted" "$T/2/log"; }
     wait_for 60 compacted
-    # Neither has old entries in memory any more.
+    # Restart both replicas, so that neither has old entries in memory.
     for i in 1 2; do
         stop_replica $i
         start_replica $i
@@ -45,13 +45,13 @@ on_wire() { grep -qaF -- "$1" "$T/packets"; }
     wait_for 30 serves 3
     grep "event=snapshot_installed" "$T/3/log"
     [ "$(ctl 3 get /a-name-nobody-reads)" = a-text-nobody-reads ]
-    # The first message says where a replica is: the tap hears them.
+    # The first message carries a replica's address in clear, which proves that the tap sees the traffic.
     on_wire 10.77.0.2:2888
     run ! on_wire nobody-reads
     run ! on_wire "$(cat "$T/key")"
 }
 
-# reload I: until its log says so.
+# reload I: reloads replica I and waits until its log confirms the reload.
 reload()
 {
     local count
@@ -87,7 +87,7 @@ reload()
     run ! grep -h event=peer_refused "$T"/?/log
 }
 
-@test "a reload takes what can change at once, names what needs a restart, and refuses a bad file as a whole" {
+@test "a reload applies live settings, names those that need a restart, and refuses a bad file as a whole" {
     start_ensemble 1
     sed -i -e 's/^id = .*/&\nlog_level = debug\nheartbeat_ms = 40/' "$T/1/conf"
     reload 1
@@ -98,7 +98,7 @@ reload()
     serves 1
 }
 
-# serial I: of the certificate that replica I shows.
+# serial I: prints the serial number of the certificate of replica I.
 serial()
 {
     openssl s_client -connect "127.0.0.1:${CLIENT_PORTS[$1]}" </dev/null 2>/dev/null | openssl x509 -noout -serial

@@ -1,8 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Three replicas: what one answered all have; kill -9 of one, two and all; a stopped one, a damaged
-# one.
+# Three replicas keep every acknowledged write when one, two or all are killed, or one is stopped or damaged.
 
 load ../lib/ensemble
 load ../lib/load
@@ -10,7 +9,7 @@ load ../lib/load
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-# Time limits say nothing where sanitizers slow all down. within MS BEGIN_NS
+# within MS BEGIN_NS: at most MS have passed since BEGIN_NS. Not checked under sanitizers, which are slow.
 within()
 {
     local took=$((($(date +%s%N) - $2) / 1000000))
@@ -18,7 +17,7 @@ within()
     [ -n "${QUORUMFS_SAN:-}" ] || [ "$took" -le $(($1 + BUSY_MS)) ]
 }
 
-@test "what one replica answered is read from each" {
+@test "a write acknowledged by one replica can be read from every replica" {
     start_ensemble 3
     ctl 1 create /a one
     ctl 2 set /a two
@@ -29,7 +28,7 @@ within()
     [ "$(ctl 2 members --json | python3 -c 'import json, sys; print(len(json.load(sys.stdin)))')" -eq 3 ]
 }
 
-@test "each replica is killed in turn while two write: nothing is lost, nothing is done twice, it catches up" {
+@test "each replica is killed in turn under load and catches up; no write is lost or applied twice" {
     start_ensemble 3
     start_load x 1
     start_load y 2
@@ -53,7 +52,7 @@ within()
     done
 }
 
-@test "all three are killed at once and started again: nothing is lost, what was under way goes on" {
+@test "all three replicas are killed at once and restarted: nothing is lost, and pending writes complete" {
     start_ensemble 3
     start_load x 1
     start_load y 3
@@ -79,7 +78,7 @@ within()
     done
 }
 
-@test "a leader that is stopped for a while: the others go on, it follows them afterwards" {
+@test "the followers continue while the leader is stopped, and it rejoins as a follower" {
     start_ensemble 3
     local old begin follower
     old=$(leader)
@@ -97,7 +96,7 @@ within()
     check_load "$old" x
 }
 
-@test "two of three down: reads are answered at once, writes are refused in time; one back: writes work" {
+@test "two of three replicas are down: reads work at once, writes fail in time, and work when one returns" {
     start_ensemble 3
     ctl 3 create /a before
     ctl 3 sync
@@ -122,7 +121,7 @@ within()
     [ "$(ctl 1 get /a)" = after ]
 }
 
-@test "a replica with a damaged log does not start, and the others go on" {
+@test "a replica with a damaged log does not start, and the others continue" {
     start_ensemble 3
     local i log
     for i in 1 2 3 4 5 6; do
@@ -139,7 +138,7 @@ within()
     [[ $output == *"$log"* ]]
     ctl 1 set /n1 other
     [ "$(ctl 1 get /n1)" = other ]
-    # Nor with the log taken away.
+    # Nor does it start without the log.
     rm "$log"
     run timeout 10 "$QUORUMFS_BIN/quorumd" --config "$T/3/conf"
     echo "$output"
@@ -147,7 +146,7 @@ within()
     [ "${#lines[@]}" -eq 1 ]
 }
 
-@test "a leader that is asked to end hands over: the next write is answered at once" {
+@test "a leader that is asked to stop transfers the leadership, so the next write is answered at once" {
     start_ensemble 3
     ctl_any create /a x
     local old
@@ -158,7 +157,7 @@ within()
     within 1000 "$begin"
 }
 
-@test "a key that differs keeps a replica out" {
+@test "a replica with a different key cannot join" {
     write_configs 3
     (umask 077 && echo "another key, of a stranger" >"$T/key3")
     sed -i "s|$T/key\$|$T/key3|" "$T/3/conf"
@@ -171,7 +170,7 @@ within()
     [ "$status" -ne 0 ] # an ensemble forms only when all are there
 }
 
-@test "a follower whose last group was cut off comes back under the same leader" {
+@test "a follower whose last group was truncated rejoins under the same leader" {
     start_ensemble 3
     local old follower log
     old=$(leader)

@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Clients write and read while replicas are killed, frozen and parted. Their history must be
-# linearizable, each acknowledged append there once, and no session may have expired that was alive.
+# Clients write and read while replicas are killed, frozen and partitioned. Their history must be linearizable, each
+# acknowledged append must appear once, and no live session may expire.
 
 load ../lib/ensemble
 load ../lib/netns
@@ -26,7 +26,7 @@ history_with()
         "$1"
     done
     end_history
-    # Without faults it would prove nothing.
+    # The faults must have caused elections, or the test proves nothing.
     [ "$(cat "$T"/*/log | grep -c role=candidate)" -gt 1 ]
 }
 
@@ -63,7 +63,7 @@ kill_or_freeze()
     done
 }
 
-@test "kill -9 and SIGSTOP of one, the leader, all: the history is linearizable" {
+@test "the history is linearizable when one replica, the leader or all are killed or stopped" {
     start_ensemble 3
     history_with kill_or_freeze
 }
@@ -80,7 +80,7 @@ part()
     2)
         i=$(leader || random_replica)
         for j in $(seq "$COUNT"); do
-            [ "$j" -eq "$i" ] || part_from "$i" "$j" # it speaks and does not hear
+            [ "$j" -eq "$i" ] || part_from "$i" "$j" # the leader sends but does not receive
         done
         ;;
     3)
@@ -92,7 +92,7 @@ part()
     heal
 }
 
-@test "partitions of all kinds, one-way ones too, and lost packets: the history is linearizable" {
+@test "the history is linearizable under partitions, one-way partitions and packet loss" {
     start_netns_ensemble 3
     history_with part
 }
@@ -111,7 +111,7 @@ part_and_kill()
     wait_for 20 serves "$i"
 }
 
-@test "five replicas and two observers, parted and killed at once: the history is linearizable" {
+@test "the history is linearizable when five voters and two learners are partitioned and killed at once" {
     start_netns_ensemble 7
     ctl 1 members demote 6
     ctl 1 members demote 7

@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Floods: clients that send at full speed and never read, a replica that takes nothing. What the
-# replicas remember for them is bounded by common/limits.h; the figures are shown as comments.
+# Floods: clients that send at full speed and never read, and a replica that receives nothing. The memory that replicas
+# use for them is bounded by common/limits.h. The figures are printed as TAP comments.
 
 load ../lib/ensemble
 load ../lib/load
@@ -15,17 +15,17 @@ setup()
 
 teardown() { [ -z "${T:-}" ] || ensemble_teardown; }
 
-# For longer ones by hand: FLOOD_SECONDS=30 bats tests/cluster/flood.bats
+# For a longer run: FLOOD_SECONDS=30 bats tests/cluster/flood.bats
 FLOOD_SECONDS=${FLOOD_SECONDS:-1}
 
-# A maximum of common/limits.h, in MiB.
+# Prints a limit of common/limits.h, in MiB.
 limit_mib()
 {
     sed -n "s/^#define $1  *(\([0-9]*\)u \* MIB).*/\1/p" "$BATS_TEST_DIRNAME/../../common/limits.h"
 }
 
-# What a replica may need for its own work: for the core, the overlay (one in use, one being
-# written), two peers; as much again for RocksDB and for what malloc keeps.
+# Prints the memory that a replica may use for its own work: the Raft core, two overlays (one in use, one being written)
+# and two peers. The sum is doubled for RocksDB and malloc.
 own_mib()
 {
     echo $((2 * ($(limit_mib UNCOMMITTED_BYTES_MAX) + $(limit_mib RAFT_TAIL_BYTES_MAX) + \
@@ -36,7 +36,7 @@ own_mib()
 # Peak of memory of replica I, in MiB.
 peak_mib() { awk '/^VmHWM/ { print int($2 / 1024) }' "/proc/${PIDS[$1]}/status"; }
 
-# The replicas, but those that were killed, stay below so many MiB. peaks_below MIB WHAT
+# peaks_below MIB LABEL: the peak memory of each running replica is at most MIB.
 peaks_below()
 {
     local i
@@ -48,8 +48,8 @@ peaks_below()
     done
 }
 
-# flood LEAST I WHAT...: floods replica I. Fewer requests than LEAST would be no flood, and prove nothing: a busy machine
-# takes longer for them.
+# flood LEAST I ARGUMENT...: floods replica I until at least LEAST requests were sent. Fewer would prove nothing, and a
+# busy machine needs several rounds.
 flood()
 {
     local said sent=0 try
@@ -78,19 +78,19 @@ make_node()
     head -c "$1" /dev/zero | ctl 1 set /node -
 }
 
-@test "a hundred clients that ask for large nodes and never read" {
+@test "memory stays bounded when a hundred clients request large nodes and never read" {
     start_ensemble 3
     make_node 1048576
     flood 1000 1 read /node 0 50 &
     flood 1000 2 read /node 0 50
     wait $!
-    # Each has some answers that it does not take.
+    # Allow for the unread answers of each client.
     peaks_below $(($(own_mib) + 50 * 2)) "never read"
     answers_soon
     ctl_any set /node x
 }
 
-@test "a hundred clients that write small nodes at full speed and never read" {
+@test "memory stays bounded when a hundred clients write small nodes at full speed and never read" {
     start_ensemble 3
     make_node 1
     flood 1000 1 write /node 100 50 &
@@ -98,11 +98,11 @@ make_node()
     wait $!
     peaks_below "$(own_mib)" "small writes"
     answers_soon
-    # All of them are behind what was admitted.
+    # This write queues behind all admitted writes, hence the long timeout.
     ctl_any --timeout 40 set /node x
 }
 
-@test "a follower that takes nothing for a while under full load, then catches up" {
+@test "memory stays bounded when a follower is frozen under full load and then catches up" {
     start_ensemble 3
     local leader frozen other before behind
     leader=$(leader)
@@ -125,7 +125,7 @@ make_node()
     peaks_below "$(own_mib)" "frozen follower"
 }
 
-@test "clients that write large nodes at full speed and never read" {
+@test "memory stays bounded when clients write large nodes at full speed and never read" {
     start_ensemble 3
     make_node 1
     flood 4 1 write /node 1048576 2 &

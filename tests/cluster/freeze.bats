@@ -1,9 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Processes that stand still for a while and go on (SIGSTOP): replicas and clients. Sessions of
-# those who can say that they are alive live on; others are not hindered (docs/consensus.md,
-# "Sessions").
+# Replicas and clients that are frozen for a while (SIGSTOP). Clients that can still send pings keep their sessions, and
+# a frozen process hinders no other (docs/consensus.md, "Sessions").
 
 load ../lib/ensemble
 load ../lib/load
@@ -12,12 +11,12 @@ load ../lib/history
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-@test "a follower stands still for 5 s: its clients leave it and keep sessions of 3 s" {
+@test "a follower is frozen for 5 s: its clients move to another replica and keep their 3 s sessions" {
     start_ensemble 3
     local leader follower before
     leader=$(leader)
     follower=$((leader % 3 + 1))
-    # It begins with the one that will stand still.
+    # The client first connects to the follower that will be frozen.
     HISTORY_SERVERS=$(servers "$follower") start_history 8 --clients 1 --timeout 3000
     start_load x "$follower"
     before=$(leaderships)
@@ -30,12 +29,12 @@ teardown() { ensemble_teardown; }
     end_load x
     end_history
     no_gap 1000
-    # It led to no election, neither meanwhile nor when it went on.
+    # The frozen follower caused no election, not even when it resumed.
     [ "$(leaderships)" -lt "$before" ] # it has said that it stalled
     check_load "$follower" x
 }
 
-@test "the leader stands still for longer than sessions live: no session expires, then or later" {
+@test "no session expires when the leader is frozen for longer than the session timeout" {
     start_ensemble 3
     local old
     start_history 9 --timeout 3000
@@ -49,7 +48,7 @@ teardown() { ensemble_teardown; }
     no_gap 2500
 }
 
-# Those that do not stand still follow one that does not either.
+# The running replicas follow a leader other than the frozen one.
 has_leader_among_others()
 {
     local i seen
@@ -60,7 +59,7 @@ has_leader_among_others()
     done
 }
 
-@test "all replicas stand still for longer than sessions live: no session expires" {
+@test "no session expires when all replicas are frozen for longer than the session timeout" {
     start_ensemble 3
     start_history 8 --timeout 3000
     kill -STOP "${PIDS[@]}"
@@ -70,7 +69,7 @@ has_leader_among_others()
     end_history
 }
 
-@test "a client that stands still loses its own session alone, others are not hindered" {
+@test "a frozen client loses only its own session and hinders no other client" {
     start_ensemble 3
     local frozen
     in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" create -e /frozen

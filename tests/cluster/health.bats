@@ -26,7 +26,7 @@ teardown()
 
 get() { curl -s -m 10 "http://${HTTP[$1]}$2"; }
 
-# shows I FILTER: jq finds the filter true in the status of replica I.
+# shows I FILTER: the jq filter is true for the status of replica I.
 shows() { { ctl "$1" --timeout 1 --json status || true; } | jq -e "$2"; }
 
 # says I STATE PATTERN: all sources of replica I have this state, and their summary matches.
@@ -51,7 +51,7 @@ on_small_disk()
     sed -i "s|^data = .*|data = $T/disk$1/data|" "$T/$1/conf"
 }
 
-# leave I MIB: so much stays free on the disk of replica I.
+# leave I MIB: fills the disk of replica I until MIB are free.
 leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2 * 1048576)) "$T/disk$1/filler$2"; }
 
 @test "every replica shows the figures of all members; a lost member is a risk, a lost majority stops changes" {
@@ -120,7 +120,7 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
     wait_for 10 ctl 2 members transfer 3
 }
 
-@test "a member whose disk hangs is behind; with a second one there are no changes, though there is a leader" {
+@test "a member whose disk hangs is reported as behind; two such members stop changes despite a leader" {
     on_small_disk 2
     on_small_disk 3
     start_replicas
@@ -184,10 +184,10 @@ leave() { fallocate -l $(($(df -B 1 --output=avail "$T/disk$1" | tail -n 1) - $2
     [[ $(get 3 /ready) == *"was removed"* ]]
 }
 
-# has_locks COUNT: the page lists so many sessions with a lock.
+# has_locks COUNT: the page lists COUNT sessions with a lock.
 has_locks() { get 1 /status | jq -e "[.sessions[] | select(.locks == 1)] | length == $1"; }
 
-@test "a session id from the page's data ends that session, and so does a decimal one" {
+@test "session kill accepts a session id from the page's data, and a decimal one" {
     local i id
     start_replicas
     for i in {1..8}; do # Small numbers look the same in both notations.

@@ -46,7 +46,7 @@ has_status() { get "$1" "$2" && [ "$STATUS" = "$3" ]; }
     wait_for 20 has_status 1 /ready 200
 }
 
-@test "Prometheus finds figures that move with the work, and its tool has nothing to say against them" {
+@test "the metrics change with the work and pass promtool's check" {
     ctl 1 create /a 1
     ctl 1 set /a 1
     get 1 /metrics
@@ -59,10 +59,10 @@ has_status() { get "$1" "$2" && [ "$STATUS" = "$3" ]; }
     promtool check metrics <"$T/body"
 }
 
-# value NAME LABEL: of the mount's figures.
+# value NAME LABEL: prints one metric of the mount.
 value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metrics"; }
 
-@test "a mount has figures of its own, which node_exporter finds by a link" {
+@test "a mount has its own metrics, which node_exporter finds through a link" {
     mount_tree a 1
     echo x >"$T/a/file"
     cat "$T/a/file" "$T/a/none" 2>/dev/null || true
@@ -73,7 +73,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     [ "$(value request_seconds_count create)" -eq 1 ]
     [ "$(value cache_hits_total create)" -eq 0 ]
     [ "$(value cache_hits_total lookup)" -lt "$(value request_seconds_count lookup)" ]
-    # One who waits is seen now, and counted at the end.
+    # A waiting request shows in the gauge until it ends.
     in_background flock "$T/a/file" sleep 30
     wait_for 10 eval '! flock -n "$T/a/file" true'
     in_background flock "$T/a/file" true
@@ -83,12 +83,12 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     wait_for 10 eval '[ "$(value waiting_requests "")" -eq 0 ]'
 }
 
-@test "alerts and dashboard only use figures that there are" {
+@test "the alerts and the dashboard use only metrics that exist" {
     promtool check rules packaging/monitoring/alerts.yml
     sed "s|RULES|$PWD/packaging/monitoring/alerts.yml|" tests/cluster/alerts.yml >"$T/alerts.yml"
     promtool test rules "$T/alerts.yml"
     mount_tree a 1
-    echo x >"$T/a/known" # what never happened has no latency
+    echo x >"$T/a/known" # a latency metric appears only after its first request
     for i in 1 2 3; do
         get "$i" /metrics # the leader has more
         grep -o '^quorumfs_[a-z_]*' <<<"$BODY"
@@ -115,7 +115,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     jq -e '.error == "Unknown command: dump"' <<<"$BODY"
 }
 
-@test "whoever looks is told of no node that others may not reach, and of no data that they may not read" {
+@test "the HTTP port hides nodes and data that are not accessible to all users" {
     ctl 1 create --dir --mode 0700 /closed
     ctl 1 create /closed/below secret
     ctl 1 create --mode 0600 /mine secret
@@ -131,9 +131,9 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     ! grep -q secret <<<"$BODY"
 }
 
-@test "of a long text the page has the first part, in whole characters, and how much that is" {
+@test "the page gets the first part of a long text in whole characters, and the size of that part" {
     local i
-    for i in 0 1 2; do # of the three bytes of a character lie before the cut
+    for i in 0 1 2; do # shifts the cut through the three bytes of a character
         { head -c "$i" /dev/zero | tr '\0' x && yes € | head -n 30000 | tr -d '\n'; } | ctl 1 create "/long$i" -
         get 1 "/tree?path=/long$i"
         jq -e --argjson i "$i" '.bytes == 90000 + $i and .shown_bytes == (.data | utf8bytelength)
@@ -141,7 +141,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     done
 }
 
-@test "names of users reach the page as text" {
+@test "names chosen by users reach the page as text" {
     name='<img src=x onerror=alert(1)>'
     ctl 1 create "/$name" '<script>'
     get 1 '/tree?path=/'
@@ -151,7 +151,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     ! grep -E 'innerHTML|insertAdjacentHTML|document.write|eval\(' server/http/page.js
 }
 
-@test "pages of strangers, and whoever wants to change something, are refused" {
+@test "requests for a foreign host name and requests that would change something are refused" {
     get 1 /status -H 'Host: evil.example'
     [ "$STATUS" = 421 ]
     [[ $BODY == *"http = NAME:PORT"* ]]
@@ -161,7 +161,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     [ "$STATUS" = 404 ]
 }
 
-@test "a client that asks without a pause keeps the replica from nothing" {
+@test "a client that sends requests without pause does not block the replica" {
     local at
     read -ra at <<<"$HTTP_AT"
     exec 7<>"/dev/tcp/${at[1]/://}"
@@ -172,7 +172,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     ctl 1 --timeout 5 create /asked-meanwhile
 }
 
-@test "who connects and says nothing keeps nobody else out" {
+@test "silent connections do not keep other clients out" {
     local at
     read -ra at <<<"$HTTP_AT"
     in_background python3 -c '
@@ -186,7 +186,7 @@ time.sleep(60)' "${at[1]}" "$T/connected"
     [ "$STATUS" = 200 ]
 }
 
-@test "many who look at a large directory at once do not keep the replica from its work for long" {
+@test "many concurrent listings of a large directory do not block the replica for long" {
     local at
     read -ra at <<<"$HTTP_AT"
     /usr/bin/python3 - "$(sed -n 's/^listen = //p' "$SHARED/1/conf")" <<'SCRIPT'
@@ -207,7 +207,7 @@ SCRIPT
     grep " 503" "$T/codes"
 }
 
-@test "another program on the default port keeps no replica from its work; a port that was asked for must be free" {
+@test "a replica runs when the default HTTP port is taken, but a configured port must be free" {
     sed "/^http/d; s|$SHARED/1|$T/own|; /^[23] =/d" "$SHARED/1/conf" >"$T/conf"
     cat >"$T/both" <<'SCRIPT'
 ip link set lo up

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl import and export from one ensemble of ours into another, without a server of ZooKeeper.
+# quorumctl import and export between two quorumfs ensembles, without a ZooKeeper server.
 
 load ../lib/ensemble
 
@@ -23,7 +23,7 @@ teardown() { ensemble_teardown; }
 
 zxid() { ctl 2 --json stat "$2" | jq ".$1"; }
 
-@test "a quota counts from the start of an import, and refuses when all is there" {
+@test "a quota counts from the start of an import, and is enforced only after the import" {
     local quota=/zookeeper/quota/app deep=/app/1/2/3/4/5/6/7/8 i
     ctl 1 create -p --plain $quota/zookeeper_limits "count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit=3"
     ctl 1 create --plain $quota/zookeeper_stats "count=0,bytes=0"
@@ -51,7 +51,7 @@ zxid() { ctl 2 --json stat "$2" | jq ".$1"; }
     jq -e '.links_lost == 2 and [.examples.links_lost[].path] == ["/x/one", "/x/two"]' "$T/out"
 }
 
-@test "a dry run without a replica names the server and its reason, and no outcome that is unknown" {
+@test "a dry run without a replica names the server and the reason, and reports no unknown outcome" {
     run "$QUORUMFS_BIN/quorumctl" --server "unix:$T/none" --timeout 1 import --dry-run "zk://127.0.0.1:${CLIENT_PORTS[1]}/"
     echo "$output"
     [ "$status" = 1 ]
@@ -59,7 +59,7 @@ zxid() { ctl 2 --json stat "$2" | jq ".$1"; }
     [[ $output != *unknown* && $output != *--merge* ]]
 }
 
-@test "names that ZooKeeper does not allow are left out of its files, and the others are there" {
+@test "export --files leaves out the names that ZooKeeper does not allow, and keeps the others" {
     local name
     ctl 1 create -p --plain /x/good 1
     for name in $'caf\xe9' $'caf\xe8' $'bell\a' 🎉; do

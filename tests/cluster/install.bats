@@ -10,10 +10,10 @@ setup()
     export DESTDIR='' PREFIX=/usr/local
 }
 
-# What stands in /sbin of this machine, which no test may change.
+# Lists this machine's links in /sbin, which no test may change.
 links_of_this_machine() { ls -l /sbin/mount.quorumfs /sbin/mount.fuse.quorumfs 2>&1 || true; }
 
-@test "uninstall removes all that install has made, and nothing else" {
+@test "uninstall removes every file that install created, and nothing else" {
     DESTDIR=$T/root packaging/install.sh install
     "$T/root/usr/local/bin/quorumctl" --version
     "$T/root/usr/local/sbin/quorumd" --version
@@ -43,7 +43,7 @@ $T/root/usr/local/bin/other" ]
     run find "$T/opt" ! -type d
     [ -z "$output" ]
 
-    # A user may own a PREFIX where root's installation would have units.
+    # An ordinary user may own the PREFIX in which root's installation would put units.
     mkdir "$T/bin"
     printf '#!/bin/sh\necho 1000\n' >"$T/bin/id"
     chmod +x "$T/bin/id"

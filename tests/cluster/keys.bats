@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl key: who may manage keys, and what is printed of them.
+# quorumctl key: permission to manage keys, and the output.
 
 bats_require_minimum_version 1.5.0
 load ../lib/ensemble
@@ -37,7 +37,7 @@ name = web1" ]
     [ "$(jq -r '.[0] | "\(.name) \(.path) \(.read_only) \(.admin) \(.sessions)"' <<<"$output")" = \
         "web1 /config/web true false 0" ]
 
-    # What is refused names the cause.
+    # Each refusal names its cause.
     run -1 ctl 1 key add web1
     [[ $output == *"web1: a key with this name already exists (KEY_EXISTS)" ]]
     run -1 ctl 1 key add web2 --path /nowhere
@@ -62,11 +62,11 @@ name = web1" ]
     run -0 ctl 1 key add web1 --file "$T/web1.key" --path /config/web
     [ -z "$output" ]
     with_key ls /config/web
-    # No secret stands in what the replica prints.
+    # The replica's log contains no secret.
     ! grep -F -e "$(secret "$T/web1.key")" -e "$(secret "$T/ops.key")" "$T/1/log"
 }
 
-@test "who is not root on the host of a replica manages no keys" {
+@test "managing keys needs root on the host of a replica" {
     start_ensemble 1
     wait_for 10 has_keys
     local command
@@ -77,7 +77,7 @@ name = web1" ]
     done
 }
 
-@test "keys wait until all replicas are upgraded" {
+@test "keys cannot be used until all replicas are upgraded" {
     write_configs 3
     sed -i '1i feature_level = 5' "$T/2/conf"
     start_replicas

@@ -2,7 +2,7 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl session, quota, and nodes that go by themselves: create -e, -c and -t.
+# quorumctl session, quota, and nodes that are removed automatically: create -e, -c and -t.
 
 load ../lib/shared
 load ../lib/programs
@@ -10,15 +10,15 @@ load ../lib/load
 
 SETTINGS='container_check_ms = 200'
 
-# of PATH KEY: what stat says of a node.
+# of PATH KEY: prints one field of the node's stat.
 of() { ctl_any --json stat "$1" | jq -r ".$2"; }
 
 is_not_there() { ! ctl_any stat "$1"; }
 
-# sessions I FILTER: what replica I says.
+# sessions I FILTER: applies a jq filter to the session list of replica I.
 sessions() { ctl "$1" --json session ls | jq -r "$2"; }
 
-@test "session ls: ephemerals, locks, and the client, with its address where it is connected; all replicas agree" {
+@test "session ls shows ephemerals, locks and client on all replicas, and the address on the client's replica" {
     [ "$(sessions 1 length)" -eq 0 ]
     ctl_any create --dir /svc
     in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/2/sock" run -r /svc/a -r /svc/b \
@@ -39,7 +39,7 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     ctl_any stat /svc/a | grep -q "^session  *$(of /svc/a owner)$"
 }
 
-@test "top shows who causes the load, sorted; slow where the time of changes went" {
+@test "top sorts clients by their load; slow shows where changes spent their time" {
     # One client that only has a session, and one that writes.
     in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" run -r /idle -- sleep 1000
     wait_for 10 ctl_any stat /idle
@@ -57,19 +57,19 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     end_load a
 }
 
-@test "session kill: what it owns goes in one entry; an unknown one is told" {
+@test "session kill removes the session's nodes in one entry, and reports an unknown session" {
     ctl_any create --dir /svc
     under create -e /svc/a
     wait_for 10 ctl_any stat /svc/a
     local front=$! status=0
     ctl_any session kill "$(of /svc/a owner)"
     is_not_there /svc/a
-    # A command whose node is gone says so and ends.
+    # The command reports that its node is gone, and exits.
     ends_with 1 "$front"
     ctl_any session kill 12345 2>"$T/err" || status=$?
     [ "$status" -eq 1 ]
     grep -q SESSION_EXPIRED "$T/err"
-    # Who is not trusted ends nobody.
+    # An untrusted client cannot kill sessions.
     status=0
     "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" session kill 1 2>"$T/err" ||
         status=$?
@@ -77,7 +77,7 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     grep -q -E '\((PERM|ACCESS)\)' "$T/err"
 }
 
-@test "create --ephemeral: the node goes with the command" {
+@test "create --ephemeral: the node is removed when the command exits" {
     under create --ephemeral /a data
     local front=$!
     wait_for 10 ctl_any stat /a
@@ -88,7 +88,7 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     wait_for 5 is_not_there /a
 }
 
-@test "create --ephemeral: it may be ended as soon as it has told the path" {
+@test "create --ephemeral: the command can be terminated as soon as it has printed the path" {
     local front path
     mkfifo "$T/told"
     exec 5<>"$T/told"
@@ -103,7 +103,7 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     exec 5>&-
 }
 
-@test "create --container: goes when the last of its children has gone, not before" {
+@test "create --container: the node is removed after its last child, not before" {
     [ "$(ctl_any create --container /c)" = /c ]
     [ "$(of /c container) $(of /c kind)" = "true dir" ]
     ctl_any create /c/one
@@ -115,7 +115,7 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     wait_for 15 is_not_there /c
 }
 
-@test "create --ttl: goes when it was not changed for so long" {
+@test "create --ttl: the node is removed after its time to live passes without a change" {
     ctl_any create --ttl 5000 /t data
     ctl_any create --ttl 600000 --dir /long
     [ "$(of /t kind) $(of /t ttl_ms) $(of /long kind)" = "plain 5000 dir" ]
@@ -125,7 +125,7 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     ctl_any stat /long
 }
 
-@test "quota: what there is and may be; QUOTA above; none any more" {
+@test "quota shows usage and limits, refuses growth above them with QUOTA, and can be removed" {
     local status=0
     ctl_any create --dir /q
     ctl_any create --dir /q/in
@@ -140,7 +140,7 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     head -c 1015 /dev/zero | tr '\0' x >"$T/data"
     ctl_any set /q/b - <"$T/data" 2>"$T/err" && return 1
     grep -q '(QUOTA)' "$T/err"
-    # Below it, the nearest one above counts.
+    # A subdirectory reports the quota of its nearest ancestor.
     [ "$(ctl_any --json quota /q/in | jq -c '[.set_here, .nodes, .nodes_max, .bytes, .bytes_max]')" = \
         '[false,3,3,10,1024]' ]
     ctl_any quota --nodes 0 /q

@@ -2,14 +2,14 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl lock: who holds, who waits, and what becomes of the lock when somebody is killed.
+# quorumctl lock: holders, waiters, and the fate of the lock when a process is killed.
 
 load ../lib/shared
 load ../lib/programs
 
 setup()
 {
-    # The search for leaks at the end of a process hangs if others freeze and wake it meanwhile.
+    # LeakSanitizer's check at exit hangs if the process is stopped and continued meanwhile.
     export ASAN_OPTIONS=detect_leaks=0
     join_replicas
 }
@@ -30,7 +30,7 @@ fails_with()
 
 # ---- exit codes: one test for each row of the man page ----
 
-@test "lock: exit status of the program, with its environment and its input and output" {
+@test "lock: the program gets the environment, input and output, and its exit status is returned" {
     lock /l -- true
     fails_with 7 lock /l -- sh -c 'exit 7'
     fails_with 1 lock /l -- false
@@ -44,7 +44,7 @@ fails_with()
     [ "$(wc -l <"$T/err")" -eq 2 ]
 }
 
-@test "lock: 122 if it is not got in the time given, said in one line" {
+@test "lock: 122 and a one-line message if the lock is not acquired in time" {
     hold "$T/in" lock /l --
     fails_with 122 lock --nowait /l -- touch "$T/ran"
     [ "$(cat "$T/err")" = "quorumctl: lock /l: locked by another owner (LOCKED)" ]
@@ -79,7 +79,7 @@ fails_with()
     lock --wait 0 /l -- true
 }
 
-@test "lock: 128+N for a program that a signal ended, and for a wait" {
+@test "lock: 128+N if a signal ends the program or the wait" {
     fails_with 137 lock /l -- sh -c 'kill -9 $$'
     fails_with 143 lock /l -- sh -c 'kill $$'
     hold "$T/in" lock /l --
@@ -95,9 +95,9 @@ fails_with()
     [ ! -e "$T/ran" ]
 }
 
-# ---- who gets it ----
+# ---- order of holders ----
 
-@test "lock: one after the other, in the order in which they came" {
+@test "lock: waiters get the lock one at a time, in order of arrival" {
     local launchers=() i
     hold "$T/in" lock /l --
     local holder=$!
@@ -112,7 +112,7 @@ fails_with()
     grows "$T/order"
 }
 
-@test "lock --shared: many at once, none beside a writer" {
+@test "lock --shared: readers hold the lock together, but never with a writer" {
     hold "$T/in1" lock -s /l --
     local first=$!
     hold "$T/in2" lock --shared /l --
@@ -125,7 +125,7 @@ fails_with()
     fails_with 122 lock -s --nowait /l -- true
 }
 
-@test "lock --slots: never more than N at once, and N when there are enough" {
+@test "lock --slots: at most N holders run at once, and all N slots are used" {
     local launchers=() i turn='echo "in $QUORUMFS_FENCE" >>"$0"
         until [ "$(grep -c ^in "$0")" -ge 3 ]; do sleep 0.02; done; sleep 0.3; echo out >>"$0"'
     for i in 1 2 3 4 5 6 7 8; do
@@ -135,12 +135,12 @@ fails_with()
     wait "${launchers[@]}"
     [ "$(max_inside "$T/turns")" -eq 3 ]
     [ "$(grep -c ^in "$T/turns")" -eq 8 ]
-    # One of other slots and the flock of the node do not meet.
+    # A lock with --slots does not conflict with the flock of the same node.
     hold "$T/in" lock /sem --
     lock -n 1 --nowait /sem -- true
 }
 
-@test "lock: a node that is removed while they wait does not let two in" {
+@test "lock: removing the node while others wait does not admit two holders" {
     hold "$T/in" lock /l --
     local old=$!
     under lock /l -- sh -c 'echo "in" >>"$0"; sleep 0.3; echo out >>"$0"' "$T/turns"
@@ -156,7 +156,7 @@ fails_with()
     [ "$(grep -c ^in "$T/turns")" -eq 2 ]
 }
 
-@test "lock: those that wait for a node that has lost its name keep their places" {
+@test "lock: waiters keep their order when the node is renamed" {
     hold "$T/in" lock /l --
     local old=$! i turn='echo "$0" >>"$1"; until [ -e "$2" ]; do sleep 0.02; done' launchers=()
     for i in 1 2 3; do
@@ -168,7 +168,7 @@ fails_with()
     under lock /old -- touch "$T/passed"
     wait_for 5 waiters 5
     kill "$old"
-    # It comes last in the old queue: when it runs, all before it are in the new one.
+    # This waiter is last in the old queue: when it runs, all earlier waiters are in the new queue.
     wait_for 10 test -e "$T/passed"
     under lock /l -- sh -c "$turn" 4 "$T/order" "$T/end"
     launchers+=($!)
@@ -251,7 +251,7 @@ os.waitpid(pid, 0)
 PYTHON
 }
 
-@test "lock: ^Z stops nobody where there is no shell to go on from" {
+@test "lock: ^Z stops nothing if there is no shell to resume the job" {
     python3 - "$QUORUMFS_BIN/quorumctl" "$(servers)" <<'PYTHON'
 import os, pty, signal, sys
 
@@ -270,10 +270,10 @@ assert os.waitpid(pid, 0)[1] == 0
 PYTHON
 }
 
-# ---- somebody is killed ----
+# ---- killed processes ----
 
-# begin_family FILE: a holder whose program has a child in its group and one that has left it; their
-# numbers are in FILE, that of the program last. $! is the launcher.
+# begin_family FILE: starts a holder whose program has one child in its process group and one outside it. FILE gets
+# their pids, the program's last. $! is the launcher.
 begin_family()
 {
     : >"$1"
@@ -287,7 +287,7 @@ begin_family()
     wait_for 10 test -e "$1.ready"
 }
 
-# check_next FILE KILLED: the next holder is in at once of the kill, and finds nobody alive.
+# check_next FILE KILLED: the next holder runs right after the time KILLED, and no process in FILE is alive by then.
 check_next()
 {
     lock -w 8 /l -- sh -c 'date +%s%N
@@ -297,10 +297,10 @@ check_next()
     [ "$(wc -l <"$T/next")" -eq 1 ]
 }
 
-@test "lock: the launcher is killed: others get it at once, when all of the program is gone" {
+@test "lock: when the launcher is killed, the lock passes on as soon as all of the program's processes are gone" {
     begin_family "$T/family"
     local killed pids
-    # Whom pkill would find, but for those of other tests: not the keeper.
+    # Select this test's processes that a search for "quorumctl" finds. The keeper must not be among them.
     pids=$(pgrep -f quorumctl | grep -x -e "$!" -e "$(keeper_of $!)")
     killed=$(now)
     # shellcheck disable=SC2086 # one word for each
@@ -308,7 +308,7 @@ check_next()
     check_next "$T/family" "$killed"
 }
 
-@test "lock: the keeper is killed: others get it at once, when all of the program is gone" {
+@test "lock: when the keeper is killed, the lock passes on as soon as all of the program's processes are gone" {
     begin_family "$T/family"
     local launcher=$! killed
     killed=$(now)
@@ -317,7 +317,7 @@ check_next()
     ends_with 125 "$launcher"
 }
 
-@test "lock: the program is killed: others get it at once, when its children are gone" {
+@test "lock: when the program is killed, the lock passes on as soon as its children are gone" {
     begin_family "$T/family"
     local launcher=$! killed
     killed=$(now)
@@ -326,7 +326,7 @@ check_next()
     ends_with 137 "$launcher"
 }
 
-@test "lock: launcher or keeper is killed while it waits: the queue goes on" {
+@test "lock: a waiter whose launcher or keeper is killed leaves the queue" {
     hold "$T/in" lock /l --
     local holder=$!
     under lock /l -- touch "$T/ran"
@@ -344,7 +344,7 @@ check_next()
     [ ! -e "$T/ran" ]
 }
 
-@test "lock: the leader is killed: the holder keeps it, who waits gets it later, once" {
+@test "lock: when the leader is killed, the holder keeps the lock and the waiter later gets it once" {
     hold "$T/in" lock /l --
     local holder=$!
     under lock /l -- sh -c 'echo "$QUORUMFS_FENCE" >>"$0"' "$T/got"
@@ -356,14 +356,14 @@ check_next()
     fails_with 122 lock --nowait /l -- true
     kill -0 "$(cat "$T/in")"
     [ ! -e "$T/got" ]
-    # The lock is given back by a keeper whose replica may have been the one that is gone.
+    # The keeper must release the lock even if its replica was the killed one.
     kill "$holder"
     ends_with 143 "$holder"
     ends_with 0 "$waiter"
     [ "$(wc -l <"$T/got")" -eq 1 ]
 }
 
-@test "lock: no leader when the program ends: the lock is given back when there is one" {
+@test "lock: if the program ends while there is no leader, the lock is released after the election" {
     under lock /l -- sh -c 'echo $$ >"$0"; until [ -e "$1" ]; do sleep 0.02; done' "$T/in" "$T/end"
     local launcher=$! old i killed
     wait_for 5 test -s "$T/in"
@@ -378,7 +378,7 @@ check_next()
 
 # ---- the lease ----
 
-@test "lock: the keeper is frozen beyond the timeout: the program is dead before the next begins" {
+@test "lock: the program of a keeper frozen beyond the timeout is dead before the next holder starts" {
     under lock --session-timeout 4 /l -- "${BEATS[@]}" "$T/beats"
     local launcher=$! keeper
     wait_for 5 test -s "$T/beats"
@@ -390,9 +390,8 @@ check_next()
     [ "$(tail -n 1 "$T/beats")" -lt "$(cat "$T/next")" ]
 }
 
-@test "lock: the holder is cut off from the others: all of its program is dead before the next begins" {
-    # It knows one replica only, and that one falls silent. The program ends when it is asked to, what it
-    # has started does not.
+@test "lock: all processes of a holder that is cut off are dead before the next holder starts" {
+    # The holder knows only one replica, which is then frozen. The program exits on SIGTERM, but its child does not.
     in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" lock --session-timeout 4 /l -- \
         sh -c 'trap "exit 0" TERM; setsid sh -c "echo \$\$ >\"\$0\"; exec sleep 1000" "$0" & wait' "$T/child"
     local launcher=$!
@@ -406,8 +405,8 @@ check_next()
     [ "$(cat "$T/next")" = gone ]
 }
 
-@test "lock: launcher and keeper are frozen, then woken: the program is dead before the next begins" {
-    # Nobody is awake to kill it in time: what the fence is for. It is killed when they wake up.
+@test "lock: if launcher and keeper are frozen, the fence rises, and the program is killed when they resume" {
+    # No process can kill the program in time; the fence exists for this case.
     under lock --session-timeout 3 /l -- sh -c 'echo "$QUORUMFS_FENCE" >"$0"; exec sleep 1000' "$T/in"
     local launcher=$! keeper program
     wait_for 5 test -s "$T/in"
@@ -422,7 +421,7 @@ check_next()
 }
 
 # bats test_tags=timed
-@test "lock: the ensemble is silent: TERM when the lease ends, KILL before the session does" {
+@test "lock: without answers, the program gets TERM when the lease ends and KILL before the session expires" {
     under lock --session-timeout 8 /l -- bash -c \
         'trap "date +%s%N >\"\$1\"" TERM; echo $$ >"$0"; while :; do : >"$2"; sleep 0.01; done' \
         "$T/in" "$T/term" "$T/alive"
@@ -442,7 +441,7 @@ check_next()
     is_within 8000 "$begun" "$(date -r "$T/alive" +%s%N)"
 }
 
-@test "lock: a replica alone is silent: the holder moves to another one and keeps the lock" {
+@test "lock: if one replica is silent, the holder moves to another and keeps the lock" {
     hold "$T/in" lock /l --
     local launcher=$!
     kill -STOP "${PIDS[1]}"
@@ -484,7 +483,7 @@ check_next()
             wait "$launcher" || true
         done
     done
-    # Every number was written once, in the order of the fences; a killed one may not have said so.
+    # Every number was written once, in the order of the fences; a killed holder may not have logged its number.
     awk '$1 <= fence || $2 <= n { bad = 1 } { fence = $1; n = $2 } END { exit bad || NR < 10 }' "$T/log"
     [ "$(cat "$T/counter")" -ge "$(tail -n 1 "$T/log" | cut -d ' ' -f 2)" ]
 }

@@ -1,13 +1,13 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Many locks, and many who wait for one: fair order, figures. In full: LOCKS=10000.
+# Many locks, and many waiters for one lock: checks the order and prints figures. For the long form: LOCKS=10000.
 
 load ../lib/shared
 
 : "${LOCKS:=500}"
 
-# many SPACE: its figures are shown.
+# many SPACE: runs bench_locks and prints its figures.
 many()
 {
     "$QUORUMFS_TESTS/bench/bench_locks" "$(servers)" "$1" "$LOCKS" "${PIDS[@]}" >"$T/figures"
@@ -15,10 +15,10 @@ many()
     grep -q "locks=$LOCKS space=$1 " "$T/figures"
 }
 
-@test "many flocks of one session; one that goes through many waiters, in the order in which they asked" {
+@test "one session holds many flocks, and one flock passes through many waiters in order" {
     many flock
 }
 
-@test "many range locks of one session; one that goes through many waiters, in order" {
+@test "one session holds many range locks, and one range lock passes through many waiters in order" {
     many range
 }

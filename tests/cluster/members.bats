@@ -11,11 +11,11 @@ load ../lib/load
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-# The role of member J as replica I lists it; nothing if it is none.
+# role I J: prints the role of member J as replica I lists it, or nothing if J is not a member.
 role() { ctl "$1" members | awk -v id="$2" '$1 == id { print $2 }'; }
 has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
 
-@test "a replica whose folder was wiped is taken for another one, catches up and votes again" {
+@test "a replica whose folder was wiped is treated as a new one, catches up and votes again" {
     start_ensemble 3
     ctl_any create /a x
     kill_replica 3
@@ -25,7 +25,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     wait_for 20 has_role 3 3 voter
     grep -h "event=member_wiped peer=3" "$T"/*/log
     [ "$(ctl 3 get /a)" = x ]
-    # It counts: with one of the others gone there is a majority.
+    # Its vote counts: there is a majority without replica 1.
     kill_replica 1
     set_y() { ctl 2 --timeout 5 set /a y; }
     wait_for 20 set_y
@@ -53,14 +53,14 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     [ "$(ctl 3 get /a)" = y ]
 }
 
-@test "a replica is added, promoted, demoted, removed; a number is never used again" {
+@test "a replica can be added, promoted, demoted and removed, and its id is never reused" {
     start_ensemble 3
     ctl_any create /a x
     new_member 4
     ctl 2 members add 4 "127.0.0.1:${PEER_PORTS[4]}"
     wait_for 10 has_role 1 4 voter
     wait_for 10 serves 4
-    ctl 1 members add 4 "127.0.0.1:${PEER_PORTS[4]}" # as who has not got the answer
+    ctl 1 members add 4 "127.0.0.1:${PEER_PORTS[4]}" # like a retry after a lost answer
     [ "$(ctl 4 get /a)" = x ]
     ctl 4 set /a y
     ctl 4 members demote 4
@@ -84,7 +84,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     [ "$(ctl 3 get /a)" = end ]
 }
 
-@test "a learner that is removed leaves, though it has nothing to say to the others" {
+@test "a removed learner leaves, although it sends no requests to the others" {
     start_ensemble 3
     ctl 1 members demote 3
     ctl 1 members remove 3
@@ -92,7 +92,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     wait_for 10 gone
 }
 
-@test "wishes that cannot be are refused in one line" {
+@test "impossible membership changes are refused in one line" {
     start_ensemble 3
     refused()
     {
@@ -134,11 +134,11 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     in_background "$QUORUMFS_BIN/quorumd" --config "$T/copy/conf" 2>"$T/copy/log"
     wait_for 10 grep 'event=refused_by_peer peer=1 reason=".*another id.*members add' "$T/copy/log"
     wait_for 10 grep 'event=refused_by_peer peer=3' "$T/copy/log"
-    ctl 1 create /a # the leader would have looked after its members by now
+    ctl 1 create /a # the leader would have changed the members by now
     [ "$(ctl 1 members | grep -c 'voter *yes')" = 3 ]
     [ "$(grep -c 'event=stranger_refused peer=2 reason="the replica of this id runs' "$T/1/log")" = 1 ]
     ! grep member_wiped "$T"/?/log
-    # It comes again and again; the logs do not say so each time.
+    # The copy keeps reconnecting, but does not log each attempt.
     [ "$(wc -l <"$T/copy/log")" -lt 12 ]
 }
 
@@ -154,7 +154,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     [ "$(ctl 3 get /a)" = x ]
 }
 
-@test "a replica that moves itself to where it is not is told so, and comes back by another one" {
+@test "a replica that moves itself to a wrong address gets an error, and another replica can move it back" {
     start_ensemble 3
     local old other
     old=$(leader)
@@ -166,7 +166,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     ctl "$old" create /a x
 }
 
-@test "nobody goes whom a majority needs that is up" {
+@test "a voter cannot be removed if the remaining online voters would be no majority" {
     start_ensemble 3
     kill_replica 3
     wait_for 10 has_leader_but 3
@@ -203,7 +203,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     [ "$(ctl 6 get /load)" = end ]
 }
 
-@test "a replica that was away for longer than the log reaches takes a snapshot while clients write" {
+@test "a replica that is behind the start of the log receives a snapshot while clients write" {
     write_configs 3
     sed -i '1i log_keep_mib = 16' "$T"/*/conf
     local i
@@ -216,7 +216,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     done
     compacted() { grep "event=log_compacted" "$T/1/log" && grep "event=log_compacted" "$T/2/log"; }
     wait_for 60 compacted
-    # Neither has old entries in memory any more.
+    # Restart both replicas, so that neither has old entries in memory.
     for i in 1 2; do
         stop_replica $i
         start_replica $i
@@ -229,7 +229,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     grep "event=snapshot_installed" "$T/3/log"
     end_load x
     check_load 3 x
-    # Nothing is left of it, and a start from it works.
+    # No temporary files remain, and the replica can restart from the snapshot.
     [ ! -e "$T/3/data/incoming" ]
     [ ! -e "$T/3/data/incoming.complete" ]
     [ ! -e "$T/3/data/store.old" ]
@@ -237,7 +237,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     start_replica 3
     wait_for 20 serves 3
     check_load 3 x
-    # Wiped, and killed again and again while it takes and installs the snapshot.
+    # Wipe the replica, and kill it repeatedly while it receives and installs the snapshot.
     kill_replica 3
     rm -rf "$T/3/data"
     for i in 0.02 0.3 0.33 0.36 0.4 0.45 0.5 0.2 0.1 0.05; do

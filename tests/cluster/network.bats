@@ -1,9 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Bad networks between the replicas, one kind a test, while clients write through all of them: the
-# history is linearizable, no session expires, and writes go on all the time (docs/consensus.md,
-# "Elections").
+# Bad networks between the replicas, one kind per test, while clients write through all of them: the history is
+# linearizable, no session expires, and writes never stop (docs/consensus.md, "Elections").
 
 load ../lib/ensemble
 load ../lib/netns
@@ -17,7 +16,7 @@ teardown()
     netns_teardown
 }
 
-# Waits until the replicas but I follow another leader than I. replaced I
+# others_follow_another I: true if all other replicas follow a leader other than I.
 others_follow_another()
 {
     local i seen
@@ -28,7 +27,7 @@ others_follow_another()
     done
 }
 
-@test "20 ms of delay and as much of jitter each way: nobody becomes leader in place of the leader" {
+@test "20 ms of delay and 20 ms of jitter each way cause no change of leader" {
     SLOW_NET=1 start_netns_ensemble 3
     delay 20 20
     local before
@@ -36,14 +35,14 @@ others_follow_another()
     start_history 5
     end_history
     [ "$(leaderships)" -le "$before" ]
-    # There was a delay: a write takes two ways at least.
+    # Prove that the delay was in effect: a write takes at least one round trip.
     begin=$(date +%s%3N)
     ctl 1 create /a x
     [ $(($(date +%s%3N) - begin)) -ge 40 ]
     no_gap 1000
 }
 
-@test "a twentieth of all packets is lost: writes go on" {
+@test "writes continue when a twentieth of all packets is lost" {
     start_netns_ensemble 3
     local i j
     start_history 6
@@ -56,7 +55,7 @@ others_follow_another()
     no_gap 4000
 }
 
-@test "a leader that hears nobody, then one that nobody hears, is replaced" {
+@test "a leader that cannot receive is replaced, and so is one that cannot send" {
     start_netns_ensemble 3
     local old i
     start_history 60
@@ -79,7 +78,7 @@ others_follow_another()
     no_gap 3000
 }
 
-@test "a follower that hears nobody, then one that nobody hears, disturbs no one" {
+@test "a follower that cannot receive or cannot send causes no election" {
     start_netns_ensemble 3
     local leader follower i before
     leader=$(leader)
@@ -116,20 +115,20 @@ others_follow_another()
     no_gap 2500
 }
 
-@test "a link between two is cut, both see the third: one leader, writes go on" {
+@test "when two replicas reach only the third, there is one leader and writes continue" {
     start_netns_ensemble 3
     local leader a b before
     leader=$(leader)
     a=$((leader % 3 + 1))
     b=$((a % 3 + 1))
     start_history 60
-    # Between the followers: nobody may even notice.
+    # A cut between the followers must have no effect.
     before=$(leaderships)
     cut_between "$a" "$b"
     sleep 2
     [ "$(leaderships)" -le "$before" ]
     heal
-    # Between the leader and one of them: it may be replaced, but not again and again.
+    # A cut between the leader and a follower may change the leader, but not repeatedly.
     cut_between "$leader" "$a"
     sleep 3
     [ $(($(leaderships) - before)) -le 2 ]

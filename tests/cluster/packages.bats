@@ -3,8 +3,8 @@
 #
 # The Debian packages, made of the programs that are built already, and the RPM specification.
 
-# Seconds until a machine of its own is given up. It ends only what hangs: dpkg alone may take a minute and more while
-# other tests run.
+# Timeout for one test machine, in seconds. It only catches hangs: dpkg alone may take more than a minute while other
+# tests run.
 export MACHINE_SECONDS=600
 
 setup_file()
@@ -45,8 +45,8 @@ why_not()
     done
 }
 
-# Runs the script on standard input on a machine of its own. It begins as a copy of this one; what the script
-# changes, mounts or starts is gone at its end. In place of systemctl, a stand-in writes down what it is told.
+# Runs the script on standard input in a private copy of this machine. The script's files, mounts and processes are gone
+# when it ends. A stand-in for systemctl records its arguments.
 on_a_new_machine()
 {
     cat >"$T/script"
@@ -70,8 +70,8 @@ on_a_new_machine()
         exec chroot . timeout "$MACHINE_SECONDS" bash -ex /run/script' </dev/null
 }
 
-# The same on a machine that systemd has started, with all that the packages do to units. Its exit status is that of the
-# script, whose output is shown.
+# Like on_a_new_machine, but boots systemd, so that the packages act on real units. Prints the script's output and fails
+# if the script fails.
 on_a_booted_machine()
 {
     { echo 'export PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive PS4="+ \${SECONDS}s "'; cat; } >"$T/script"
@@ -116,7 +116,7 @@ UNIT
     [ "$(cat "$T/out/status")" = 0 ]
 }
 
-@test "packages are clean, and need nothing that only builds" {
+@test "the packages pass lintian and depend on no build tools" {
     run lintian --fail-on error,warning "$DEBS"/quorumfs*_*.deb
     echo "$output"
     [ "$status" -eq 0 ]
@@ -137,14 +137,14 @@ UNIT
         [ "$("$QUORUMFS_BIN/$program" --version)" = "$program $version" ]
     done
     [ "$(dpkg-deb -f "$DEBS"/quorumfs_*.deb Version)" = "$version" ]
-    # A clone tells which build it is, and the next one is newer.
+    # A build from a clone has the commit in its version, and later builds sort higher.
     [ ! -e .git ] || [[ $version == *+20[0-9]*.*.$(git -c safe.directory='*' log -1 --format=%h --abbrev=8) ]]
     [ ! -e .git ] || dpkg --compare-versions "$version" gt "${version%%+*}+20261223.094912.f6e418b0"
     [ "$(dpkg-parsechangelog -S Version)" = "${version%%+*}" ]
     grep -x "Version: *${version%%+*}" packaging/quorumfs.spec
 }
 
-@test "packages for building and testing start no servers on this host, neither now nor with it" {
+@test "installing the build and test dependencies starts and enables no servers" {
     mkdir "$T/fake" "$T/enabled"
     touch "$T/enabled/ssh.service"
     cat >"$T/fake/systemctl" <<SCRIPT
@@ -167,7 +167,7 @@ SCRIPT
     [ "$(ls "$T/enabled")" = ssh.service ]
 }
 
-@test "installed programs work; an upgrade ends nothing; the data goes only when somebody says so" {
+@test "installed programs work, an upgrade stops nothing, and a purge deletes the data only on request" {
     on_a_new_machine <<'SCRIPT'
 export DEBIAN_FRONTEND=noninteractive PATH=/usr/sbin:/usr/bin:/sbin:/bin
 dpkg() { command dpkg --force-unsafe-io --no-triggers "$@"; }
@@ -229,7 +229,7 @@ chown -R root: /var/lib/quorumfs
 dpkg -i /mnt/debs/quorumfs-server_*.deb
 [ "$(stat -c %U /var/lib/quorumfs /var/lib/quorumfs/identity | xargs)" = 'root root' ]
 
-: "a purge with one"
+: "a purge with the answer yes"
 echo 'quorumfs-server quorumfs-server/remove-data boolean true' | debconf-set-selections
 dpkg -P quorumfs-server
 [ ! -e /var/lib/quorumfs ]
@@ -238,7 +238,7 @@ dpkg -P quorumfs-server
 SCRIPT
 }
 
-@test "systemd runs what the packages install: one command makes a replica, an upgrade ends nothing, a removal stops it" {
+@test "under systemd one command sets up a replica, an upgrade stops nothing, and a removal stops the replica" {
     [ -x /lib/systemd/systemd ] || skip "systemd is missing"
     on_a_booted_machine <<'SCRIPT'
 dpkg() { command dpkg --force-unsafe-io --no-triggers "$@"; }
@@ -267,11 +267,11 @@ done
 systemctl restart quorumd
 [ "$(cat /mnt/q/conf)" = v1 ]
 
-: "killed, it comes back"
+: "a killed replica is restarted"
 systemctl kill -s KILL quorumd
 until [ "$(systemctl is-active quorumd)" = active ] && quorumctl status; do sleep 0.1; done
 
-: "one that hangs is started again"
+: "a hanging replica is restarted"
 mkdir /run/systemd/system/quorumd.service.d
 printf '[Service]\nWatchdogSec=2\n' >/run/systemd/system/quorumd.service.d/test.conf
 systemctl daemon-reload
@@ -305,7 +305,7 @@ systemctl start quorumd
 [ "$(cat /mnt/q/conf)" = v1 ]
 [ "$(stat -c %U /mnt/disk/identity)" = quorumfs ]
 
-: "what keeps it from starting may last for long: systemd does not give up"
+: "systemd keeps retrying, because the cause of a failed start may last long"
 [ "$(systemctl show -P StartLimitIntervalUSec quorumd)" = 0 ]
 
 systemctl stop quorumfs@q
@@ -317,7 +317,7 @@ dpkg -P quorumfs-server quorumfs
 SCRIPT
 }
 
-@test "an operator's way: packages over make install, a new disk, certificates, --check as root, a nightly snapshot" {
+@test "an operator can move from make install to packages, change disk and certificates, check and restore" {
     [ -x /lib/systemd/systemd ] || skip "systemd is missing"
     on_a_booted_machine <<'SCRIPT'
 dpkg() { command dpkg --force-unsafe-io --no-triggers "$@"; }
@@ -401,7 +401,7 @@ done
 SCRIPT
 }
 
-@test "the RPM specification is good, and its lists name all files" {
+@test "the RPM specification passes rpmlint, and its lists name all files" {
     command -v rpmlint && command -v rpmbuild || skip "rpmlint or rpmbuild is missing"
     run rpmlint packaging/quorumfs.spec
     echo "$output"

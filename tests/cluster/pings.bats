@@ -2,8 +2,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2034,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Signs of life of many sessions, which come whether the replica is quick or not: no turn of its event loop may take
-# 20 ms of processor time. SESSIONS=9000 PING_SECONDS=10 for the long form.
+# Many sessions send pings at a fixed rate, however fast the replica answers. No turn of its event loop may take 20 ms
+# of processor time. SESSIONS=9000 PING_SECONDS=10 for the long form.
 
 load ../lib/shared
 load ../lib/turns
@@ -20,7 +20,7 @@ setup_file()
     share_ensemble 1
 }
 
-# From when all are connected.
+# Measures from the moment when all sessions are connected.
 ping()
 {
     coproc LOAD { "$QUORUMFS_TESTS/bench/bench_pings" "${CLIENT_PORTS[1]}" "$SESSIONS" "$PINGS" "$PING_SECONDS"; }
@@ -34,6 +34,6 @@ ping()
     wait "$LOAD_PID"
 }
 
-@test "sessions tell 80,000 times a second that they live" {
+@test "turns stay short while sessions send 80,000 pings a second" {
     turns_stay_short ping
 }

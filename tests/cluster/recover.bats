@@ -1,8 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# A majority is lost for good, and one survivor goes on alone (docs/operations.md,
-# "A majority is lost").
+# A majority is lost for good, and one survivor continues alone (docs/operations.md, "A majority is lost").
 
 bats_require_minimum_version 1.5.0
 load ../lib/ensemble
@@ -18,7 +17,7 @@ recover()
     "$QUORUMFS_BIN/quorumd" --config "$T/$i/conf" --recover-alone "$@" 3>&- 8>&-
 }
 
-# kill_all: at once, as a fire would.
+# kill_all: kills all replicas without a clean shutdown.
 kill_all()
 {
     local i
@@ -27,7 +26,7 @@ kill_all()
     done
 }
 
-# start_recovered I: it comes up by itself.
+# start_recovered I: recovers replica I as a single voter and starts it.
 start_recovered()
 {
     recover "$1" --yes
@@ -54,7 +53,7 @@ new_member()
     PIDS[i]=$!
 }
 
-@test "a survivor goes on alone with all it had, and grows again" {
+@test "a survivor continues alone with all its data, and the ensemble can grow again" {
     start_ensemble 3
     ctl 1 create /a x
     local before
@@ -66,14 +65,14 @@ new_member()
     [ "$(voters 3)" = 3 ]
     [ "$(ensemble_of 3)" != "$before" ]
     ctl 3 set /a y
-    # One of the old ensemble is a stranger, and alone it is no majority of the old one either.
+    # A replica of the old ensemble is refused, and alone it is no majority of the old ensemble either.
     start_replica 1
     refused() { grep -h "event=stranger_refused" "$T/3/log" "$T/1/log"; }
     wait_for 20 refused
     run -1 ctl 1 --timeout 2 status
     ctl 3 set /a z
     stop_replica 1
-    # Numbers that were used stay used; new ones make it whole again.
+    # Old ids cannot be reused; members with new ids complete the ensemble.
     run -1 --separate-stderr ctl 3 members add 1 "127.0.0.1:${PEER_PORTS[1]}"
     [[ $stderr == *MEMBER_USED* ]]
     local i
@@ -88,7 +87,7 @@ new_member()
     wait_for 20 has_value 5 /a w
 }
 
-@test "without --yes it tells what would be lost and changes nothing" {
+@test "--recover-alone without --yes reports what would be lost and changes nothing" {
     start_ensemble 3
     ctl 1 create /a x
     run -1 --separate-stderr recover 1 --yes
@@ -108,7 +107,7 @@ new_member()
     wait_for 20 has_value 2 /a y
 }
 
-@test "what only the log of the survivor holds counts; clients do not mix two ensembles" {
+@test "entries that only the survivor's log holds are kept; clients do not mix two ensembles" {
     start_ensemble 3
     local boss i
     boss=$(leader)
@@ -117,7 +116,7 @@ new_member()
     for i in 1 2 3; do
         [ "$i" = "$boss" ] || kill_replica "$i"
     done
-    # Sixteen writes are on their way at any time: they stand in the log now, and are not answered.
+    # Sixteen writes are in flight at any time: they are now in the log, but unanswered.
     run ctl "$boss" --timeout 1 create /b
     [ "$status" -eq 1 ]
     kill_replica "$boss"
@@ -126,14 +125,14 @@ new_member()
     awk '{ print $1 }' "$T/x.acked" | sort >"$T/acked"
     [ -z "$(comm -13 "$T/there" "$T/acked")" ] # nothing that was answered is lost
     [ -n "$(comm -23 "$T/there" "$T/acked")" ]
-    # The load has a session and numbers of nodes from before.
+    # The load generator still has a session and node numbers of the old ensemble.
     passed_over() { grep "event=another_ensemble" "$T/x.err"; }
     wait_for 20 passed_over
     kill -0 "${LOAD_PIDS[x]}"
     ctl "$boss" ls /load | sort | cmp - "$T/there"
 }
 
-@test "cut off in the middle it has left the old ensemble, serves nobody, and can be ended" {
+@test "an interrupted recovery leaves the old ensemble, serves no client, and can be completed" {
     start_ensemble 3
     ctl 1 create /a x
     catches_up 2 1
@@ -154,7 +153,7 @@ new_member()
     stop_replica 2
     start_recovered 2
     [ "$(ctl 2 get /a)" = x ]
-    # Asked once more there is nothing to do.
+    # A second recovery has nothing to do.
     stop_replica 2
     run -0 recover 2 --yes
     [[ $output == *"only voter"* ]]
@@ -187,7 +186,7 @@ new_member()
     [ "$(voters 3)" = 3 ]
 }
 
-@test "what cannot be recovered is refused in one line" {
+@test "an impossible recovery is refused in one line" {
     write_configs 3
     refused()
     {

@@ -31,7 +31,7 @@ serve()
     wait_for 15 test -s "$T/in"
 }
 
-@test "run: all nodes are there before the program begins, and gone when it has ended" {
+@test "run: all nodes exist before the program starts, and are gone after it exits" {
     local status=0
     ctl_any run -r /svc/a=one=1 --register /svc/b -- "$QUORUMFS_BIN/quorumctl" --server "$(servers)" \
         get /svc/a >"$T/out"
@@ -41,7 +41,7 @@ serve()
     [ "$(ctl_any ls /svc)" = "" ]
 }
 
-@test "run: whoever is killed, the node goes at once and the program with it" {
+@test "run: node and program are gone at once when the launcher, the keeper or the program is killed" {
     local victim launcher killed
     for victim in launcher keeper program; do
         serve /svc/a=x
@@ -63,7 +63,7 @@ serve()
     done
 }
 
-@test "run: a session that was lost is followed by another one while the program runs on" {
+@test "run: a lost session is replaced while the program keeps running" {
     serve /svc/a=x
     local launcher=$! session
     session=$(ctl_any --json session ls | jq '.[0].id')
@@ -89,7 +89,7 @@ serve()
     ends_with 143 "$launcher"
 }
 
-@test "run: the leader is killed: the node stays, and goes with the program" {
+@test "run: the node survives the death of the leader, and is removed when the program exits" {
     serve /svc/a=x
     local launcher=$! old
     old=$(leader)
@@ -101,7 +101,7 @@ serve()
     wait_for 5 is_not_there /svc/a
 }
 
-@test "run: the node of another session is waited for" {
+@test "run: waits until another session's node is gone" {
     serve /svc/a=old
     local old=$!
     under run -r /svc/a=new -- sh -c 'echo began >"$0"' "$T/began"
@@ -113,10 +113,10 @@ serve()
     [ -s "$T/began" ]
 }
 
-# Both have a session.
+# True if both commands have a session.
 waits_for_it() { [ "$(ctl_any --json session ls | jq length)" -eq 2 ]; }
 
-@test "run: 125 for a node that no session will take away, or not in time, or without a directory" {
+@test "run: 125 if the node is persistent, is not released in time, or has no parent directory" {
     local status=0
     ctl_any create /svc/a
     ctl_any run -r /svc/b -r /svc/a -- touch "$T/ran" 2>"$T/err" || status=$?

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153
 # SPDX-License-Identifier: Apache-2.0
 #
-# One replica, and what a replica does with bad input of any kind.
+# A single replica, and the reaction of replicas to bad input of any kind.
 
 load ../lib/ensemble
 
@@ -20,7 +20,7 @@ expect()
     [ "$status" -eq "$wanted" ] && [ "${#lines[@]}" -eq 1 ] && [[ $output == *"$text"* ]]
 }
 
-@test "without a configuration it is a single replica in ./quorum-data" {
+@test "without a configuration quorumd runs a single replica in ./quorum-data" {
     cd "$T"
     # The default port may be in use by others: only the socket is tried then.
     "$QUORUMD" >log 2>&1 3>&- 8>&- &
@@ -37,7 +37,7 @@ expect()
     wait "${PIDS[1]}"
 }
 
-@test "what was answered is there after kill -9, and a stop by SIGTERM ends with status 0" {
+@test "acknowledged writes survive kill -9, and SIGTERM stops the daemon with status 0" {
     start_ensemble 1
     ctl 1 create /a one
     ctl 1 set /a two
@@ -51,7 +51,7 @@ expect()
     [ "$(ctl 1 get /a)" = two ]
 }
 
-@test "the daemon ends with status 0 by SIGINT too, and when all it was to do is done" {
+@test "quorumd exits with status 0 on SIGINT and after --help, --version and --check" {
     start_ensemble 1
     kill -INT "${PIDS[1]}"
     wait "${PIDS[1]}"
@@ -63,7 +63,7 @@ expect()
     done
 }
 
-@test "quorumctl: 0 when done, 1 with one line that names the error, 2 for a wrong use" {
+@test "quorumctl: exits with 0 on success, 1 and a one-line error on failure, 2 for wrong usage" {
     start_ensemble 1
     local quorumctl=("$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock")
     "${quorumctl[@]}" create /a
@@ -84,7 +84,7 @@ expect()
     done
 }
 
-@test "quorumctl: several rm -r of one tree do not get into each other's way" {
+@test "quorumctl: concurrent runs of rm -r on one tree do not disturb each other" {
     local i pids=()
     start_ensemble 1
     "$QUORUMFS_TESTS/bench/bench_native" fill --server "unix:$T/1/sock" --nodes 1000
@@ -93,13 +93,13 @@ expect()
         pids+=($!)
     done
     wait "${pids[@]}" || true
-    # Each may only miss the node that it was to remove, if another one was the first.
+    # The only error allowed is that another run has already removed the top directory.
     sort "$T/said" | uniq -c >&2
     [ "$(sort -u "$T/said")" = "quorumctl: rm /fill: no such node (NO_NODE)" ]
     [ "$(ctl 1 ls /)" = "" ]
 }
 
-@test "quorumctl: TIMEOUT for a change of which nobody knows whether it was made" {
+@test "quorumctl: a change with an unknown outcome fails with TIMEOUT" {
     start_ensemble 1
     local status=0
     "$QUORUMFS_TESTS/bench/bench_native" fill --server "unix:$T/1/sock" --nodes 20000 --outstanding 256
@@ -115,8 +115,8 @@ expect()
     grep -q "(TIMEOUT)" "$T/err"
 }
 
-@test "quorumd: the first write that the disk refuses ends it with status 1" {
-    # A limit for the size of files is an error like any other one of a disk, but for a full one.
+@test "quorumd: exits with status 1 at the first failed disk write" {
+    # A file size limit stands in for any disk error other than a full disk.
     without_signal() { echo "env --ignore-signal=XFSZ"; }
     PREFIX=without_signal start_ensemble 1
     ctl 1 create /a x
@@ -130,7 +130,7 @@ expect()
     [ "$(ctl 1 get /a)" = x ]
 }
 
-@test "a bad configuration is one clear line and status 2" {
+@test "a bad configuration gives one clear line and status 2" {
     write_configs 1
     local conf=$T/1/conf
     "$QUORUMD" --config "$conf" --check
@@ -152,7 +152,7 @@ expect()
     done
 }
 
-@test "a taken port, a folder in use, a folder that cannot be written: one line and status 1" {
+@test "a port in use, a folder in use or an unwritable folder gives one line and status 1" {
     start_ensemble 1
     mkdir "$T/2" "$T/3"
     sed "s|/1/data|/2/data|; s|/1/sock|/2/sock|" "$T/1/conf" >"$T/taken"
@@ -191,7 +191,7 @@ expect()
     ctl 2 set /a y
 }
 
-# What the tree of replica I is like, in one line.
+# Prints a one-line summary of the tree of replica I.
 summary()
 {
     ctl "$1" --timeout 5 status | grep -E '^(applied index|nodes|data bytes|sessions) ' | xargs
@@ -204,7 +204,7 @@ agree()
     [ "$(summary 2)" = "$first" ] && [ "$(summary 3)" = "$first" ]
 }
 
-@test "well-formed messages that no client sends end no replica, and the replicas go on agreeing" {
+@test "well-formed but unusual messages crash no replica, and the replicas still agree" {
     start_ensemble 3
     local i seed=$RANDOM
     echo "seeds from $seed"
@@ -219,7 +219,7 @@ agree()
     wait_for 20 agree
     summary 1
     [ "$(applied 1)" -gt 500 ]
-    # Nor does any replica come to something else when it reads its log again.
+    # The replicas also agree after they replay their logs.
     for i in 1 2 3; do
         kill_replica "$i"
         start_replica "$i"
@@ -231,9 +231,9 @@ agree()
     summary 1
 }
 
-@test "a log cut anywhere in its last group recovers; a flipped bit in any group refuses to vote" {
+@test "a replica recovers from a truncated last group, and refuses to start after a flipped bit in any group" {
     start_ensemble 1
-    # Each of these is at least one group, as each is answered before the next begins.
+    # Each create makes at least one group, because it is answered before the next begins.
     for i in 1 2 3 4 5 6; do
         ctl 1 create "/n$i" "text $i"
     done
@@ -241,7 +241,7 @@ agree()
     local log
     log=$(echo "$T"/1/data/log/*.log)
     cp -a "$T/1/data" "$T/whole"
-    # The end of what was written: behind it there are zeros.
+    # Find the end of the written data; only zeros follow it.
     local end
     end=$(python3 -c 'import sys; print(len(open(sys.argv[1], "rb").read().rstrip(b"\0")))' "$log")
     for cut in 1 9 30; do
@@ -270,7 +270,7 @@ agree()
         [[ $output == *"$log"* ]]
         [[ $output == *offset*"after entry"* ]]
     done
-    # Who gives up what is damaged goes on with all that was before it.
+    # --recover-alone drops the damaged part and keeps all earlier entries.
     "$QUORUMD" --config "$T/1/conf" --recover-alone --yes
     start_replica 1
     wait_for 10 serves 1
@@ -278,7 +278,7 @@ agree()
     ctl 1 create /after
 }
 
-@test "a log that is damaged before the applied index is given up, and the tree stays whole" {
+@test "a log that is damaged before the applied index is discarded, and the tree stays whole" {
     start_ensemble 1
     local i
     for i in 1 2 3; do
@@ -321,7 +321,7 @@ agree()
     [ "$(ctl 1 status --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["nodes"] >= 100000)')" = True ]
 }
 
-@test "figures are served without the name service, which may take seconds" {
+@test "metrics are served without the name service, which may take seconds" {
     cc -shared -fPIC -o "$T/names.so" -x c - <<'SOURCE'
 #include <pwd.h>
 #include <stdio.h>

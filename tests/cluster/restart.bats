@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# A rolling restart, as for an upgrade: each replica is asked to end and started again in turn. The
-# clients notice a pause at most; any error of theirs is a failure.
+# A rolling restart, as for an upgrade: each replica is stopped and restarted in turn. Clients may see a pause, but no
+# error.
 
 load ../lib/ensemble
 load ../lib/load
@@ -11,8 +11,8 @@ load ../lib/history
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-# Two loads of writes, clients with a history, and meanwhile each replica ends and starts again, and whoever led at the
-# beginning once more. restart_all_of COUNT
+# restart_all_of COUNT: restarts each replica in turn, then the first leader once more, while two loads write and
+# clients record a history.
 restart_all_of()
 {
     local i old
@@ -41,10 +41,10 @@ restart_all_of()
     no_gap 1000
 }
 
-@test "three replicas end and start again in turn while clients write: no operation fails" {
+@test "no operation fails during a rolling restart of three replicas" {
     restart_all_of 3
 }
 
-@test "five replicas end and start again in turn while clients write: no operation fails" {
+@test "no operation fails during a rolling restart of five replicas" {
     restart_all_of 5
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl restore: a part of a snapshot comes back into the running ensemble.
+# quorumctl restore: copies a part of a snapshot back into the running ensemble.
 
 bats_require_minimum_version 1.5.0
 load ../lib/ensemble
@@ -10,14 +10,14 @@ load ../lib/ensemble
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-# All that a node has: names, types, modes, owners, times, links, attributes.
+# Prints the metadata of a tree: names, types, modes, owners, times, links, attributes.
 tree_of()
 {
     (cd "$1" && find . -printf '%P %y %m %U %G %n %s %T@ %A@ %l\n' | sort)
     (cd "$1" && getfattr -Rhd -m - . 2>/dev/null | grep -vE 'zxid|fence')
 }
 
-@test "a directory comes back with all that it had" {
+@test "a restored directory has all its contents and metadata" {
     SETTINGS='file_bytes_max = 4M' start_ensemble 1
     mount_tree a 1
     mkdir -p "$T/a/d/sub/empty"
@@ -52,10 +52,10 @@ tree_of()
     [ "$(ctl 1 quota /e)" = "$(ctl 1 quota /d)" ]
 }
 
-# kept PATH: what was there is there, and no staging place.
+# kept PATH: the file has its old content, and no staging directory remains.
 kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
 
-@test "what is there is replaced only when asked, and as a whole" {
+@test "an existing node is replaced only with --replace, and as a whole" {
     start_ensemble 1
     mount_tree a 1
     mkdir "$T/a/d" "$T/a/eph"
@@ -66,13 +66,13 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     run -1 ctl 1 restore "$T/snapshot" /d
     [[ $output == *"/d: already exists;"*--replace* ]]
     [ "$(cat "$T/a/d/file")" = new ]
-    # Someone in the directory that is replaced keeps it.
+    # An open file in the directory does not prevent the replacement.
     exec 5<"$T/a/d/more"
     ctl 1 restore --replace "$T/snapshot" /d
     [ "$(ls "$T/a/d")" = file ]
     kept d/file
     exec 5<&-
-    # One file, and what is not there is made.
+    # A single file can be restored, and --replace creates a missing target.
     ctl 1 restore -r "$T/snapshot" /d/file /d/copy
     kept d/copy
     run -1 ctl 1 restore "$T/snapshot" /none /x
@@ -93,13 +93,13 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     TMPDIR=$T/small run -1 unshare -m sh -c 'mount -t tmpfs -o size=4k none "$TMPDIR" && exec "$@"' - \
         "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" restore "$T/larger" /d /x
     [[ $output == *"$T/small (TMPDIR): no space left"* ]]
-    # The whole tree fits into a directory, without what belongs to ZooKeeper.
+    # The whole tree can be restored into a directory, without ZooKeeper's own nodes.
     ctl 1 restore "$T/snapshot" / /all
     kept all/d/file
     [ ! -e "$T/a/x" ]
 }
 
-@test "locks and ephemeral nodes stay behind and are counted" {
+@test "locks and ephemeral nodes are not restored, and the summary counts them" {
     start_ensemble 1
     mount_tree a 1
     mkdir "$T/a/d"
@@ -118,7 +118,7 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     [[ $output == *ephemeral* ]]
 }
 
-@test "only those who manage the ensemble may restore" {
+@test "only administrators may restore" {
     start_ensemble 1
     ctl 1 create -d /d
     ctl 1 snapshot save "$T/snapshot"
@@ -126,7 +126,7 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     chmod 755 "$T"
     run -1 setpriv --reuid 1234 --clear-groups "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" restore "$T/snapshot" /d /e
     [[ $output == *"needs root on the host of a replica"* ]]
-    # Of the keys only those that manage the ensemble.
+    # Only a key with --admin may restore.
     local limits key=0
     for limits in "" --no-root --read-only "--path /d"; do
         # shellcheck disable=SC2086 # no word, one or two
@@ -141,7 +141,7 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     ctl 1 stat /d/e
 }
 
-@test "a host with a key for a directory knows again what it has made there" {
+@test "a host whose key is bound to a directory still sees itself as the creator of restored nodes" {
     start_ensemble 1
     ctl 1 create -d /d
     ctl 1 key add --path /d tenant >"$T/key"
@@ -154,7 +154,7 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     "${tenant[@]}" --json locks /d/new | grep -q quorumctl
 }
 
-# is_clean: no staging place is left.
+# is_clean: no staging directory is left.
 is_clean() { ! ctl 1 ls / | grep restore; }
 
 @test "a restore that is killed leaves nothing" {
@@ -176,7 +176,7 @@ is_clean() { ! ctl 1 ls / | grep restore; }
     run -1 ctl 1 stat /e
 }
 
-@test "while a replica is of an older release nothing is restored, and files have no writer" {
+@test "while a replica runs an older release, restore is refused and files have no writer attribute" {
     write_configs 1
     sed -i '1i feature_level = 7' "$T/1/conf"
     start_replicas

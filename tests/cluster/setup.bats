@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# `quorumctl setup` on fresh hosts: namespaces with a network, processes and files of their own. In place of systemd, a
-# stand-in starts what it is told to.
+# `quorumctl setup` on fresh hosts: namespaces with a network, processes and files of their own. A stand-in for
+# systemctl starts the replica.
 
 load ../lib/ensemble
 load ../lib/netns
@@ -48,7 +48,7 @@ teardown()
     netns_teardown
 }
 
-# on_host I COMMAND...: there, with its files.
+# on_host I COMMAND...: runs the command in the namespaces of host I.
 on_host()
 {
     local pid
@@ -56,7 +56,7 @@ on_host()
     PATH=$T/bin:$QUORUMFS_BIN:$PATH ${AS:-} nsenter --target "$pid" --net --mount --pid --no-fork "${@:2}"
 }
 
-# Begins on host 1, until it shows its code, which is in $CODE then.
+# Starts setup on host 1, waits until it prints its code, and sets $CODE.
 first_host_begins()
 {
     AS=in_background on_host 1 quorumctl setup $HOSTS_ARE >"$T/said" 2>&1
@@ -67,7 +67,7 @@ first_host_begins()
 
 has_leader() { on_host "$1" quorumctl --timeout 2 status; }
 
-@test "one command on each of three fresh hosts makes an ensemble; its key is seen by nobody, and again does no harm" {
+@test "setup on three fresh hosts forms an ensemble, never sends the key in clear, and can be repeated" {
     in_background nsenter --net="/run/netns/$NETNS-2" "$QUORUMFS_TESTS/cluster/wire_tap" "$T/wire" >"$T/tap"
     wait_for 10 grep -q ready "$T/tap"
     first_host_begins
@@ -98,7 +98,7 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
     on_host 2 quorumctl setup $HOSTS_ARE </dev/null
 }
 
-@test "what is wrong is named with its remedy, and nothing is left behind" {
+@test "setup names each error with its remedy, and leaves no files behind" {
     run on_host 2 quorumctl setup $HOSTS_ARE <<<AAAA-BBBB-CCCC-DDDD
     [ "$status" -eq 1 ]
     [[ $output == *"10.77.0.1, port 2888: Connection refused"*"must be waiting there"* ]]
@@ -115,7 +115,7 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
     run on_host 2 ls /etc/quorumfs/peer.key /etc/quorumfs/quorumd.conf
     [[ $output == *"peer.key': No such"*"quorumd.conf': No such"* ]]
 
-    # The first one is interrupted. The second goes on where it was.
+    # Setup on host 1 is interrupted and run again. It continues where it stopped.
     on_host 2 quorumctl setup $HOSTS_ARE <<<"$CODE"
     end_process "$FIRST"
     first_host_begins

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# A slow disk delays only those who read from it.
+# A slow disk delays only the clients that read from it.
 
 load ../lib/ensemble
 
@@ -9,7 +9,7 @@ setup() { ensemble_setup; }
 
 teardown() { ensemble_teardown; }
 
-# A library for a disk that needs half a second for each page of the tree that was not read since $T/slow is there.
+# Builds a library that simulates a slow disk: once $T/slow exists, the first read of each page of the tree takes 0.5 s.
 write_slow_library()
 {
     cc -shared -fPIC -o "$T/slow.so" -x c - <<'SOURCE'
@@ -69,7 +69,7 @@ start_on_slow_disk()
     ADDRESS=127.0.0.1:${CLIENT_PORTS[1]}
 }
 
-# others_are_served COUNT: so many of six requests are answered before the disk has read a page.
+# others_are_served COUNT: at least COUNT of six requests are answered before the disk has read a page.
 others_are_served()
 {
     local begin i quick=0 took

@@ -1,9 +1,9 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Short runs of soak.sh, by a new seed each time. For minutes: make soak-faults SECONDS=300
+# Short runs of soak.sh, with a new seed each time. For minutes: make soak-faults SECONDS=300
 
-# soak SECONDS: what it said is shown if it fails.
+# soak SECONDS: runs soak.sh; its output is shown if it fails.
 soak()
 {
     run timeout -k 20 100 "$BATS_TEST_DIRNAME/soak.sh" "$1"
@@ -13,10 +13,10 @@ soak()
     return 0
 }
 
-@test "all kinds of faults at random over three replicas" {
+@test "three replicas survive random faults of all kinds" {
     soak 6
 }
 
-@test "all kinds of faults at random over five replicas" {
+@test "five replicas survive random faults of all kinds" {
     SOAK_REPLICAS=5 soak 6
 }

@@ -2,8 +2,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2034,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# While a replica does one thing, nobody else is served: no turn of its event loop may take 20 ms of processor time,
-# whatever clients do.
+# A replica serves one request at a time, so no turn of its event loop may take 20 ms of processor time, whatever
+# clients do.
 
 load ../lib/shared
 load ../lib/turns
@@ -32,7 +32,7 @@ write_and_remove()
     ctl 1 sync
 }
 
-@test "a large file is written, overwritten, read by another host and removed" {
+@test "turns stay short while a large file is written, overwritten, read by another host and removed" {
     mount_tree a 1
     mount_tree b 1
     head -c 24M /dev/urandom >"$T/source"
@@ -42,7 +42,7 @@ write_and_remove()
 
 load_replica() { "$PYTHON" "$BATS_TEST_DIRNAME/turns.py" "127.0.0.1:${CLIENT_PORTS[1]}" "$@"; }
 
-# From when the clients are ready.
+# Measures from the moment when the clients are ready.
 load_prepared()
 {
     coproc LOAD { load_replica "$@"; }
@@ -58,52 +58,52 @@ transaction()
     ctl 1 rm -r / # for the next try
 }
 
-@test "a transaction makes 30,000 nodes" {
+@test "turns stay short while a transaction creates 30,000 nodes" {
     turns_stay_short transaction
 }
 
-@test "a session lists its 3,000 nodes and ends" {
+@test "turns stay short while a session lists its 3,000 nodes and ends" {
     turns_stay_short load_replica ephemerals 3000
 }
 
-@test "a hundred nodes change at once, each watched by a hundred clients" {
+@test "turns stay short while a hundred nodes change at once, each watched by a hundred clients" {
     turns_stay_short load_prepared watches 100
 }
 
-@test "a transaction changes a thousand nodes, each watched by a hundred clients" {
+@test "turns stay short while a transaction changes a thousand nodes, each watched by a hundred clients" {
     turns_stay_short load_prepared changes 100
 }
 
-@test "a client reads 24 MiB that change all the time" {
+@test "turns stay short while a client reads 24 MiB that keep changing" {
     turns_stay_short load_prepared large 24
 }
 
-@test "a hundred clients send 20,000 signs of life at once" {
+@test "turns stay short while a hundred clients send 20,000 pings at once" {
     turns_stay_short load_prepared pings 100
 }
 
-@test "clients leave with 20,000 writes under way" {
+@test "turns stay short while clients disconnect with 20,000 writes in flight" {
     turns_stay_short load_prepared leave 20
 }
 
-@test "mntr, cons, stat, dump, wchs and wchc are asked for with 300 connections" {
+@test "turns stay short during mntr, cons, stat, dump, wchs and wchc with 300 connections" {
     turns_stay_short load_prepared words 300
 }
 
-@test "a session with 1,200 locks ends" {
+@test "turns stay short while a session with 1,200 locks ends" {
     turns_stay_short "$QUORUMFS_TESTS/bench/bench_locks" "$(servers)" flock 600
 }
 
 no_staging_place() { ! ctl 1 ls / | grep -F .quorumctl-restore; }
 
-# What was there before goes, too.
+# Also waits until the replaced tree is removed.
 restore()
 {
     ctl 1 restore --replace "$T/snapshot" /many /restored
     wait_for 30 no_staging_place
 }
 
-@test "a directory of 10,000 files, one of them large, is restored from a snapshot" {
+@test "turns stay short while a directory of 10,000 files, one of them large, is restored" {
     mount_tree a 1
     "$QUORUMFS_TESTS/bench/bench_native" fill --server "$(servers)" --folder /many --nodes 10000 --outstanding 256
     head -c 24M /dev/urandom >"$T/a/many/large"

@@ -9,8 +9,8 @@ load ../lib/load
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-# watch NAME I ARGUMENT...: a watcher through replica I first; its lines are in $T/NAME.lines, what it
-# complains of in $T/NAME.err, its number in $WATCHER.
+# watch NAME I ARGUMENT...: starts a watcher that tries replica I first. Its output goes to $T/NAME.lines, its errors to
+# $T/NAME.err, and its pid to $WATCHER.
 watch()
 {
     local name=$1 i=$2
@@ -26,17 +26,17 @@ has_lines() { [ "$(wc -l <"$T/$1.lines")" -ge "$2" ]; }
 # events NAME: the lines without zxids.
 events() { cut -d ' ' -f 2- "$T/$1.lines"; }
 
-# The state of replica 1, to begin a watch behind.
+# Prints the current zxid of replica 1, for --since.
 now() { ctl 1 sync; }
 
-# Ends the newest watcher politely and gives its status.
+# Stops the newest watcher with SIGTERM and returns its status.
 end_watch()
 {
     kill "$WATCHER"
     wait "$WATCHER"
 }
 
-@test "a recursive watch prints every change below in order, a plain one those of the children" {
+@test "a recursive watch prints all changes of the subtree in order, a plain watch only those of the children" {
     start_ensemble 1
     local since
     ctl 1 create --dir /w
@@ -59,7 +59,7 @@ end_watch()
     ctl 1 rm -r /w
     ctl 1 create /end 1
     wait_for 5 has_lines all 14
-    # The children of a directory are removed in no order that anybody promises.
+    # The children of a directory are removed in an unspecified order.
     diff <(events all | sed -n 1,10p; events all | sed 1,10d | sort) - <<'END'
 created /w/a 0
 data /w/a 1
@@ -85,7 +85,7 @@ END
     [ ! -s "$T/all.err" ]
 }
 
-@test "a stream from a zxid is the end of the one before it, also as JSON" {
+@test "--since prints the rest of the stream after that zxid, also as JSON" {
     start_ensemble 1
     local since middle i
     since=$(now)
@@ -111,7 +111,7 @@ PYTHON
     [ "$output" = "$(head -n 1 "$T/all.lines")" ]
 }
 
-@test "a replica that was started again tells a gap for what was before, and then what comes" {
+@test "a restarted replica reports a gap for earlier changes, and then the new changes" {
     start_ensemble 1
     local since
     since=$(now)
@@ -125,7 +125,7 @@ PYTHON
     wait_for 5 has_lines late 2
     head -n 1 "$T/late.lines" | grep -E "^[0-9]+ gap $((since + 1))-[0-9]+$"
     [ "$(events late | tail -n 1)" = "created /after 0" ]
-    # Who was there all the time misses nothing: it asks from where it stands.
+    # A watcher that runs through the restart misses nothing, because it resumes from its last zxid.
     since=$(now)
     watch early 1 --since "$since" /
     ctl 1 create /one 1
@@ -137,7 +137,7 @@ PYTHON
     wait_for 10 grep -q " created /two 0" "$T/early.lines"
 }
 
-@test "a reader that sleeps is told what it missed and costs no memory" {
+@test "a stalled reader gets a gap for the changes that it missed, and memory stays bounded" {
     start_ensemble 1
     local long="" i since
     for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14; do
@@ -148,7 +148,7 @@ PYTHON
     mkfifo "$T/fifo"
     in_background bash -c "exec '$QUORUMFS_BIN/quorumctl' --server '$(servers 1)' watch -r --since $since / >'$T/fifo'"
     WATCHER=$!
-    # Opens the pipe and reads when it is told to.
+    # Opens the pipe, and reads only once $T/awake exists.
     in_background bash -c "exec <'$T/fifo'; until [ -e '$T/awake' ]; do sleep 0.05; done; cat >'$T/slow.lines'"
     # About 12,000 changes of 3.6 KiB: more than the replica remembers.
     "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers 1)" --folder "$long/bench" --sessions 4 \
@@ -160,7 +160,7 @@ PYTHON
     [ -n "${QUORUMFS_SAN:-}" ] || [ "$(awk '/^VmHWM/ { print $2 }' "/proc/${PIDS[1]}/status")" -lt 262144 ]
     touch "$T/awake"
     wait_for 60 grep -q "created /end 0" "$T/slow.lines" # 40 MB of lines
-    # One gap, behind what came before it and before what came after; nothing else is missing.
+    # There is exactly one gap, in zxid order with the changes; nothing else is missing.
     python3 - "$T/slow.lines" "$since" <<'PYTHON'
 import sys
 told, gaps, changes = int(sys.argv[2]), 0, 0
@@ -181,10 +181,10 @@ PYTHON
     end_watch
 }
 
-# names NAME: the nodes that a watcher saw come, each by its sequential number.
+# names NAME: prints the paths of the nodes whose creation the watcher saw.
 names() { awk '$2 == "created" { print $3 }' "$T/$1.lines"; }
 
-@test "the replica in use is killed again and again while 2,000 changes happen: none is missed or repeated" {
+@test "a watcher misses and repeats none of 2,000 changes while its replica is killed repeatedly" {
     start_ensemble 3
     local since i
     ctl 1 create --dir /load
@@ -210,11 +210,11 @@ names() { awk '$2 == "created" { print $3 }' "$T/$1.lines"; }
     [ "$(wc -l <"$T/calm.lines")" -gt 2000 ]
     [ "$(cat "$T/calm.lines" "$T/stormy.lines" | grep -c ' gap ')" -eq 0 ]
     cmp "$T/calm.lines" "$T/stormy.lines"
-    # And they are what the writer made, each once.
+    # The watcher saw exactly the nodes that the writer created, each once.
     diff <(names stormy | grep /load/ | sort) <(cut -d ' ' -f 1 "$T/x.acked" | sed 's,^,/load/,' | sort)
 }
 
-@test "users who are not trusted are told of changes where they may read" {
+@test "untrusted users see changes only where they may read" {
     start_ensemble 1
     local since
     ctl 1 create --dir -m 700 /secret
@@ -239,7 +239,7 @@ created /end 0
 END
 }
 
-# The reloader of the tests below: appends what it was given to $T/loaded.
+# The reloader of the tests below: appends its variables and its file to $T/loaded.
 LOADER='{ echo "$QUORUMFS_PATH $QUORUMFS_VERSION $QUORUMFS_ZXID"; stat -c %a "$QUORUMFS_FILE"; cat "$QUORUMFS_FILE"; echo; } >>"$LOADED"'
 
 loaded() { grep -qxF "$1" "$T/loaded"; }
@@ -256,7 +256,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     [ "$(grep -c '^600$' "$T/loaded")" -eq 2 ]
     [ "$(awk '$1 == "/conf" && $2 == 1 { print $3 }' "$T/loaded")" -ge \
         "$(ctl 1 stat /conf | awk '$1 == "mzxid" { print $2 }')" ]
-    # Gone and there again, through another name.
+    # The node is removed, and returns by a rename.
     ctl 1 rm /conf
     wait_for 5 grep -q "the node does not exist" "$T/exec.err"
     ctl 1 create /new third
@@ -266,7 +266,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     [ -z "$(ls -A "$T/tmp")" ]
 }
 
-@test "what the check refuses is not run, not checked twice, and said" {
+@test "a version that --check refuses is reported, not run, and not checked twice" {
     start_ensemble 1
     export LOADED=$T/loaded CHECKED=$T/checked
     ctl 1 create /conf "good 1"
@@ -274,7 +274,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     wait_for 5 loaded "good 1"
     ctl 1 set /conf "bad 2"
     wait_for 5 grep -q "version 1 .*the check exited with status 1; this version is skipped" "$T/exec.err"
-    # Another change of the node, but the same data.
+    # The node changes again, but its data stays the same.
     mount_tree a 1
     chmod 600 "$T/a/conf"
     ctl 1 set /conf "good 3"
@@ -300,7 +300,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     done
     [ "$(grep -c begin "$T/loaded")" -ge 2 ]
     wait_for 5 loaded 50
-    # ... and those that come while it runs lead to one run, with the newest.
+    # ... and changes during a run lead to one more run, with the newest data.
     touch "$HOLD"
     runs=$(grep -c begin "$T/loaded")
     ctl 1 set /conf held
@@ -310,12 +310,12 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     wait_for 5 loaded 70
     end_watch
     [ "$(grep -c begin "$T/loaded")" -eq $((runs + 2)) ]
-    # One after the other.
+    # The runs did not overlap.
     [ "$(grep -c end "$T/loaded")" -eq $((runs + 2)) ]
     awk '$1 == "begin" { if (open) exit 1; open = 1 } $1 == "end" { if (!open) exit 1; open = 0 }' "$T/loaded"
 }
 
-@test "a signal waits for the command that runs; --once gives its status" {
+@test "on a signal the watcher waits for the running command; --once returns the command's status" {
     start_ensemble 1
     export LOADED=$T/loaded
     ctl 1 create /conf 0
@@ -339,7 +339,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     [[ "$output" == *"no replica answers"* ]]
 }
 
-# nginx_config TEXT: one that answers every request with it.
+# nginx_config TEXT: prints a configuration that answers every request with TEXT.
 nginx_config()
 {
     cat <<END
@@ -366,7 +366,7 @@ END
 
 serves_text() { [ "$(curl -s -m 5 "http://127.0.0.1:$PORT_NGINX/")" = "$1" ]; }
 
-@test "nginx behind --check and --exec never loads a bad or a half configuration" {
+@test "nginx behind --check and --exec never loads a bad or partial configuration" {
     start_ensemble 1
     mount_tree a 1
     local i whole
@@ -376,7 +376,7 @@ serves_text() { [ "$(curl -s -m 5 "http://127.0.0.1:$PORT_NGINX/")" = "$1" ]; }
     ctl 1 create /conf - <"$T/nginx/conf"
     in_background /usr/sbin/nginx -p "$T/nginx" -e "$T/nginx/error.log" -c "$T/nginx/conf"
     wait_for 10 serves_text "good 0"
-    # All that it ever answers.
+    # Record every answer of nginx.
     cat >"$T/poll.py" <<'PYTHON'
 import os, sys, time, urllib.request
 url, seen, stop = sys.argv[1:]
@@ -399,7 +399,7 @@ PYTHON
         2) whole=$(nginx_config "bad $i") && printf %s "${whole:0:$((${#whole} / 2))}" ;;
         *) nginx_config "good $i" ;;
         esac >"$T/next"
-        # Good and bad ones by both ways.
+        # Write good and bad configurations both in place and by rename.
         if [ $((i / 4 % 2)) -eq 0 ]; then
             cat "$T/next" >"$T/a/conf"
         else
@@ -414,7 +414,7 @@ PYTHON
     cat "$T/seen"
     [ "$(grep -cv '^good ' "$T/seen")" -eq 0 ]
     [ "$(wc -l <"$T/seen")" -ge 3 ]
-    # The running one was never given what it could not load.
+    # The running nginx never got a configuration that it could not load.
     [ "$(grep -cE '\[(emerg|alert)\]' "$T/nginx/error.log")" -eq 0 ]
     grep -q "the check exited with status 1; this version is skipped" "$T/exec.err"
     end_watch
