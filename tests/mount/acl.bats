@@ -1,19 +1,19 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# ACLs for users, attributes of root, and what needs them: copies, capabilities of programs, overlays. What each call
-# gives is compared with ext4 in posix.bats.
+# POSIX ACLs and root's attributes, and the features that need them: copies, file capabilities and overlays. posix.bats
+# compares the single calls with ext4.
 
 load ../lib/mounts
 
-# as USER COMMAND…: by a user without groups.
+# as USER COMMAND...: runs the command as a user without groups.
 as() { setpriv --reuid "$1" --regid "$1" --clear-groups "${@:2}"; }
 
-# acl FILE: its entries, on one line.
+# acl FILE: prints its ACL entries on one line.
 acl() { getfacl -cpE "$1" | tr '\n' ' '; }
 
 # bats test_tags=kernel
-@test "an ACL binds the users of all hosts as soon as it is set, and chmod changes its mask" {
+@test "an ACL applies to the users of all hosts as soon as it is set, and chmod changes its mask" {
     chmod 711 "$T"
     mkdir -m 750 "$A/d"
     echo text >"$A/d/f"
@@ -64,7 +64,7 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
     [ -z "$(rsync -aHAXi --delete "$A/t/" "$B/synced")" ]
 }
 
-@test "a program has its capabilities until anybody changes it, on whatever side" {
+@test "a program loses its capabilities when it is changed from any host" {
     cp /bin/true "$A/p"
     for change in 'echo >>"$B/p"' 'truncate -s 100 "$B/p"' 'chown 1 "$B/p"' \
         '"$QUORUMFS_BIN/quorumctl" --mount "$B" set /p text'; do
@@ -77,9 +77,9 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
     done
 }
 
-@test "an overlay has its upper directory in the tree: files removed and directories replaced stay so" {
+@test "an overlay with its upper directory in the tree keeps files removed and directories replaced" {
     mkdir -p "$T/lower/dir/old" "$A/upper" "$A/work" "$T/over"
-    MOUNTS=(over "${MOUNTS[@]}") # before the one that it uses
+    MOUNTS=(over "${MOUNTS[@]}") # unmounted before the mount below it
     echo low | tee "$T/lower/gone" "$T/lower/changed" >"$T/lower/moved"
     over() { mount -t overlay overlay -o "lowerdir=$T/lower,upperdir=$A/upper,workdir=$A/work" "$T/over"; }
     over
@@ -98,10 +98,10 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
     [ "$(stat -c '%F %t:%T' "$B/upper/gone" "$B/upper/moved" | uniq)" = "character special file 0:0" ]
 }
 
-# The kernel drops all names of a mount at once, which an overlay would not survive.
-@test "overlays with layers in the tree go on when a name of it means something else, and when its program is killed" {
+# The kernel can drop all names of a mount at once, which an overlay would not survive.
+@test "overlays with layers in the tree keep working when a node changes its type or the mount is killed" {
     mkdir -p "$A/lower/dir" "$A/upper" "$A/work" "$T/empty" "$T/upper" "$T/work" "$T/over" "$T/under"
-    MOUNTS=(over under "${MOUNTS[@]}") # before the one that they use
+    MOUNTS=(over under "${MOUNTS[@]}") # unmounted before the mount below them
     echo text | tee "$A/lower/file" >"$A/lower/dir/file"
     mount -t overlay overlay -o "lowerdir=$T/empty,upperdir=$A/upper,workdir=$A/work" "$T/over"
     mount -t overlay overlay -o "lowerdir=$A/lower,upperdir=$T/upper,workdir=$T/work" "$T/under"
@@ -122,7 +122,7 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
 
 @test "an overlay copies a file up, and reads and writes it at the same time" {
     mkdir -p "$T/lower" "$A/upper" "$A/work" "$T/over"
-    MOUNTS=(over "${MOUNTS[@]}") # before the one that it uses
+    MOUNTS=(over "${MOUNTS[@]}") # unmounted before the mount below it
     echo low >"$T/lower/f"
     mount -t overlay overlay -o "lowerdir=$T/lower,upperdir=$A/upper,workdir=$A/work" "$T/over"
     echo high >>"$T/over/f"
@@ -133,7 +133,7 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
     umount "$T/over"
 }
 
-@test "a file without a name takes an ACL, and has it and its file handle on all hosts when it gets a name" {
+@test "an unnamed file accepts an ACL, and keeps it and its file handle on all hosts when it is linked" {
     python3 - "$A" "$B" <<'PYTHON'
 import ctypes, os, subprocess, sys
 a, b = sys.argv[1:]

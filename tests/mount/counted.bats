@@ -1,9 +1,9 @@
 # shellcheck shell=bash disable=SC2034,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# What is cached costs no request of the kernel: counted by the line `requests` of the mount's own status.
-# Before Linux 6.16 the kernel asks for each name, and the mount answers from memory: then the line
-# `calls` counts, as nothing may cost a request to the replica.
+# Cached data costs no request from the kernel, as counted by the line `requests` of the mount's status. Before Linux
+# 6.16 the kernel asks for each name and the mount answers from memory. There the tests count `calls` instead, the
+# requests to the replica.
 
 # bats file_tags=kernel
 
@@ -28,8 +28,7 @@ teardown() { ensemble_teardown; }
 
 requests() { awk -v figure=$figure '$1 == figure { print $2 }' "$B/.quorumfs/status"; }
 
-# cost CODE: requests that this Python code causes, without those of reading the count
-# itself. A RELEASE may come later.
+# cost CODE: prints the number of requests that this Python code causes, without those that read the count.
 cost()
 {
     local first before
@@ -37,7 +36,7 @@ cost()
     sleep 0.1
     before=$(requests)
     sleep 0.1
-    # open() of Python would ask for a terminal by ioctl.
+    # Python's open() would send an ioctl to check for a terminal.
     /usr/bin/python3 -I -c "import os
 os.chdir('$B')
 def content(path):
@@ -50,8 +49,8 @@ $1"
     echo $(($(requests) - before - (before - first)))
 }
 
-# costs N CODE: N requests of the kernel; none to the replica. Others on this host may look at the mount meanwhile: so it is tried a few times, and
-# never costs less.
+# costs N CODE: the code causes N requests from the kernel and none to the replica. Other processes may add requests
+# meanwhile, so a higher count is retried; a lower count fails.
 costs()
 {
     local try found wanted=$1
@@ -65,7 +64,7 @@ costs()
     return 1
 }
 
-@test "stat, lookups in vain, listings and reads of what is known cost nothing" {
+@test "stat, failed lookups, listings and reads of cached nodes cost no request" {
     ls -l "$B/d" >/dev/null
     costs 0 "pass"
     costs 0 "for i in range(1000): os.stat('d/f%d' % (i % 100 + 1))"
@@ -81,7 +80,7 @@ costs()
 for i in range(100): assert os.pread(fd, 100, 0) == b'content' and os.fstat(fd).st_size == 7"
 }
 
-@test "a change elsewhere costs what has changed, and then nothing again" {
+@test "a remote change costs requests only for the changed file, and only once" {
     ls -l "$B/d" >/dev/null
     cost "content('d/f1')"
     change_is_cheap()
@@ -96,7 +95,7 @@ for i in range(100): assert os.pread(fd, 100, 0) == b'content' and os.fstat(fd).
     costs 0 "for i in range(100): os.stat('d/f2')"
 }
 
-@test "what a new file has already is not sent again" {
+@test "a chmod to the mode that a new file already has is not sent" {
     saves_calls()
     {
         /usr/bin/python3 -I - "$B" <<'PYTHON'
@@ -116,7 +115,7 @@ assert cost('same', 0o600) == made
 assert cost('other', 0o640) == made + 1
 PYTHON
     }
-    # A busy machine may take longer than the tick within which that holds, and others may ask, too.
+    # Retry: the saving applies only within 10 ms of the creation, and other processes may add requests.
     wait_for 30 saves_calls
 }
 

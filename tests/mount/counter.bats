@@ -2,8 +2,8 @@
 # shellcheck disable=SC2030,SC2031,SC2153
 # SPDX-License-Identifier: Apache-2.0
 #
-# A number counted up under each kind of lock, while holders and leaders are killed, is exact; nobody
-# waits long for a lock whose holder is dead. See counter.c. In full:
+# A counter that is incremented under each kind of lock stays exact while holders and leaders are killed, and no waiter
+# waits long for a dead holder. See counter.c. The long form:
 #
 #   ROUNDS=10000 PROGRAM_ROUNDS=10000 EVERY=300 bats tests/mount/counter.bats
 #
@@ -11,9 +11,9 @@
 
 load ../lib/mounts
 
-: "${ROUNDS:=100}"        # of each kind
-: "${PROGRAM_ROUNDS:=30}" # of those that start programs in each
-: "${EVERY:=100}"         # rounds from one leader that is killed to the next
+: "${ROUNDS:=100}"        # for each kind of lock
+: "${PROGRAM_ROUNDS:=30}" # for the kinds that start a program in each round
+: "${EVERY:=100}"         # rounds between two kills of the leader
 
 setup()
 {
@@ -26,7 +26,7 @@ setup()
 
 uptime_now() { cut -d ' ' -f 1 /proc/uptime; }
 
-# The leader ends, another one leads, the old one comes back.
+# Kills the leader, waits for a new one, and restarts the old one.
 change_leader()
 {
     local old from
@@ -44,8 +44,8 @@ count()
 {
     local line status=0 changes=0 pid every=$(($2 < 3 * EVERY ? $2 / 3 : EVERY))
     mkfifo "$T/told"
-    # In a session of its own: a mkdir whose worker was killed is adopted by somebody outside, who would
-    # else pass for the parent that the lock goes with.
+    # Run in a new session. Otherwise an outside process would adopt a mkdir whose worker was killed, and would count as
+    # the parent that owns the lock.
     (cd "$T" && exec setsid "$QUORUMFS_TESTS/mount/counter" "$1" "$2" "$every" $((1000 + BUSY_MS)) "$A" "$B") \
         >"$T/told" </dev/null 3>&- 8>&- &
     pid=$!
@@ -65,22 +65,22 @@ count()
     [ "$(cut -d ' ' -f 1 "$B/counter")" = "$(printf %020d "$2")" ]
 }
 
-@test "flock: a counter of eight processes that are killed, while leaders are killed, is exact" {
+@test "flock: a counter of eight processes stays exact while they and the leaders are killed" {
     count flock "$ROUNDS"
 }
 
-@test "fcntl: a counter of eight processes that are killed, while leaders are killed, is exact" {
+@test "fcntl: a counter of eight processes stays exact while they and the leaders are killed" {
     count fcntl "$ROUNDS"
 }
 
-@test "mkdir that goes with its parent: a counter of eight processes that are killed is exact" {
+@test "mkdir with lifetime parent: a counter of eight processes stays exact while they are killed" {
     mkdir "$A/locks"
     setfattr -n user.znode.lifetime -v parent "$A/locks"
     wait_for 5 test -d "$B/locks"
     count mkdir "$PROGRAM_ROUNDS"
 }
 
-@test "quorumctl lock: a counter of eight that are killed, while leaders are killed, is exact" {
+@test "quorumctl lock: a counter of eight processes stays exact while they and the leaders are killed" {
     export QUORUMCTL=$QUORUMFS_BIN/quorumctl SERVERS
     SERVERS=$(servers)
     count ctl "$PROGRAM_ROUNDS"

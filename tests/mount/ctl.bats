@@ -19,7 +19,7 @@ teardown()
     ensemble_teardown
 }
 
-# ask LINE: writes it, prints the answer; fails as the write does.
+# ask LINE: writes the line to ctl and prints the answer; fails if the write fails.
 ask()
 {
     local status=0 answer
@@ -40,7 +40,7 @@ refused()
     [ "$answer" = "$2" ] || { echo "$1: $answer" >&2 && return 1; }
 }
 
-@test "one line in, one answer out" {
+@test "each line gets one answer" {
     [ "$(ask "create -s /q/job- some data")" = "ok /q/job-0000000000" ]
     [ "$(ask "create -s /q/job-")" = "ok /q/job-0000000001" ]
     [ "$(ask "create -d /q/dir")" = "ok /q/dir" ]
@@ -61,7 +61,7 @@ refused()
 }
 
 # bats test_tags=kernel
-@test "the host that asked sees what it did, with its inotify events" {
+@test "the requesting host sees its changes at once and gets their inotify events" {
     in_background inotifywait -q -m -o "$T/events" "$A/q"
     wait_for 10 grep -q inotify /proc/$!/fdinfo/3
     ls "$A/q" && [ ! -e "$A/q/x" ]
@@ -78,7 +78,7 @@ refused()
     grep -q "CLOSE_WRITE,CLOSE x" "$T/events"
 }
 
-@test "what cannot be done fails with its errno, at the write" {
+@test "the write of an invalid or impossible command fails with the matching errno" {
     touch "$A/q/f"
     refused "create /q/f" "error EEXIST the node exists"
     grep -q "File exists" "$T/error"
@@ -122,7 +122,7 @@ value_of_version() { getfattr --absolute-names --only-values -n user.znode.versi
     ask "create /q/newer"
     refused commit "error ESTALE line 3: the node has a different version"
     [ ! -e "$A/q/new" ] && [ -e "$A/q/n-0000000001" ]
-    # It is over: the next line stands for itself.
+    # The transaction has ended, so the next line runs on its own.
     [ "$(ask "create /q/new")" = "ok /q/new" ]
     ask multi
     ask "delete /q/new"
@@ -135,7 +135,7 @@ value_of_version() { getfattr --absolute-names --only-values -n user.znode.versi
     [ -e "$A/q/new" ]
     ask multi
     [ "$(ask commit)" = ok ]
-    # One that its descriptor did not commit has done nothing.
+    # A transaction that is closed without commit has no effect.
     printf 'multi\ndelete /q/new\n' >"$A/.quorumfs/ctl"
     sync "$A/q"
     [ -e "$A/q/new" ]
@@ -164,7 +164,7 @@ END
 moved=0
 exec 8<>"$1/.quorumfs/ctl"
 while [ "$moved" -lt 20 ]; do
-    # With the versions as they are now: who is too late tries again.
+    # Read the current versions. If another host changes them first, the commit fails and the loop retries.
     vx=$(getfattr --only-values -n user.znode.version "$1/q/x" 2>/dev/null)
     vy=$(getfattr --only-values -n user.znode.version "$1/q/y" 2>/dev/null)
     x=$(cat "$1/q/x") y=$(cat "$1/q/y")
@@ -188,14 +188,14 @@ SHELL
     cat <&7 >"$T/answers"
     printf 'ok /q/x1\nok /q/x2\nerror EEXIST the node exists\n' | diff - "$T/answers"
     [ "$(ls "$A/q")" = $'x1\nx2' ]
-    # What nobody read is gone.
+    # A new write discards unread answers.
     echo sync >&7
     echo "create /q/x4" >&7
     [ "$(cat <&7)" = "ok /q/x4" ]
     [ -z "$(cat <&7)" ]
 }
 
-@test "all users can do what they may do, and no more" {
+@test "ctl applies the permissions of the calling user" {
     as_nobody() { setpriv --reuid=65534 --regid=65534 --clear-groups "$@"; }
     # shellcheck disable=SC2016
     run as_nobody bash -c 'echo "create /q/x" >"$1"' - "$A/.quorumfs/ctl"
@@ -217,7 +217,7 @@ SHELL
         bash -c 'echo "create /group/x" >"$1"' - "$A/.quorumfs/ctl"
 }
 
-@test "paths are those of the mount, which may be a sub-tree or read-only" {
+@test "paths are relative to the mount, which may be a subtree or read-only" {
     OPTIONS="-o subtree=/q" mount_tree c 3
     exec 8<>"$T/c/.quorumfs/ctl"
     echo "create -s /n-" >&8
@@ -235,7 +235,7 @@ SHELL
     echo sync >"$T/r/.quorumfs/ctl"
 }
 
-@test "an ephemeral node goes with the mount and says who made it" {
+@test "an ephemeral node names its creator and is removed with the mount" {
     mount_tree c 3
     exec 8<>"$T/c/.quorumfs/ctl"
     echo "create -e /q/e here" >&8
@@ -261,6 +261,6 @@ SHELL
     start_replica 1
     start_replica 2
     wait_for 20 sync "$A/q"
-    # If it came to be, it is taken back by the cancel behind it.
+    # If the create was applied, the cancel that follows it undoes it.
     wait_for 10 test ! -e "$A/q/y"
 }

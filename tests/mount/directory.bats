@@ -20,7 +20,7 @@ teardown() { ensemble_teardown; }
 children() { ctl 1 --json stat "$1" | sed -n 's/.*"children": *\([0-9]*\).*/\1/p'; }
 has_children() { [ "$(children "$1")" -ge "$2" ]; }
 
-# kilobytes PID FIELD: of memory.
+# kilobytes PID FIELD: prints a memory figure from /proc/PID/status.
 kilobytes() { awk -v field="$2:" '$1 == field { print $2 }' "/proc/$1/status"; }
 
 @test "a directory of very many entries is listed whole in bounded memory, and renamed at once" {
@@ -37,7 +37,7 @@ kilobytes() { awk -v field="$2:" '$1 == field { print $2 }' "/proc/$1/status"; }
     ls -f "$A/d" >"$T/listed"
     [ "$(sort -u "$T/listed" | wc -l)" -eq $((entries + 2)) ]
     after=$(kilobytes "${MOUNT_PIDS[a]}" VmHWM)
-    [ $((after - before)) -lt 65536 ] # not the directory: some pages of it
+    [ $((after - before)) -lt 65536 ] # a few pages, not the whole directory
     cut -d ' ' -f 1 "$T/made" | sort >"$T/expected"
     grep -v '^\.\.*$' "$T/listed" | sort | diff -q "$T/expected" - >/dev/null
     mkdir "$A/e"

@@ -2,8 +2,7 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Rows of ERRORS in quorumfs(8) that the tests of what they are about do not come by: limits, and
-# times without a replica.
+# The rows of ERRORS in quorumfs(8) that no other test reaches: limits, and times without a replica.
 
 load ../lib/ensemble
 
@@ -19,7 +18,7 @@ setup()
 
 teardown() { ensemble_teardown; }
 
-# python PROGRAM: with fails(ERRNO, FUNCTION, ARGUMENTS...), in the root of the mount.
+# python PROGRAM: runs it in the root of the mount, with the helper fails(ERRNO, FUNCTION, ARGUMENTS...).
 python()
 {
     cat - <(echo "$1") >"$T/program.py" <<'PYTHON'
@@ -36,14 +35,14 @@ PYTHON
     python3 "$T/program.py"
 }
 
-# transaction FROM TO LINE: one with so many lines, in which & stands for the number of each.
+# transaction FROM TO LINE: commits one LINE for each number from FROM to TO; & in LINE stands for the number.
 transaction()
 {
     { echo multi && seq "$1" "$2" | sed "s|.*|$3|" && echo commit; } >"$T/lines"
     cat "$T/lines" >"$A/.quorumfs/ctl" # a piece of 128 KiB at most, so in one write
 }
 
-@test "ETIMEDOUT: what is not cached while no replica answers; EINTR: a signal ends a wait without end" {
+@test "ETIMEDOUT: uncached lookups fail while no replica answers; EINTR: a signal ends the wait of a hard mount" {
     OPTIONS="-o timeo=1" mount_tree t 1
     OPTIONS="-o hard" mount_tree h 1
     kill_replica 1
@@ -57,14 +56,14 @@ assert time.monotonic() - begin < 10
 signal.signal(signal.SIGALRM, lambda number, frame: None)
 signal.setitimer(signal.ITIMER_REAL, 0.5, 0.5) # again and again: the first may come before the call
 fails(errno.EINTR, os.mkdir, "h/new")
-signal.setitimer(signal.ITIMER_REAL, 0) # at its end python handles no signals any more
+signal.setitimer(signal.ITIMER_REAL, 0) # Python no longer handles signals while it exits
 '
     start_replica 1
     wait_for 20 serves 1
     [ ! -e "$T/h/new" ]
 }
 
-@test "no EINTR: signals that a program handles do not end what a busy replica will do" {
+@test "no EINTR: a handled signal does not interrupt a request to a busy replica" {
     kill -STOP "${PIDS[1]}"
     in_background sh -c 'sleep 0.4 && kill -CONT "$0"' "${PIDS[1]}" # longer than the grace for signals, and not silent for long
     python '
@@ -77,7 +76,7 @@ signal.setitimer(signal.ITIMER_REAL, 0)
 }
 
 # bats test_tags=timed
-@test "a signal that ends a program ends its wait for a busy replica" {
+@test "a fatal signal ends a program's wait for a busy replica" {
     local signal pid end
     kill -STOP "${PIDS[1]}"
     end=$((SECONDS + 5)) # far less than timeo
@@ -93,7 +92,7 @@ signal.setitimer(signal.ITIMER_REAL, 0)
 }
 
 # bats test_tags=kernel
-@test "ENOENT: in a directory that is removed, here or elsewhere, while a program is in it" {
+@test "ENOENT: nothing can be created in a working directory that any host has removed" {
     local remove
     for remove in "rmdir $A/d" "$QUORUMFS_BIN/quorumctl --server $(servers) rm /d" \
         "mkdir $A/new && mv -T $A/new $A/d"; do
@@ -117,7 +116,7 @@ fails(errno.ENOENT, os.mkdir, "new")
     done
 }
 
-@test "ENOSPC: more than 10,000 nodes that go with one mount" {
+@test "ENOSPC: one mount cannot own more than 10,000 ephemeral nodes" {
     local i
     mkdir "$A/s"
     setfattr -n user.znode.lifetime -v session "$A/s"
@@ -131,13 +130,13 @@ os.mkdir("s/d")
 '
 }
 
-@test "ENOSPC: a directory that is too large for a quota" {
+@test "ENOSPC: a quota cannot be set on a directory that is too large" {
     "$QUORUMFS_TESTS/bench/bench_native" fill --server "unix:$T/1/sock" --nodes 100000 --outstanding 256
     sync "$A"
     python 'fails(errno.ENOSPC, os.setxattr, "fill", "user.znode.quota.nodes", b"200000")'
 }
 
-@test "EAGAIN: no descriptor is left to watch a process with" {
+@test "EAGAIN: the mount has no descriptor left to watch a process" {
     local pid=${MOUNT_PIDS[a]} free=0
     mkdir "$A/p"
     setfattr -n user.znode.lifetime -v process "$A/p"
@@ -166,7 +165,7 @@ for file in files:
 '
 }
 
-@test "EXDEV: a rename into or out of a directory that goes with somebody" {
+@test "EXDEV: nothing can be renamed into or out of an ephemeral directory" {
     mkdir "$A/p" "$A/d"
     touch "$A/f"
     setfattr -n user.znode.lifetime -v process "$A/p"

@@ -2,7 +2,7 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# The scripts of packaging/examples on two mounts through two replicas: what their heads promise.
+# The scripts of packaging/examples keep the promises of their head comments, on two mounts through two replicas.
 
 load ../lib/mounts
 load ../lib/programs
@@ -14,11 +14,10 @@ setup()
     export T
 }
 
-# on I: the mount of the I-th of several processes.
+# on I: prints the mount for process number I.
 on() { [ $(($1 % 2)) -eq 0 ] && echo "$A" || echo "$B"; }
 
-# run_all N COMMAND...: N processes at once, each with MOUNT as its mount and N as its number; all end
-# with 0.
+# run_all N COMMAND...: runs N processes at once, each with its mount in MOUNT and its number in N. All must succeed.
 run_all()
 {
     local n=$1 i pids=()
@@ -32,7 +31,7 @@ run_all()
     done
 }
 
-# kill_tree PID: with all that it has started, as if each were killed at once.
+# kill_tree PID: kills the process and all its descendants, as if at the same moment.
 kill_tree()
 {
     local child
@@ -43,16 +42,16 @@ kill_tree()
     kill -9 "$1"
 }
 
-@test "cron-once: a job runs on one host a minute, again if that one dies" {
+@test "cron-once: each minute's job runs on one host, and runs again if that host dies" {
     mkdir "$A/cron"
     wait_for 5 test -d "$B/cron"
     job() { MINUTE=$1 cron-once.sh "$MOUNT/cron/job" sh -c 'echo "$0" >>"$T/ran"' "$1"; }
     run_all 4 job 2026-01-01T03:00Z
     run_all 4 job 2026-01-01T03:01Z
-    # A host whose turn comes late finds its minute done.
+    # A late host finds that the job of this minute is done.
     MOUNT=$B job 2026-01-01T03:00Z
     [ "$(cat "$T/ran")" = "$(printf '2026-01-01T03:00Z\n2026-01-01T03:01Z')" ]
-    # The one that runs it is killed in its midst; one that waits does it.
+    # The running host is killed during the job, and a waiting host takes over.
     MINUTE=2026-01-01T03:02Z in_background cron-once.sh "$A/cron/job" \
         sh -c 'echo began >>"$T/ran"; exec sleep 1000'
     local first=$!
@@ -63,13 +62,13 @@ kill_tree()
     kill -9 "$first"
     ends_with 0 "$second"
     [ "$(tail -n 2 "$T/ran")" = "$(printf 'began\n2026-01-01T03:02Z')" ]
-    # A job that fails is tried by the next one.
+    # The next host retries a failed job.
     MINUTE=2026-01-01T03:03Z cron-once.sh "$A/cron/job" false && return 1
     MOUNT=$B job 2026-01-01T03:03Z
     [ "$(tail -n 1 "$T/ran")" = 2026-01-01T03:03Z ]
 }
 
-@test "rolling-restart: N at once, and none after one that does not come up" {
+@test "rolling-restart: N hosts restart at once, and none follows a host that does not come up" {
     mkdir "$A/restart"
     wait_for 5 test -d "$B/restart"
     roll()
@@ -81,12 +80,12 @@ kill_tree()
     run_all 6 roll
     [ "$(max_inside "$T/turns")" -eq 2 ]
     [ "$(grep -c in "$T/turns")" -eq 6 ]
-    # One that is killed in its turn does not stop the others.
+    # A host that is killed during its turn does not stop the others.
     in_background rolling-restart.sh "$A/restart/web" 2 'touch "$T/began"; exec sleep 1000' true
     wait_for 10 test -e "$T/began"
     kill -9 $!
     run_all 2 roll
-    # One that does not come up does.
+    # A host that does not come up stops the others.
     PATIENCE=1 rolling-restart.sh "$A/restart/web" 2 true false && return 1
     : >"$T/turns"
     MOUNT=$B roll && return 1
@@ -95,7 +94,7 @@ kill_tree()
     run_all 2 roll
 }
 
-# names FOLDER: what is in it, in one line.
+# names FOLDER: prints the names below it on one line.
 names() { find "$1" -mindepth 1 -printf '%f\n' | sort | paste -s -d ' '; }
 
 # has_services NAME...: both mounts list these, with their data.
@@ -118,7 +117,7 @@ has_services()
     in_background service-register.sh "$B/services" two two:80 sleep 1000
     two=$!
     wait_for 10 has_services one two
-    # A name is one service's.
+    # A second service cannot take the same name.
     service-register.sh "$B/services" one other true && return 1
     has_services one two
     kill -9 "$one"
@@ -128,12 +127,12 @@ has_services()
     # An entry that is free can be taken again.
     in_background service-register.sh "$B/services" one one:80 sleep 1000
     wait_for 10 has_services one
-    # With its mount it goes, too.
+    # The entry is also removed when its mount dies.
     kill_mount b
     wait_for 20 test ! -e "$A/services/one"
 }
 
-@test "config-reload: each good configuration is carried over, a bad one never" {
+@test "config-reload: each good configuration is installed, and no bad one" {
     echo 'port=1' >"$A/conf"
     in_background config-reload.sh "$B/conf" "$T/conf" 'grep -q ^port= "$QUORUMFS_FILE"' \
         'cat "$TARGET" >>"$T/loaded"'
@@ -153,10 +152,10 @@ has_services()
     [ "$(grep -c nonsense "$T/loaded")" -eq 0 ]
 }
 
-# leads I: the newest leader is of this mount, and the tree says so.
+# leads NAME: the most recent leader has this name.
 leads() { [ "$(tail -n 1 "$T/leaders" | cut -d ' ' -f 2)" = "$1" ]; }
 
-@test "leader: one leads; the next one does when it is killed, with a higher fence" {
+@test "leader: when the leader is killed, the next candidate leads with a higher fence" {
     local run='echo "$QUORUMFS_FENCE $0" >>"$T/leaders"; exec sleep 1000' one two
     in_background leader.sh "$A/election" sh -c "$run" one
     one=$!
@@ -183,7 +182,7 @@ leads() { [ "$(tail -n 1 "$T/leaders" | cut -d ' ' -f 2)" = "$1" ]; }
 pkill_child() { kill -9 "$(program_of "$(pgrep -P "$1")")"; }
 has_leaders() { [ "$(wc -l <"$T/leaders")" -eq "$1" ]; }
 
-@test "work-queue: each job once, in order, by any number of workers" {
+@test "work-queue: several workers run each job once, in order" {
     local i
     for ((i = 1; i <= 20; i++)); do
         work-queue.sh put "$(on "$i")/jobs" "job $i"
@@ -198,13 +197,13 @@ has_leaders() { [ "$(wc -l <"$T/leaders")" -eq "$1" ]; }
     [ "$(names "$A/jobs")" = "" ]
 }
 
-@test "work-queue: the job of a worker that dies is done again, one that fails stays" {
+@test "work-queue: the job of a dead worker runs again, and a failed job stays queued" {
     work-queue.sh put "$A/jobs" hard
     wait_for 5 test -e "$B/jobs"
     in_background work-queue.sh work "$A/jobs" sh -c 'cat >"$T/began"; exec sleep 1000'
     local worker=$! command
     wait_for 10 grep -q hard "$T/began"
-    # Nobody else has it, also when the worker is gone and the command is not.
+    # No other worker gets the job, even if its worker is dead while the command still runs.
     command=$(pgrep -P "$worker")
     work-queue.sh work "$B/jobs" sh -c 'touch "$T/twice"'
     kill -9 "$worker"
@@ -213,14 +212,14 @@ has_leaders() { [ "$(wc -l <"$T/leaders")" -eq "$1" ]; }
     kill -9 "$command"
     is_free() { flock --nonblock "$B"/jobs/job-* true; }
     wait_for 2 is_free
-    # Fails once, then is done.
+    # The job fails once, then succeeds.
     work-queue.sh work "$B/jobs" false && return 1
     sync "$A"
     [ "$(names "$A/jobs")" = job-0000000000 ]
     work-queue.sh work "$B/jobs" sh -c 'cat >"$T/did"'
     [ "$(cat "$T/did")" = hard ]
     [ "$(names "$B/jobs")" = "" ]
-    # A worker that waits does what comes.
+    # A waiting worker runs new jobs.
     in_background quorumctl watch --exec "work-queue.sh work '$B/jobs' sh -c 'cat >>\"\$T/later\"'" "$B/jobs"
     work-queue.sh put "$A/jobs" later
     wait_for 10 grep -q later "$T/later"

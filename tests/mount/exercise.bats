@@ -24,23 +24,23 @@ teardown() { ensemble_teardown; }
 
 exerciser() { "$QUORUMFS_TESTS/mount/exerciser" "$@" >&8; }
 
-@test "the exerciser agrees with a local disk, and finds what is damaged" {
+@test "the exerciser passes on a local disk, and detects corruption" {
     exerciser "$EXERCISE_SEED" 1 200000 "$T/f"
     CORRUPT_AFTER=300 run "$QUORUMFS_TESTS/mount/exerciser" "$EXERCISE_SEED" 20 200000 "$T/f"
     [ "$status" -eq 1 ]
 }
 
-@test "on one mount each read sees all that was done before" {
+@test "on one mount each read sees all earlier changes" {
     exerciser "$EXERCISE_SEED" "$EXERCISE_SECONDS" 200000 "$T/a/f"
     exerciser $((EXERCISE_SEED + 1)) "$EXERCISE_SECONDS" 1000000 "$T/a/g"
 }
 
-@test "on two mounts that take turns behind a barrier, too" {
+@test "on two mounts that take turns with a barrier, each read sees all earlier changes" {
     exerciser "$EXERCISE_SEED" "$EXERCISE_SECONDS" 200000 "$T/a/f" "$T/b/f"
     exerciser $((EXERCISE_SEED + 1)) "$EXERCISE_SECONDS" 1000000 "$T/b/g" "$T/a/g"
 }
 
-@test "by two names of one file, on one mount and on two" {
+@test "through two names of one file, on one mount and on two, each read sees all earlier changes" {
     mkdir "$T/a/dir"
     touch "$T/a/f"
     ln "$T/a/f" "$T/a/dir/g"
@@ -48,6 +48,6 @@ exerciser() { "$QUORUMFS_TESTS/mount/exerciser" "$@" >&8; }
     exerciser $((EXERCISE_SEED + 1)) "$EXERCISE_SECONDS" 200000 "$T/a/f" "$T/b/dir/g"
 }
 
-@test "large files are no different" {
+@test "in large files each read sees all earlier changes" {
     exerciser "$EXERCISE_SEED" "$EXERCISE_SECONDS" 9000000 "$T/a/f" "$T/b/f"
 }

@@ -10,7 +10,7 @@ smb()
     timeout 20 smbclient -N -p "$PORT" //127.0.0.1/q -c "$1"
 }
 
-@test "Samba: write, rename, read what another host has written, remove" {
+@test "a Samba client writes, renames, removes, and reads another host's writes" {
     read -r PORT <<<"$(free_ports 1)"
     mkdir "$T/samba"
     {
@@ -33,7 +33,7 @@ smb()
     [ "$(ls "$A")" = "" ]
 }
 
-@test "NFS: write, rename, locks, what another host has written, also after the mount program was killed" {
+@test "an NFS client writes, renames, locks and reads another host's writes, also after the mount is killed" {
     read -r PORT <<<"$(free_ports 1)"
     cat >"$T/ganesha" <<END
 NFS_CORE_PARAM { Protocols = 4; Bind_addr = 127.0.0.1; NFS_Port = $PORT; Enable_NLM = false; Enable_RQUOTA = false;

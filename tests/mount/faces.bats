@@ -1,12 +1,12 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# A node has two faces: its children as a directory, its data as a file. The data of a directory is
-# the file .znode-data in it. And the mount's own files in .quorumfs.
+# A node has two faces: its children as a directory, and its data as a file. The data of a directory is the file
+# .znode-data in it. Also tests the mount's own files in .quorumfs.
 
 load ../lib/mounts
 
-@test "the data of a directory is .znode-data in it, there exactly while it is not empty" {
+@test "the data of a directory is its file .znode-data, which exists only while it is not empty" {
     mkdir "$A/d"
     sync "$B"
     for host in "$A" "$B"; do
@@ -25,7 +25,7 @@ load ../lib/mounts
     sync "$A"
     [ "$(cat "$A/d/.znode-data")" = "$(printf 'text\nmore')" ]
     [ "$(ctl 3 get /d)" = "$(printf 'text\nmore')" ]
-    : >"$B/d/.znode-data" # what is empty is not there
+    : >"$B/d/.znode-data" # an empty .znode-data does not exist
     [ -z "$(ls -A "$B/d")" ]
     sync "$A"
     [ -z "$(ls -A "$A/d")" ]
@@ -75,7 +75,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "a name that was looked for in vain, or listed without it, shows the data that comes from elsewhere" {
+@test "a remote write makes .znode-data appear, even after a failed lookup or a listing without it" {
     mkdir "$A/d"
     sync "$B"
     for i in $(seq 1 10); do
@@ -90,7 +90,7 @@ PYTHON
     done
 }
 
-# What cp -a and tar keep, of each file below the working directory.
+# Prints the attributes that cp -a and tar preserve, for each file below the working directory.
 attributes() { find . -printf '%P|%y|%m|%U:%G|%T@|%l\n' | sort; }
 
 @test "cp -a, mv, tar, rsync and rm -r take the data of directories with them" {
@@ -121,7 +121,7 @@ attributes() { find . -printf '%P|%y|%m|%U:%G|%T@|%l\n' | sort; }
 }
 
 # bats test_tags=kernel
-@test "a node made by ZooKeeper's rules is a directory with children or without data, else a file" {
+@test "a plain node is a directory if it has children or no data, and otherwise a file" {
     ctl 1 create --plain /p hello
     sync "$A" "$B"
     for host in "$A" "$B"; do
@@ -141,7 +141,7 @@ attributes() { find . -printf '%P|%y|%m|%U:%G|%T@|%l\n' | sort; }
     [ "$(stat -c %F "$B/p/child")" = "regular file" ]
     rm "$B/p/child"
     sync "$A"
-    [ "$(find "$A" -name p -printf %y)" = d ] # what has had children stays a directory
+    [ "$(find "$A" -name p -printf %y)" = d ] # a node that has had children stays a directory
     [ "$(ls -A "$A/p")" = .znode-data ]
     rm "$A/p/.znode-data"
     rmdir "$A/p"
@@ -149,7 +149,7 @@ attributes() { find . -printf '%P|%y|%m|%U:%G|%T@|%l\n' | sort; }
     [ ! -e "$B/p" ]
 }
 
-@test "what a mount writes leaves a node made by ZooKeeper's rules the directory or file that it is" {
+@test "writes through a mount do not change whether a plain node is a directory or a file" {
     ctl 1 create --plain /d
     ctl 1 create --plain /f text
     sync "$A"
@@ -163,7 +163,7 @@ attributes() { find . -printf '%P|%y|%m|%U:%G|%T@|%l\n' | sort; }
     rm -r "$B/d" "$B/f"
 }
 
-# Makes a tree by ZooKeeper's rules, where nodes have data and children.
+# Creates a tree of plain nodes, which can have both data and children.
 plain_tree()
 {
     ctl 1 create --plain "$1" data
@@ -174,7 +174,7 @@ plain_tree()
     sync "$A"
 }
 
-@test "tar, rsync, cp -a and rm -r take nodes made by ZooKeeper's rules as they are, also over others" {
+@test "tar, rsync, cp -a and rm -r handle trees of plain nodes, also when they overwrite one" {
     plain_tree /p
     cp -a "$A/p" "$T/expected"
     tar -C "$A" -cf "$T/tar" p
@@ -189,10 +189,10 @@ plain_tree()
         is_whole
         rm -r "$A/p"
         plain_tree /p
-        "copy_$copy" # over one that no mount has touched
+        "copy_$copy" # over a tree that no mount has touched
         is_whole
         rm -r "$A/p"
-        ctl 1 create --plain /p # that has had neither data nor children
+        ctl 1 create --plain /p # a node that has had neither data nor children
         sync "$A"
         "copy_$copy"
         is_whole
@@ -206,7 +206,7 @@ plain_tree()
 }
 
 # bats test_tags=kernel
-@test "an open file goes on while its node becomes a directory, and its number stays" {
+@test "an open file keeps working and keeps its inode number when its node becomes a directory" {
     ctl 1 create --plain /p hello
     sync "$A"
     exec 9<"$A/p"
@@ -219,7 +219,7 @@ plain_tree()
     [ "$(stat -c %i "$A/p")" != "$before" ]
 }
 
-@test ".quorumfs is hidden from ls, tells the state of the mount and the members, and stays as it is" {
+@test ".quorumfs is hidden from ls, shows the state of the mount and the members, and cannot be changed" {
     [ -z "$(ls -A "$A")" ]
     [ "$(ls "$A/.quorumfs")" = "$(printf 'ctl\nevents\nmembers\nmetrics\nstatus')" ]
     [ "$(awk '$1 == "state" { print $2 }' "$A/.quorumfs/status")" = ok ]
@@ -238,7 +238,7 @@ plain_tree()
     [ -z "$(cd "$A" && find . -name status)" ]
 }
 
-@test ".quorumfs/events is a stream of lines, from now on or from a zxid, that poll waits for" {
+@test ".quorumfs/events streams lines from now or from a zxid, and works with poll" {
     mkdir "$A/d"
     sync "$B"
     cat <"$A/.quorumfs/events" >"$T/events" 3>&- 8>&- &
@@ -270,7 +270,7 @@ except BlockingIOError:
 threading.Timer(0.2, os.mkdir, [b + '/made']).start()
 assert poll.poll(5000) == [(fd, select.POLLIN)]
 assert b' created /made 0\n' in os.read(fd, 1000)
-# Where to begin, by the first write.
+# The first write sets the starting zxid.
 fd = os.open(a + '/.quorumfs/events', os.O_RDWR)
 os.write(fd, b'since %s\n' % since.encode())
 assert b' renamed ' in os.read(fd, 10000)
@@ -293,7 +293,7 @@ PYTHON
     timeout 10 grep -q ' created /d/f ' "$T/again/.quorumfs/events?since=1"
 }
 
-@test "the status tells of a lost leader and of no replica, and is readable then" {
+@test "the status stays readable and reports the loss of the leader and of all replicas" {
     state() { awk '$1 == "state" { $1 = ""; print substr($0, 2) }' "$A/.quorumfs/status"; }
     is_state() { [ "$(state)" = "$1" ]; }
     is_state ok
@@ -325,7 +325,7 @@ PYTHON
     done
 }
 
-@test "a rename to or from .znode-data shows nobody data that was hidden from them" {
+@test "a rename to or from .znode-data does not reveal private data" {
     mkdir -m 777 "$A/d"
     (umask 077 && echo hidden >"$A/d/secret")
     cd "$A/d"

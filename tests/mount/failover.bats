@@ -15,7 +15,7 @@ setup()
     B=$T/b
 }
 
-# One round: 50 processes on both mounts want $A/lock; prints how many got it.
+# One round: 50 processes on both mounts try to create $A/lock. Prints how many succeeded.
 race()
 {
     local i m pids=""
@@ -64,7 +64,7 @@ race()
     done
 }
 
-# The leader, or the replica of a mount: killed, and started again.
+# Kills and restarts the leader (0) or the replica of mount A (1) or B (2).
 kill_in_turn()
 {
     local victim
@@ -81,7 +81,7 @@ kill_in_turn()
 }
 
 # In full: LOST=1000, about three minutes.
-@test "a mkdir whose answer was lost is its maker's: by the leader, by the replica of either mount" {
+@test "a mkdir whose answer is lost still succeeds for its caller, whichever replica is killed" {
     mount_tree a 1 2 3
     mount_tree b 2 3 1
     local turn=0 line made
@@ -116,7 +116,7 @@ count_up()
     done
 }
 
-@test "a number counted up under a mkdir lock on both mounts loses nothing, also when leaders die" {
+@test "a counter under a mkdir lock on both mounts loses no increment, also when leaders die" {
     mount_tree a 1 2 3
     mount_tree b 2 3 1
     echo 0 >"$A/state"
@@ -144,14 +144,14 @@ count_up()
 
 milliseconds() { echo $((${EPOCHREALTIME//[!0-9]/} / 1000)); }
 
-# write_loop NAME MOUNT: files and lines of a log; notes each acknowledged one and its time in ms.
+# write_loop NAME MOUNT: writes files and appends log lines; records each acknowledged write and its time in ms.
 write_loop()
 {
     local name=$1 m=$2 i=0 begin
     while [ ! -e "$T/stop" ]; do
         i=$((i + 1))
         begin=$(milliseconds)
-        # cp tells errors of the close, which a redirection does not.
+        # cp reports errors of close, which a redirection does not.
         echo "$name-$i" >"$T/$name.line"
         if cp "$T/$name.line" "$m/$name-$i" 2>>"$T/$name.err" &&
             dd if="$T/$name.line" of="$m/$name.log" oflag=append conv=notrunc,fsync \
@@ -173,7 +173,7 @@ check_acked()
     done <"$T/$name.acked"
 }
 
-@test "the leader is killed in a write loop on both mounts: nothing lost, nothing twice, next write within 1 s" {
+@test "when the leader is killed, writes on both mounts resume within 1 s and none is lost or repeated" {
     mount_tree a 1 2 3
     mount_tree b 2 3 1
     touch "$A/x.log" "$A/y.log"
@@ -204,13 +204,13 @@ check_acked()
     ctl "$old" get /x-1
 }
 
-# has_acked NAME COUNT: the writer has had more answers than that.
+# has_acked NAME COUNT: more than COUNT writes of this writer were acknowledged.
 has_acked()
 {
     [ "$(wc -l <"$T/$1.acked")" -gt "$2" ]
 }
 
-@test "all three are killed at once and started again: nothing acknowledged is lost, the mount goes on" {
+@test "all three replicas are killed at once and restarted: the mount continues and loses no acknowledged write" {
     mount_tree a 1 2 3
     touch "$A/x.log"
     write_loop x "$A" 3>&- 8>&- &
@@ -233,7 +233,7 @@ has_acked()
     check_acked x "$B"
 }
 
-# ms COMMAND...: how long it took, in ms, in $took; its status.
+# ms COMMAND...: runs the command, sets $took to its duration in ms, and returns its status.
 ms()
 {
     local begin status=0
@@ -244,10 +244,10 @@ ms()
     return $status
 }
 
-# It did not wait for `timeo`, which is 3 s.
+# The last command did not wait for `timeo`, which is 3 s.
 at_once() { [ "$took" -lt 2900 ]; }
 
-# Not `!`, which bats does not look at.
+# Replaces `!`, whose status bats ignores.
 fails()
 {
     if "$@"; then
@@ -258,7 +258,7 @@ fails()
 write_x() { sh -c "echo '$1' > '$A/f'"; }
 
 # bats test_tags=timed
-@test "two of three down: reads at once, writes EROFS after timeo and then at once; one back: writes work" {
+@test "without a majority reads work at once and writes fail with EROFS, first after timeo and then at once" {
     OPTIONS="-o timeo=3" mount_tree a 3 1 2
     echo before >"$A/f"
     mkdir "$A/d"
@@ -287,13 +287,13 @@ write_x() { sh -c "echo '$1' > '$A/f'"; }
     kill_replica 3
     ms df "$A"
     at_once
-    # Without any replica: what is cached, else an error in time, never a hang.
+    # Without any replica the mount answers from its cache or fails in time; it never hangs.
     ms ls -l "$A" || true
     [ "$took" -lt 5000 ]
 }
 
 # bats test_tags=timed
-@test "no replica answers: what is known is read at once, also on old kernels; writes EROFS; lookups wait side by side" {
+@test "without replicas cached reads work at once on any kernel, writes get EROFS, lookups wait in parallel" {
     local kernel i waiting=()
     for kernel in "" 6.1; do
         QUORUMFS_KERNEL=$kernel OPTIONS="-o timeo=3" mount_tree "a$kernel" 3 1 2
@@ -305,7 +305,7 @@ write_x() { sh -c "echo '$1' > '$A/f'"; }
         ls -l "$A/d" >/dev/null
         cat "$A/d/link" >/dev/null
         kill -STOP "${PIDS[@]}"
-        # Whoever asks for what is not known waits, but for nobody else who does.
+        # Lookups of uncached names wait, but not for each other.
         SECONDS=0
         for i in 1 2 3 4; do
             stat "$A/d/other$i" 2>>"$T/errors" 3>&- 8>&- &
@@ -331,7 +331,7 @@ write_x() { sh -c "echo '$1' > '$A/f'"; }
     done
 }
 
-@test "no leader: fsync and close of what was written fail in time, signals end the waiting" {
+@test "without a leader fsync and close of written data fail in time, and signals end the wait" {
     OPTIONS="-o timeo=5" mount_tree a 3 1 2
     echo before >"$A/f"
     exec 4<>"$A/f"
@@ -351,7 +351,7 @@ def expect_failure(what, seconds):
     assert time.monotonic() - begin < seconds
 fd = 4
 os.write(fd, b'lost')
-# Ended by a signal while it waits, the mount goes on.
+# A signal ends the waiting process, and the mount keeps working.
 child = subprocess.Popen(['sync', f'{sys.argv[1]}/f'])
 time.sleep(0.3)
 child.send_signal(signal.SIGKILL)
@@ -369,11 +369,11 @@ PYTHON
     start_replica 1
     write_g() { echo after >"$A/g" && [ "$(cat "$A/g")" = after ]; }
     wait_for 20 write_g
-    # What timed out may have been done after all, but not by half.
+    # A write that timed out may have been applied, but never in part.
     [ "$(cat "$A/f")" = before ] || [ "$(cat "$A/f")" = lostre ]
 }
 
-@test "ETIMEDOUT: nobody knows whether a directory was made; there is none when somebody leads again" {
+@test "a mkdir that fails with ETIMEDOUT has left no directory when there is a leader again" {
     local old follower other
     old=$(leader)
     follower=$((old % 3 + 1))
@@ -384,9 +384,9 @@ PYTHON
     fails ms mkdir "$A/late"
     kill -CONT "${PIDS[old]}" "${PIDS[other]}"
     cat "$T/out" >&2
-    # The second, if its replica had already missed the leader.
+    # EROFS if the mount's replica had already noticed the loss of the leader.
     grep -qE "Connection timed out|Read-only file system" "$T/out"
-    # The mount goes on, and what it asks for now comes behind what it has given up.
+    # The mount keeps working, and orders new requests after the abandoned one.
     wait_for 20 mkdir "$A/now"
     [ ! -e "$A/late" ]
     ! ctl "$follower" stat /late

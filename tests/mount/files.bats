@@ -1,14 +1,14 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Two mounts of one tree through two replicas: what one does the other sees, whole and at once.
+# Two mounts of one tree through two replicas: each sees the other's changes, whole and at once.
 
 load ../lib/mounts
 
 : "${FILES:=250}"    # of one directory; in full 20,000
 : "${REWRITES:=6}" # of a file by each program, at least; in full 40
 
-# What `cp -a` keeps, of each file below the working directory.
+# Prints the attributes that `cp -a` preserves, for each file below the working directory.
 attributes()
 {
     find . -printf '%P|%y|%m|%U:%G|%T@|%l\n' | sort
@@ -23,7 +23,7 @@ attributes()
     diff "$T/expected" "$T/found"
 }
 
-@test "a change is there behind a barrier on the other mount, and without one a moment later" {
+@test "the other mount sees a change at once after a barrier, and a moment later without one" {
     for i in $(seq 1 15); do
         echo "v$i" >"$A/conf"
         sync "$B"
@@ -39,8 +39,8 @@ attributes()
     wait_for 2 is_empty
 }
 
-# rewrite SIZE SIZE COMMAND: COMMAND gets $1 = 0 or 1, the content to write into $A/f. It goes on until the reader
-# has seen enough.
+# rewrite SIZE SIZE COMMAND: COMMAND gets $1 = 0 or 1, the content to write into $A/f. Repeats until the reader has seen
+# enough.
 rewrite()
 {
     head -c "$1" /dev/zero | tr '\0' a >"$T/content0"
@@ -75,14 +75,14 @@ by_python()
 }
 
 # bats test_tags=kernel
-@test "rewriting a small file through > and cp and a group and python is never seen half" {
+@test "a small file that is rewritten by >, cp, a command group or python is never seen half written" {
     rewrite 100 3000 by_redirection
     rewrite 100 3000 by_cp
     rewrite 100 3000 by_group
     rewrite 100 3000 by_python
 }
 
-@test "rewriting a large file through > and cp and a group and python is never seen half" {
+@test "a large file that is rewritten by >, cp, a command group or python is never seen half written" {
     rewrite 307200 204800 by_redirection
     rewrite 307200 204800 by_cp
     rewrite 307200 204800 by_group
@@ -90,7 +90,7 @@ by_python()
 }
 
 # bats test_tags=kernel
-@test "a file that is only emptied is empty for all when it is closed, and not while a program may write" {
+@test "truncating a file is published at close, but not while a program may still write to it" {
     local i pid
     for i in $(seq 30); do
         echo text >"$A/f"
@@ -115,7 +115,7 @@ PYTHON
     wait_for 5 grep -q new "$A/f"
 }
 
-@test "what a program writes for another is there when it has ended, though that one closed the file first" {
+@test "a child's output is published when it exits, although its parent closed the file first" {
     python3 - "$A" "$B" <<'PYTHON'
 import os, subprocess, sys, threading
 a, b = sys.argv[1:]
@@ -138,7 +138,7 @@ for i in range(20):
     assert seen() == '', i
     begin('sh', '-c', 'echo a; cat /dev/null; echo b').wait()
     assert seen() == 'a\nb\n', i
-# A thread has begun one that has not written yet.
+# A thread has started a child that has not written yet.
 programs = []
 thread = threading.Thread(target=lambda: programs.append(begin('sh', '-c', 'read go; echo c')))
 thread.start()
@@ -146,14 +146,14 @@ thread.join()
 assert seen() == 'a\nb\n'
 programs[0].communicate(b'\n')
 assert seen() == 'c\n'
-# One that has written and closed the file goes on running.
+# The child writes, closes the file and keeps running.
 with open(f'{b}/f', 'w') as f:
     program = subprocess.Popen(['sh', '-c', 'echo d; exec >&-; echo closed >&2; read go'],
                                stdin=subprocess.PIPE, stdout=f, stderr=subprocess.PIPE)
     program.stderr.readline()
 assert seen() == 'd\n'
 program.communicate(b'\n')
-# What empties a file need not be able to write to it.
+# A read-only descriptor can truncate a file too.
 for i in range(50):
     with open(f'{a}/f', 'w') as f:
         f.write('text')
@@ -163,7 +163,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "who closes a file that it has mapped publishes, though another program maps it too" {
+@test "closing a mapped file publishes it, although another program maps it too" {
     echo 0123456789 >"$A/f"
     python3 - "$A" "$B" <<'PYTHON'
 import mmap, os, subprocess, sys
@@ -192,7 +192,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "a file that is put in the place of another before it is closed is never seen empty" {
+@test "a file that is renamed over another before it is closed is never seen empty" {
     python3 - "$A" "$B" <<'PYTHON'
 import os, sys
 a, b = sys.argv[1:]
@@ -232,7 +232,7 @@ with open(f'{b}/f', 'w') as f, open(f'{b}/g', 'w') as g:
 PYTHON
 }
 
-@test "a close waits for what was sent before, though another program has written since" {
+@test "a close waits for earlier writes in flight, although another program has written since" {
     : >"$B/log"
     python3 - "$A" "$B" "${PIDS[@]}" <<'PYTHON'
 import os, signal, subprocess, sys, threading, time
@@ -262,7 +262,7 @@ def other_writes():
 fd = os.open(f'{b}/log', os.O_WRONLY | os.O_APPEND)
 all_replicas(signal.SIGSTOP)
 os.write(fd, b'line\n')
-time.sleep(0.3) # It is sent now. If not, the close sends it, and this shows nothing.
+time.sleep(0.3) # The write is in flight now. If not, the close sends it and the test proves nothing.
 other_writes()
 threading.Timer(0.3, all_replicas, [signal.SIGCONT]).start()
 os.close(fd)
@@ -274,7 +274,7 @@ other.communicate(b'\n')
 PYTHON
 }
 
-@test "set-user-ID that is set behind a write stays" {
+@test "a set-user-ID bit that is set after a write stays" {
     mkdir -m 777 "$B/d"
     chmod 755 "$T"
     python3 - "$B/d/f" <<'PYTHON'
@@ -319,7 +319,7 @@ PYTHON
     sort "$B/log" | diff "$T/expected" -
 }
 
-@test "thousands of files of 100 bytes, made and listed" {
+@test "many files of 100 bytes are created and listed on both mounts" {
     python3 - "$A/many" "$FILES" <<'PYTHON'
 import os, sys
 os.mkdir(sys.argv[1])
@@ -340,7 +340,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "who looks at a file while it is made does not keep what it saw" {
+@test "a stat during the creation of a file leaves no stale attributes" {
     mkdir "$A/d"
     python3 - "$B/d" 100 3>&- 8>&- <<'PYTHON' &
 import os, sys, time
@@ -365,7 +365,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "what a listing has shown is kept up to date" {
+@test "attributes that were cached by a listing are kept up to date" {
     mkdir "$A/d"
     change() {
         python3 - "$A/d" "$1" <<'PYTHON'
@@ -378,7 +378,7 @@ PYTHON
     look() { (cd "$1" && find . -type f -printf '%P %s %T@\n' | sort); }
     change x
     sync "$B"
-    # Attributes between the names: the kernel then asks for both at once.
+    # Interleave stat with readdir, so that the kernel asks for names and attributes at once.
     python3 -c 'import os, sys
 for entry in os.scandir(sys.argv[1]): entry.stat()' "$B/d"
     ls -l "$B/d" >/dev/null
@@ -441,7 +441,7 @@ with open(f'{b}/log', 'rb', buffering=0) as reader:
 PYTHON
 }
 
-@test "names, links, modes, owners, times, sizes come across; errors are the usual ones" {
+@test "names, links, modes, owners, times and sizes reach the other mount; errors are the usual ones" {
     local place
     for place in "$A" "$T/local"; do
         mkdir -p "$place"
@@ -462,12 +462,12 @@ PYTHON
         [ "$(stat -c '%s %.Y' "$place/d/f")" = "70000 1234567890.123456789" ]
         [ "$(readlink "$place/link")" = d/f ]
     done
-    # A date that does not fit becomes the nearest that does.
+    # A date out of range is clamped.
     touch -d 2300-01-01 "$A/d/f"
     [ "$(date -u -d "@$(stat -c %Y "$A/d/f")" +%Y)" = 2262 ]
     touch -d 1500-01-01 "$A/d/f"
     [ "$(date -u -d "@$(stat -c %Y "$A/d/f")" +%Y)" = 1677 ]
-    # The time of a directory moves with its names, whatever it was set to.
+    # A new entry sets the directory's mtime to now, even if it was in the future.
     touch -d +30days "$A/d"
     : >"$A/d/new"
     [ $(($(stat -c %Y "$A/d") - $(date +%s))) -lt 60 ]
@@ -491,7 +491,7 @@ PYTHON
     df "$A" >/dev/null
 }
 
-@test "a mount point that is in use, not empty or not there is one clear line" {
+@test "a mount point that is in use, not empty or missing gives one clear line" {
     expect() {
         run timeout 10 "$QUORUMFS_BIN/quorumfs" "${@:3}"
         printf 'status %s: %s\n' "$status" "$output"

@@ -1,12 +1,11 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Changes made on one mount are inotify events on another, the same that the same operations give on a
-# tmpfs.
+# Changes on one mount cause the same inotify events on another mount as the same operations cause on a tmpfs.
 
 load ../lib/mounts
 
-# The operations that are compared, each in an empty directory that has what `prepare` makes.
+# Creates the files on which the compared operations work, in an empty directory.
 prepare()
 {
     mkdir -p d/sub e other/deep
@@ -79,8 +78,8 @@ remove other
 remove copy
 '
 
-# What counts: not what is only opened or read; a CLOSE_WRITE only behind a MODIFY of the same file;
-# what follows itself counts once.
+# Normalizes events: drops opens and reads, keeps a CLOSE_WRITE only after a MODIFY of the same file, and merges
+# consecutive duplicates.
 normalize()
 {
     awk '
@@ -91,19 +90,19 @@ normalize()
         { line = event path; if (line != last) print line; last = line }'
 }
 
-# watch DIR OUT ARGS...: until the watches stand.
+# watch DIR OUT ARGS...: starts inotifywait and waits until its watches are established.
 watch()
 {
     local dir=$1 out=$2
     shift 2
-    rm -f "$out.err" # of a watch before
+    rm -f "$out.err" # left by an earlier watch
     (cd "$dir" && exec inotifywait -m --format '%e %w%f' "$@" . >"$out" 2>"$out.err") 3>&- 8>&- &
     WATCHER=$!
     OTHERS+=("$WATCHER")
     wait_for 10 grep -q 'Watches established' "$out.err"
 }
 
-# does DIR WATCHED: all operations in DIR, one after the other; those who watch have time to see each.
+# does DIR WATCHED: runs all operations in DIR, and gives the watcher of WATCHED time to see each one.
 does()
 {
     local line
@@ -117,7 +116,7 @@ does()
     sleep 0.3
 }
 
-# settled MOUNT: it has made the events of all that it knows; true of what is no mount.
+# settled MOUNT: the mount has replayed all changes that it knows. Also true of a directory that is no mount.
 settled() { ! grep -q '^replay_waiting [1-9]' "$1/.quorumfs/status" 2>/dev/null; }
 
 # bats test_tags=kernel
@@ -137,7 +136,7 @@ settled() { ! grep -q '^replay_waiting [1-9]' "$1/.quorumfs/status" 2>/dev/null;
     done
     kill "$first" "$WATCHER"
     umount "$T/tmpfs" || umount -l "$T/tmpfs"
-    # A recursive watcher is told late of what is made in a new directory, if at all.
+    # A recursive watcher hears late, or never, of files that are created in a new directory.
     for side in expected found; do
         normalize <"$T/$side" | grep -vE '/(m|a|copy|z)/' >"$T/$side.lines"
     done
@@ -146,7 +145,7 @@ settled() { ! grep -q '^replay_waiting [1-9]' "$1/.quorumfs/status" 2>/dev/null;
     [ "$(awk '$1 == "replay_dropped" { print $2 }' "$B/.quorumfs/status")" -eq 0 ]
 }
 
-@test "a watch on the file itself sees writes, attributes, renames and its end" {
+@test "a watch on the file itself sees writes, attributes, renames and the removal" {
     for dir in "$T/local" "$A/w"; do
         mkdir "$dir"
         echo x >"$dir/f"
@@ -179,7 +178,7 @@ settled() { ! grep -q '^replay_waiting [1-9]' "$1/.quorumfs/status" 2>/dev/null;
     diff "$T/expected.lines" "$T/found.lines"
 }
 
-@test "a watch on a file goes on though somebody had the file open when another host changed it" {
+@test "a watch on a file keeps working although the file was open when another host changed it" {
     echo 1 >"$A/c"
     inotifywait -m -e close_write --format '%e' "$A/c" >"$T/events" 2>"$T/events.err" 3>&- 8>&- &
     OTHERS+=($!)
@@ -224,13 +223,13 @@ PYTHON
         echo x >"$A/new$i"
         sync "$B"
     done
-    # What A did itself it was told once.
+    # Mount A reports each of its own changes once.
     told() { [ "$(grep -c '^CREATE ./new' "$T/own")" -ge 5 ]; }
     wait_for 10 told
     [ "$(grep -c '^CREATE ./new' "$T/own")" -eq 5 ]
 }
 
-@test "inotify=off: nobody is told, and all is seen" {
+@test "inotify=off: remote changes are visible but cause no events" {
     OPTIONS="-o inotify=off" mount_tree quiet 2
     mkdir "$A/w"
     sync "$T/quiet"
@@ -242,7 +241,7 @@ PYTHON
     [ "$(normalize <"$T/events" | wc -l)" -eq 0 ]
 }
 
-@test "what changed while no replica could be asked is told afterwards" {
+@test "changes made while no replica was reachable cause events afterwards" {
     mkdir "$A/w" "$A/w/d" "$A/w/e" "$A/outside"
     for name in written chmodded removed renamed moved d/inner ../outside/comes; do
         echo one >"$A/w/$name"
@@ -300,14 +299,14 @@ LINES
 # bats test_tags=kernel
 @test "a directory that another host moves into a watched one can be used at once" {
     mkdir "$A/w" "$A/w/from" "$A/w/to"
-    ls "$B/w/to" # and not where they come from: this host does not know them before
+    ls "$B/w/to" # not the source directory: this host must not know the moved directories
     watch "$B/w/to" "$T/events" -e moved_to
     local i
     for i in {1..25}; do
         mkdir "$A/w/from/$i"
         echo "$i" >"$A/w/from/$i/file"
         mv "$A/w/from/$i" "$A/w/to"
-        # It may not be there yet, but nothing else may go wrong.
+        # The file may not exist yet, but no other error is allowed.
         until [ "$(cat "$B/w/to/$i/file" 2>"$T/err")" = "$i" ]; do
             cat "$T/err"
             grep -q 'No such file' "$T/err"
@@ -319,7 +318,7 @@ LINES
 }
 
 # bats test_tags=kernel
-@test "what is watched hears every change, though the kernel has forgotten the directories above it" {
+@test "a watch gets every change, although the kernel has forgotten the directories above it" {
     mkdir "$T/tmpfs"
     mount -t tmpfs none "$T/tmpfs"
     local status=0

@@ -1,8 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Mapped files that another host changes, on new kernels and on those that cannot map what is opened with
-# direct I/O.
+# Mapped files that another host changes, on new kernels and on those that cannot map a file opened with direct I/O.
 
 load ../lib/ensemble
 
@@ -18,7 +17,7 @@ teardown()
     ensemble_teardown
 }
 
-# mount_both KERNEL: $A and $B.
+# mount_both KERNEL: mounts $A and $B as on this kernel version.
 mount_both()
 {
     export QUORUMFS_KERNEL=$1
@@ -28,7 +27,7 @@ mount_both()
     B=$T/b$1
 }
 
-# Sums up all of its data whenever it is sent a byte.
+# Prints a C program that sums its static data each time it reads a byte.
 program()
 {
     cat <<PROGRAM
@@ -52,7 +51,7 @@ int main(void)
 PROGRAM
 }
 
-@test "a program and its library go on as they were when others overwrite them; the next start runs the new ones" {
+@test "a running program and its library are unaffected when overwritten; the next start runs the new ones" {
     local kernel answer
     for i in 1 2; do
         program "$i" >"$T/program$i.c"
@@ -124,7 +123,7 @@ with open(b + '/mapped', 'rb') as file:
     with mmap.mmap(file.fileno(), 0, mmap.MAP_SHARED, mmap.PROT_READ) as view:
         assert view[4999:5004] == b'axyza'
 
-# One version from start to end.
+# A reader sees one version from start to end.
 size, stop = 300000, False
 def rewrite():
     i = 0

@@ -11,7 +11,7 @@ SETTINGS="file_bytes_max = ${LARGEST}M"
 # random MIB FILE
 random() { head -c "$1"M /dev/urandom >"$2"; }
 
-@test "files of up to the limit come across whole; more is EFBIG and changes nothing" {
+@test "files up to the size limit reach other hosts whole; a larger size gives EFBIG and changes nothing" {
     random "$LARGEST" "$T/f"
     cp "$T/f" "$A/f"
     sync "$B"
@@ -51,7 +51,7 @@ PYTHON
     cmp "$T/f" "$B/named"
 }
 
-@test "pieces changed in a large file, appended bytes and a shorter end come across" {
+@test "overwrites, appends and truncations of a large file reach the other host" {
     random 5 "$T/f"
     cp "$T/f" "$A/f"
     for host in "$A" "$B" "$A"; do
@@ -80,7 +80,7 @@ PYTHON
     cmp "$T/f" "$B/f"
 }
 
-@test "a large file that is rewritten is never seen half, while the leader dies" {
+@test "a large file that is rewritten is never seen half written, while the leader dies" {
     head -c 2M /dev/zero | tr '\0' a >"$T/content0"
     head -c 3M /dev/zero | tr '\0' b >"$T/content1"
     cp "$T/content0" "$A/f"
@@ -131,8 +131,8 @@ PYTHON
     cmp "$T/f" "$A/f"
 }
 
-# hold_and_write FILE: has the lock; when it is told to, writes all of $T/f and ends. Through the process
-# that has opened it, which publishes at the close, or ROAD=child, after whose end nobody may.
+# hold_and_write FILE ROAD: takes the lock and, on a line in $T/go, writes all of $T/f and exits. The opening process
+# writes, and its close publishes. With ROAD=child a child writes and is the last to close the file.
 hold_and_write()
 {
     # shellcheck disable=SC2016
@@ -151,7 +151,7 @@ hold_and_write()
 }
 
 # bats test_tags=kernel
-@test "who gets the lock of a file reads all that its holder wrote, whoever closes it last" {
+@test "the next holder of a file's lock reads all that the last holder wrote, whichever process closes it last" {
     mkfifo "$T/go"
     : >"$A/f"
     wait_for 5 test -e "$B/f"
@@ -185,7 +185,7 @@ hold_and_write()
     done
 }
 
-@test "times that are set behind a large publish stay" {
+@test "times that are set after a large publish stay" {
     python3 - "$A" "$B" "${PIDS[@]}" <<'PYTHON'
 import os, signal, sys, threading, time
 a, b, *replicas = sys.argv[1:]
@@ -198,7 +198,7 @@ fd = os.open(f'{b}/log', os.O_WRONLY | os.O_APPEND | os.O_CREAT)
 all_replicas(signal.SIGSTOP)
 for i in range(3):
     os.write(fd, b'x' * 1000000)
-time.sleep(0.3) # It is on its way now, in parts. If not, the times go with it.
+time.sleep(0.3) # The publish is in flight now, in parts. If not, it includes the times.
 threading.Timer(0.3, all_replicas, [signal.SIGCONT]).start()
 os.utime(f'{b}/log', (1000, 2000))
 os.close(fd)
@@ -209,7 +209,7 @@ assert (found.st_size, found.st_atime, found.st_mtime) == (3000000, 1000, 2000)
 PYTHON
 }
 
-@test "what a failed fallocate has begun is published when the file is closed" {
+@test "the changes of a partly failed fallocate are published when the file is closed" {
     python3 - "$A" "$LARGEST" <<'PYTHON'
 import ctypes, errno, os, sys
 a, size = sys.argv[1], int(sys.argv[2]) << 20
@@ -218,7 +218,7 @@ libc = ctypes.CDLL(None, use_errno=True)
 with open(f'{a}/f', 'wb') as f:
     f.truncate(size)
 others = []
-while sum(len(data) for _, data in others) + size <= 256 << 20: # that a mount holds unpublished
+while sum(len(data) for _, data in others) + size <= 256 << 20: # a mount's limit of unpublished bytes
     others.append((open(f'{a}/{len(others)}', 'wb', buffering=0), bytes(size)))
     others[-1][0].write(others[-1][1])
 with open(f'{a}/f', 'r+b') as f:

@@ -2,8 +2,8 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Nodes that go with whom they belong to: an open file, a process, its parent, the leader of its group,
-# the session of a mount. Seen from another mount through another replica.
+# Nodes that are removed with their owner: an open file, a process, its parent, its group leader, or the session of a
+# mount. Another mount observes them through another replica.
 
 load ../lib/mounts
 
@@ -14,17 +14,17 @@ setup()
     export A B T
 }
 
-# value FILE NAME: of user.znode.NAME.
+# value FILE NAME: prints the attribute user.znode.NAME.
 value() { getfattr --absolute-names --only-values -n "user.znode.$2" "$1"; }
 
-# keeper FILE: the number of the process that it goes with.
+# keeper FILE: prints the pid of the process that owns the node.
 keeper() { value "$1" holder | cut -d ' ' -f 2; }
 
-# figure MOUNT NAME: a number of its status.
+# figure MOUNT NAME: prints one number of the mount's status.
 figure() { awk -v name="$2" '$1 == name { print $2 }' "$T/$1/.quorumfs/status"; }
 is_figure() { [ "$(figure "$1" "$2")" = "$3" ]; }
 
-# folder NAME WORD: a directory with this lifetime that both mounts know.
+# folder NAME WORD: creates a directory with the lifetime WORD, visible on both mounts.
 folder()
 {
     mkdir "$A/$1"
@@ -33,7 +33,7 @@ folder()
     [ "$(value "$B/$1" lifetime)" = "$2" ]
 }
 
-# script COMMANDS: a shell that does them and then lives until it is killed; $! is its number.
+# script COMMANDS: starts a shell that runs the commands and then waits until it is killed; $! is its pid.
 script()
 {
     rm -f "$T/ready"
@@ -46,7 +46,7 @@ script()
 
 microseconds() { echo "${EPOCHREALTIME//[!0-9]/}"; }
 
-# goes PATH [MILLISECONDS]: is not there any more within a second, or so long.
+# goes PATH [MILLISECONDS]: the path disappears within this time (default: one second).
 goes()
 {
     local now=${EPOCHREALTIME//[!0-9]/} end
@@ -61,8 +61,8 @@ goes()
     done
 }
 
-# let_others_go MOUNT FOLDER: what goes at once, made later through the same mount, has gone: so what is
-# still there is not waiting for anything.
+# let_others_go MOUNT FOLDER: creates short-lived nodes through the mount and waits for their removal. Any older node
+# that still exists afterwards has no removal pending.
 let_others_go()
 {
     local i
@@ -72,7 +72,7 @@ let_others_go()
     done
 }
 
-@test "the policy of a directory: its words, its inheritance, who may set it, what it is not for" {
+@test "a directory's lifetime takes only known words, is inherited, and is set by its owner or root" {
     mkdir "$A/d"
     [ "$(value "$A/d" lifetime)" = persistent ]
     for word in session fd process parent group persistent parent; do
@@ -99,7 +99,7 @@ for word in (b'', b'Parent', b'parent\n', b'parents', b'ttl 5', b'container'):
 open(root + '/file', 'w').close()
 fails(errno.EINVAL, os.setxattr, root + '/file', name, b'fd')
 assert os.getxattr(root + '/file', name) == b'persistent'
-# The owner and root, as for chmod; not whoever may write into it.
+# Only the owner and root may set it, as with chmod; write permission is not enough.
 os.chdir(root)
 root = '.'
 os.chmod(root, 0o777)
@@ -115,7 +115,7 @@ if pid == 0:
     os._exit(0)
 assert os.waitpid(pid, 0)[1] == 0
 os.setxattr(root + '/mine', name, b'session')
-# What is in it later inherits; what was in it before does not change.
+# New subdirectories inherit the lifetime; existing ones keep theirs.
 os.mkdir(root + '/mine/sub')
 assert os.getxattr(root + '/mine/sub', name) == b'session'
 os.removexattr(root + '/mine', name)
@@ -124,7 +124,7 @@ assert os.getxattr(root + '/mine/sub', name) == b'session'
 PYTHON
 }
 
-@test "session: outlives its process, goes with the mount; holder, owner and fence tell of it" {
+@test "session: a node outlives its process, goes with the mount, and has a holder, an owner and a fence" {
     folder s session
     folder p process
     mount_tree c 3
@@ -152,13 +152,13 @@ PYTHON
     local owner=$!
     wait_for 5 grep -q here "$B/f/one"
     [ "$(keeper "$B/f/one")" = "$owner" ]
-    # Readers and other writers keep nothing.
+    # Readers and other writers do not keep the file alive.
     script 'exec 8<"$A/f/one" 7>>"$A/f/one"'
     local reader=$!
     kill -9 "$owner"
     goes "$B/f/one"
     kill -9 "$reader"
-    # A copy of the descriptor does, in a child that has inherited it.
+    # A copy of the descriptor in a child does keep it alive.
     script 'exec 9>"$A/f/two"; bash -c '\''echo $$ >"$T/child"; read -r _ <>"$T/never"'\'' &
         until [ -s "$T/child" ]; do :; done'
     owner=$!
@@ -171,7 +171,7 @@ PYTHON
     [ -e "$B/f/two" ]
     kill -9 "$child"
     goes "$B/f/two"
-    # Closed politely, and what is no file.
+    # An ordinary close removes the file too. Nodes other than files are persistent.
     bash -c 'exec 9>"$A/f/three"; sync "$B"; [ -e "$B/f/three" ] && mkdir "$A/f/sub" && ln -s x "$A/f/link" && mkfifo "$A/f/fifo"
         exec 9>&-; until [ ! -e "$B/f/three" ]; do :; done'
     sync "$B"
@@ -183,9 +183,9 @@ PYTHON
     wait_for 2 is_figure a kept_nodes 0
 }
 
-# whom_policies_pick SHELL: the callers of the table in quorumfs(8), from a script that this shell runs,
-# whose group another process leads.
-whom_policies_pick()
+# check_owners SHELL: runs the callers of the table in quorumfs(8) from a script in SHELL, and checks the owner of
+# each node. Another process leads the script's group.
+check_owners()
 {
     rm -f "$T/ready"
     in_background setsid bash -c 'echo $$ >"$T/leader.pid"; "$1" "$T/job"; read -r _ <>"$T/never"' leader "$1"
@@ -224,7 +224,7 @@ whom_policies_pick()
     is_figure a kept_by 0
 }
 
-@test "whom process, parent and group pick, for each way to call" {
+@test "process, parent and group pick the documented owner for each kind of caller" {
     for word in process parent group; do
         folder "$word" "$word"
     done
@@ -252,7 +252,7 @@ cd /
 : >"$T/ready"
 read -r _ <>"$T/never"
 JOB
-    # `gone`: whom it went with has ended.
+    # `gone` means that the owner has already exited.
     cat >"$T/table" <<'TABLE'
 builtin     script leader leader
 external    gone   script leader
@@ -270,11 +270,11 @@ foreground  gone   gone   leader
 timeout     gone   gone   gone
 setsid      gone   script gone
 TABLE
-    whom_policies_pick bash
-    whom_policies_pick dash
+    check_owners bash
+    check_owners dash
 }
 
-@test "process: threads are one process, and what it has made goes within a second of kill -9" {
+@test "process: threads count as one process, and its nodes are removed within a second of kill -9" {
     folder p process
     cat >"$T/program.py" <<'PYTHON'
 import os, sys, threading, time
@@ -307,7 +307,7 @@ PYTHON
     done
 }
 
-@test "a lock of mkdir under parent is free within a second of kill -9, for who waits for it" {
+@test "parent: a waiter gets a mkdir lock within a second after its holder is killed" {
     folder p parent
     script 'mkdir "$A/p/lock"'
     local holder=$! begin
@@ -323,7 +323,7 @@ PYTHON
     [ $(($(cat "$T/got") - begin)) -lt $((1000 + BUSY_MS)) ]
 }
 
-@test "in an ephemeral directory nothing has an owner: all goes with it in one entry, children first" {
+@test "the contents of an ephemeral directory have no owner and are removed with it in one entry, children first" {
     folder p parent
     in_background bash -c 'exec cat "$B/.quorumfs/events" >"$T/events"'
     local reader=$!
@@ -342,7 +342,7 @@ PYTHON
     [ "$(awk '$2 == "removed" { print $1 }' "$T/events" | sort -u | wc -l)" = 1 ]
     [ "$(awk '$2 == "removed" { print $3 }' "$T/events" | tail -n 1)" = /p/lock ]
     [ "$(grep -c removed "$T/events")" = 4 ]
-    # Others may take it away, in the order of rm -r; nobody is watched for it then.
+    # Another host may remove the directory with rm -r; the mount then stops watching its owner.
     script 'mkdir "$A/p/other" && echo x >"$A/p/other/file"'
     is_figure a kept_by 1
     rm -r "$B/p/other"
@@ -353,7 +353,7 @@ PYTHON
     rmdir "$A/p/lock"
 }
 
-@test "what is created through .quorumfs/ctl goes with whom the directory says, too" {
+@test "nodes created through .quorumfs/ctl follow the lifetime of their directory too" {
     local word job name
     for word in persistent session fd process parent group; do
         folder "$word" "$word"
@@ -369,7 +369,7 @@ for word in persistent session fd; do
     echo "create /$word/file" >&7
 done
 echo "create -e /process/session" >&7
-# In a transaction, where a directory need not be there yet.
+# In a transaction the parent directory need not exist yet.
 printf '%s\n' multi "create -d /process/dir" "create -d /process/dir/sub" "create /process/dir/sub/file" commit >&7
 sync "$B"
 : >"$T/ready"
@@ -388,7 +388,7 @@ JOB
     [ "$(value "$B/fd/file" owner)" = 0 ] # it was not made by opening it
     wait_for 2 is_figure a kept_nodes 4
     is_figure a kept_by 1
-    # Others may remove one; nobody is watched for it then.
+    # Another host may remove a node; the mount then stops tracking it.
     rm "$B/process/file-0000000001"
     wait_for 2 is_figure a kept_nodes 3
     kill -9 "$job"
@@ -400,14 +400,15 @@ JOB
         [ -e "$B/$name" ]
     done
     wait_for 2 is_figure a kept_nodes 0
-    # What a transaction makes and removes is kept for nobody; no event tells of it without replays.
+    # A node that one transaction creates and removes is not tracked, even with inotify=off, where no event reports the
+    # removal.
     OPTIONS="-o inotify=off" mount_tree c 3
     wait_for 5 test -d "$T/c/process"
     printf '%s\n' multi "create /process/x" "delete /process/x" commit >"$T/c/.quorumfs/ctl"
     is_figure c kept_nodes 0
 }
 
-@test "nothing is left over of what its makers, or others, have removed, renamed or replaced" {
+@test "the mount stops tracking nodes that any host has removed or replaced, and follows renames" {
     folder p process
     cat >"$T/program.py" <<'PYTHON'
 import os, sys, time
@@ -443,7 +444,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "programs of the same host that watch or know the name see the mount take it away" {
+@test "programs on the same host that watch or have cached the name see the mount remove it" {
     folder p parent
     in_background inotifywait -q -m -o "$T/watch.log" --format '%e %f' "$A/p"
     wait_for 5 is_watched
@@ -457,11 +458,11 @@ PYTHON
     mkdir "$A/p/lock"
 }
 
-# A watch of inotify is there: the kernel lists it for the process.
+# True if the newest background process has an inotify watch.
 is_watched() { grep -q inotify "/proc/${OTHERS[-1]}/fdinfo/"*; }
 
 # bats test_tags=kernel
-@test "what a killed process has not published does not bring its file back, and is no error" {
+@test "unpublished writes of a killed process do not bring its file back and cause no error" {
     folder p process
     cat >"$T/program.py" <<'PYTHON'
 import mmap, os, sys, time
@@ -476,7 +477,7 @@ time.sleep(1000)
 PYTHON
     in_background python3 "$T/program.py" "$A/p" "$T/ready"
     local program=$!
-    # Another process has one of them open, and goes on writing when it is gone.
+    # Another process has one of the files open, and keeps writing after its removal.
     wait_for 10 test -e "$T/ready"
     exec 7>>"$A/p/f0"
     kill -9 "$program"
@@ -495,7 +496,7 @@ PYTHON
     [ "$status" -eq 1 ] # there is none
 }
 
-@test "the end of a process while nobody leads is made good as soon as somebody does" {
+@test "the nodes of a process that dies while there is no leader are removed after the election" {
     folder p parent
     folder f fd
     script 'mkdir "$A/p/lock"; exec 9>"$A/f/file"'
@@ -514,8 +515,8 @@ PYTHON
     is_figure a lost_sessions 0
 }
 
-# Its own timeout and a second is what is promised; where other tests run side by side, SLACK seconds.
-@test "a mount that is killed: all of it goes within its session timeout and a second, not before" {
+# The promise is the session timeout plus one second. With other tests running, SLACK seconds are allowed instead.
+@test "the nodes and locks of a killed mount are released within a second after its session timeout, not before" {
     local timeout_us=2000000 slack_us=$((${SLACK:-5} * 1000000)) begin waiter us leaders
     folder p parent
     folder s session
@@ -537,18 +538,18 @@ PYTHON
     us=$(($(microseconds) - begin))
     # A leader whose disk is slow hands over, and the next one gives every session its whole timeout again.
     [ "$(cat "$T"/*/log | grep -c role=leader)" -eq "$leaders" ] || slack_us=$((slack_us + timeout_us))
-    # The last sign of life may be a third of it old.
+    # The last ping may be a third of the timeout old.
     [ "$us" -gt $((timeout_us / 2)) ]
     [ "$us" -lt $((timeout_us + slack_us)) ]
-    echo "# its nodes were gone $((us / 1000)) ms behind its end" >&3
+    echo "# its nodes were gone $((us / 1000)) ms after the kill" >&3
     wait "$waiter"
     us=$(($(tr -d -c '0-9' <"$T/got") - begin))
     [ "$us" -gt $((timeout_us / 2)) ]
     [ "$us" -lt $((timeout_us + slack_us)) ]
-    echo "# its lock was another's $((us / 1000)) ms behind its end" >&3
+    echo "# its lock was released $((us / 1000)) ms after the kill" >&3
 }
 
-@test "session lost: the file of an fd answers EIO, nodes are gone, and new ones can be made at once" {
+@test "session lost: a file with lifetime fd gives EIO, nodes are gone, and new ones can be created at once" {
     folder f fd
     folder p parent
     OPTIONS="-o session_timeout=2" mount_tree c 3
@@ -598,11 +599,11 @@ PYTHON
     grep -q "at=lifetime event=lost nodes=1" "$T/c.log"
     kill -9 "$program"
     goes "$B/f/file"
-    # Its parent, this shell, lives on: what goes with it stays.
+    # The program's parent, this shell, is still alive, so its node stays.
     [ -d "$B/p/lock" ]
 }
 
-@test "a mount in another pid namespace cannot see who calls: session, and the log says so once" {
+@test "a mount in another pid namespace cannot see its callers, falls back to session, and logs that once" {
     folder p parent
     folder f fd
     mkdir "$T/c"
@@ -611,7 +612,7 @@ PYTHON
     MOUNTS+=(c)
     wait_for 20 is_mounted c
     wait_for 5 test -d "$T/c/f"
-    # In its own namespace it is /proc, that of the host, which counts otherwise.
+    # This caller is in the mount's namespace, but /proc belongs to the host and shows other pids.
     inner=$(cat "/proc/${OTHERS[-1]}/task/${OTHERS[-1]}/children")
     nsenter -t "${inner% }" -p mkdir "$T/c/p/three"
     bash -c 'mkdir "$T/c/p/one" "$T/c/p/two"; exec 9>"$T/c/f/file"; until [ -e "$B/f/file" ]; do :; done'
@@ -623,7 +624,7 @@ PYTHON
     [ "$(grep -c "event=foreign_process policy=parent taken_as=session" "$T/c.log")" = 1 ]
     umount "$T/c"
     goes "$B/p/one" 8000
-    # The other way round: who calls from a namespace below is seen.
+    # The other way round works: the mount sees a caller in a child namespace.
     in_background unshare -pf --kill-child sh -c 'mkdir "$A/p/inner"; : >"$T/ready"; read -r _ <>"$T/never"'
     local outer=$!
     wait_for 10 test -e "$T/ready"

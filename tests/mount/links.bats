@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Files with several names on two hosts, and the programs that lock by link(2). What each call gives is
-# compared with ext4 in posix.bats. `LINK_ROUNDS=200 LINK_PROCESSES=40` for more locks.
+# Files with several names on two hosts, and the programs that lock by link(2). posix.bats compares the single calls
+# with ext4. `LINK_ROUNDS=200 LINK_PROCESSES=40` for more locks.
 
 load ../lib/mounts
 
@@ -29,7 +29,7 @@ count_of() { stat -c %h "$1"; }
     sync "$B/dir"
     [ "$(stat -c '%h %a' "$B/dir/g")" = "1 600" ]
     [ ! -e "$B/f" ]
-    # The last name goes by a rename over it, while another host reads.
+    # A rename replaces the last name while another host reads the file.
     exec 5<"$B/dir/g"
     echo new >"$A/new"
     mv "$A/new" "$A/dir/g"
@@ -40,7 +40,7 @@ count_of() { stat -c %h "$1"; }
     [ "$(cat "$B/dir/g")" = new ]
 }
 
-@test "an open file whose name another host removes has its other name" {
+@test "an open file keeps its other name when another host removes one name" {
     echo text >"$A/f"
     ln "$A/f" "$A/g"
     sync "$B"
@@ -54,7 +54,7 @@ count_of() { stat -c %h "$1"; }
     [ "$(cat "$A/g")" = more ]
 }
 
-@test "a change of another host is an event at every name" {
+@test "a remote change causes an event at every name of the file" {
     mkdir "$A/one" "$A/two"
     echo text >"$A/one/f"
     sync "$B"
@@ -72,7 +72,7 @@ count_of() { stat -c %h "$1"; }
     [ "$(count_of "$B/two/g")" = 1 ]
 }
 
-@test "what happened at its other names while no replica could be asked is told afterwards" {
+@test "changes made while no replica was reachable cause events at all names afterwards" {
     mkdir "$A/one" "$A/two" "$A/three"
     echo text >"$A/one/f"
     ln "$A/one/f" "$A/two/g"
@@ -95,7 +95,7 @@ count_of() { stat -c %h "$1"; }
     [ "$(cat "$T/c/three/h")" = other ]
 }
 
-# compete COUNT TOOL MEANWHILE...: so many processes on two hosts try once each; who succeeds writes a line.
+# compete COUNT TOOL MEANWHILE...: COUNT processes on two hosts each try TOOL once; each winner writes a line.
 compete()
 {
     local i pids=() count=$1 tool=$2
@@ -114,7 +114,7 @@ by_lockfile_create() { lockfile-create -r 0 lock; }
 by_dotlockfile() { dotlockfile -r 0 lock.lock; }
 by_lockfile() { lockfile -r 0 lock.lock; }
 by_ln() { echo "$1" >"tmp.$1" && ln "tmp.$1" lock.lock; }
-# As shlock(1) of INN: the link is what counts.
+# Like shlock(1) of INN: the result of the link decides.
 by_shlock() { echo $$ >"shlock$1" && { ln "shlock$1" lock.lock; local status=$?; rm "shlock$1"; return $status; }; }
 
 # rounds COUNT MEANWHILE...
@@ -134,7 +134,7 @@ rounds()
     done
 }
 
-@test "of all processes on two hosts that link to a lock exactly one succeeds" {
+@test "exactly one of the processes on two hosts that link to a lock succeeds" {
     rounds "$LINK_PROCESSES" true
 }
 
@@ -146,7 +146,7 @@ kill_leader()
     start_replica "$leader"
 }
 
-@test "also while the leader is killed" {
+@test "exactly one link to a lock succeeds while the leader is killed" {
     rounds "$LINK_PROCESSES" kill_leader
 }
 
@@ -180,7 +180,7 @@ kill_leader()
     grep -q '^one' "$A/known.old"
 }
 
-@test "a file without a name appears on other hosts with its name, complete, and may be refused one" {
+@test "an unnamed file appears complete on other hosts when it is linked, and the link may be refused" {
     mkdir "$A/q" "$A/locks"
     setfattr -n user.znode.quota.bytes -v 1000 "$A/q"
     setfattr -n user.znode.lifetime -v session "$A/locks"
@@ -212,7 +212,7 @@ assert open(f'{b}/f', 'rb').read().endswith(b'textmore')
 PYTHON
 }
 
-@test "no link leaves a quota or a lifetime" {
+@test "a hard link cannot cross the boundary of a quota or a lifetime" {
     mkdir "$A/q" "$A/locks"
     echo text >"$A/f"
     setfattr -n user.znode.quota.bytes -v 1000 "$A/q"

@@ -2,7 +2,7 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2034,SC2153,SC2154,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl lock and flock(1) on mounts: one lock, one queue.
+# quorumctl lock and flock(1) on mounts share one lock and one queue.
 
 load ../lib/mounts
 load ../lib/programs
@@ -20,7 +20,7 @@ locks() { "$QUORUMFS_BIN/quorumctl" lock "$@"; }
 is_locked() { ! flock -n "$@" true; }
 is_refused() { ! locks --nowait "$@" -- true; }
 
-@test "each excludes the other, writers and readers" {
+@test "quorumctl lock and flock exclude each other, as writers and as readers" {
     hold "$T/in" lock /file --
     is_locked "$A/file"
     is_locked -s "$B/file"
@@ -39,10 +39,10 @@ is_refused() { ! locks --nowait "$@" -- true; }
     is_locked "$A/file"
 }
 
-# flock(1) and what it has started, which has the lock, too.
+# Kills flock(1) and its children, which share the lock.
 kill_all() { kill -9 "$1" $(pgrep -P "$1"); }
 
-@test "they wait in one queue" {
+@test "quorumctl lock and flock wait in one queue" {
     hold "$T/in" lock /file --
     local holder=$! pids=() i
     for i in 1 2 3 4 5 6; do
@@ -59,7 +59,7 @@ kill_all() { kill -9 "$1" $(pgrep -P "$1"); }
     [ "$(tr '\n' ' ' <"$T/order")" = "1 2 3 4 5 6 " ]
 }
 
-@test "the fence of the program is that which the mounts show" {
+@test "the program gets the same fence as the mounts show" {
     locks "$A/file" -- sh -c 'echo "$QUORUMFS_LOCK $QUORUMFS_FENCE"
         sync "$0"
         getfattr --absolute-names --only-values -n user.znode.fence "$0"' "$B/file" >"$T/out"
@@ -67,7 +67,7 @@ kill_all() { kill -9 "$1" $(pgrep -P "$1"); }
 $(tail -n 1 "$T/out")" ]
 }
 
-@test "a counter in the tree is exact with both, whoever is killed" {
+@test "a counter under both quorumctl lock and flock stays exact when a holder or a replica is killed" {
     local turn='sync "$0"; n=$(cat "$0"); echo $((n + 1)) >"$0.new" && mv "$0.new" "$0" && echo "$1" >>"$2"'
     local round pids i mount
     mkdir "$A/lock" && echo 0 >"$A/counter"
@@ -90,19 +90,19 @@ $(tail -n 1 "$T/out")" ]
             wait "$i" || true
         done
     done
-    # A killed one may have counted without saying so.
+    # A killed process may have counted without logging it.
     sync "$A/counter"
     [ "$(cat "$A/counter")" -ge "$(wc -l <"$T/done")" ]
     [ "$(cat "$A/counter")" -le $(($(wc -l <"$T/done") + 1)) ]
     [ "$(wc -l <"$T/done")" -ge 15 ]
 }
 
-# who FILTER: of what `quorumctl locks` says of the file.
+# who FILTER: applies a jq filter to the output of `quorumctl locks` for the file.
 who() { "$QUORUMFS_BIN/quorumctl" --json locks "$A/file" | jq -r "$1"; }
 
 has_locks() { [ "$(who '.locks | length')" -eq "$1" ]; }
 
-@test "locks: who has it, who waits, on which host, since when, however it was locked" {
+@test "quorumctl locks lists holders and waiters of every kind of lock, with host and time" {
     local host begin
     host=$(hostname)
     begin=$(now)
@@ -127,7 +127,7 @@ f = open(sys.argv[1], "r+"); fcntl.lockf(f, fcntl.LOCK_EX, 10, 5); time.sleep(10
     "$QUORUMFS_BIN/quorumctl" locks "$A/file" | grep -E "^holds +fcntl +write +20..-.* $host $other quorumfs .bytes 5 to 14.$"
     mkdir "$B/lock"
     "$QUORUMFS_BIN/quorumctl" locks "$B/lock" | grep -E "^made +node .* $host [0-9]+ mkdir$"
-    # Who may not read it is told nothing.
+    # A client without read permission is refused.
     chmod 600 "$A/file"
     run "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" locks /file
     [ "$status" -eq 1 ]

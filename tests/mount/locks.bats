@@ -14,7 +14,7 @@ setup()
     wait_for 5 test -e "$B/file"
 }
 
-# Whether a lock of another process of a host can be had now.
+# True if a new process cannot get the lock now.
 is_locked() { ! flock -n "$@" true; }
 
 # hold FILE [FLOCK'S OPTIONS]: a process that holds the lock until it is killed; $! is its id.
@@ -28,7 +28,7 @@ hold()
     wait_for 10 test -e "$T/held"
 }
 
-@test "flock: one writer or many readers among all hosts" {
+@test "flock: one writer or many readers hold the lock among all hosts" {
     hold "$A/file"
     is_locked "$B/file"
     is_locked -s "$B/file"
@@ -42,7 +42,7 @@ hold()
     wait_for 1 flock -n "$B/file" true
 }
 
-@test "flock: who waits gets the lock in order when the holder is killed, and may give up" {
+@test "flock: waiters get the lock in order when the holder is killed, and can give up" {
     hold "$A/file"
     local holder=$! pids=() i
     for i in 1 2 3; do
@@ -79,7 +79,7 @@ hold()
     [ "$(cat "$T/got")" = mine ]
 }
 
-@test "flock: a descriptor that has no lock outlives a time without a leader, and so does a wait" {
+@test "flock: a descriptor without a lock and a waiting request both survive a time without a leader" {
     OPTIONS="-o session_timeout=2,timeo=1" mount_tree c 3
     hold "$B/file"
     local holder=$! waiter until
@@ -105,12 +105,12 @@ hold()
     wait_for 5 grep -qx written "$A/file"
 }
 
-@test "fcntl: ranges, who is in the way, deadlocks, all of a process at its first close" {
+@test "fcntl: ranges conflict, F_GETLK and deadlock detection work, and a process's first close unlocks all" {
     SERVERS=$(servers) python3 - "$A/file" "$B/file" <<'PYTHON'
 import errno, fcntl, json, os, struct, subprocess, sys, time
 
 def locks():
-    """That are held and waited for."""
+    """Returns the number of held and waiting locks."""
     ctl = os.environ['QUORUMFS_BIN'] + '/quorumctl'
     sessions = subprocess.check_output([ctl, '--server', os.environ['SERVERS'], '--json', 'session', 'ls'])
     return sum(session['locks'] for session in json.loads(sessions))
@@ -126,7 +126,7 @@ def refused(*numbers):
     return Refused()
 
 class Other:
-    """A process that does what it is told, one thing at a time."""
+    """A process that runs the lines sent to it, one at a time."""
     def __init__(self, path):
         ask, self.ask = os.pipe()
         self.answer, answer = os.pipe()
@@ -162,7 +162,7 @@ assert b.do('fcntl.lockf(f, SH | NB, 2, 4)') == 0
 assert a.do('fcntl.lockf(f, SH | NB, 6, 4)') == 0
 assert b.do('fcntl.lockf(f, EX | NB, 2, 4)') == errno.EAGAIN
 
-# F_GETLK names the lock in the way; a process of another mount has no number here.
+# F_GETLK names the conflicting lock; the pid is 0 for a process on another mount.
 file = os.open(sys.argv[1], os.O_RDWR)
 flock = struct.pack('hhqqi4x', fcntl.F_WRLCK, os.SEEK_SET, 0, 1, 0)
 kind, whence, start, length, pid = struct.unpack('hhqqi4x', fcntl.fcntl(file, fcntl.F_GETLK, flock))
@@ -171,7 +171,7 @@ flock = struct.pack('hhqqi4x', fcntl.F_WRLCK, os.SEEK_SET, 15, 1, 0)
 kind, whence, start, length, pid = struct.unpack('hhqqi4x', fcntl.fcntl(file, fcntl.F_GETLK, flock))
 assert (kind, start, length, pid) == (fcntl.F_WRLCK, 10, 10, 0), (kind, start, length, pid)
 
-# Each waits for the other: the second is told.
+# Each process waits for the other: the second one gets EDEADLK.
 before = locks()
 a.tell('fcntl.lockf(f, EX, 1, 15)')
 while locks() == before:
@@ -180,7 +180,7 @@ assert b.do('fcntl.lockf(f, EX, 1, 0)') == errno.EDEADLK
 assert b.do('fcntl.lockf(f, UN, 10, 10)') == 0
 assert a.told() == 0
 
-# The first close of the file by a process gives back all that it has on it.
+# The first close of the file by a process releases all its locks on the file.
 assert a.do('os.close(os.open(path, os.O_RDWR))') == 0
 def becomes_free(other, of):
     until = time.monotonic() + 8
@@ -232,12 +232,12 @@ PYTHON
     : >"$T/go"
     sleep 0.3
     kill -9 "$holder"
-    sleep 0.3 # so long a signal is not looked at
+    sleep 0.3 # the mount ignores a signal for this long
     kill -CONT "${PIDS[2]}" "${PIDS[3]}"
     flock -w 8 "$B/file" true
 }
 
-@test "a killed program with locks on many files waits once for a leader, and what it wrote comes before they go" {
+@test "a killed program with many locks waits for a leader only once, and its writes precede the unlocks" {
     OPTIONS="-o timeo=2,session_timeout=60" mount_tree c 1
     mkdir "$A/many"
     wait_for 5 test -d "$T/c/many"
@@ -272,7 +272,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "fcntl: a reader's lock goes with its process, that of an open file with the last descriptor" {
+@test "fcntl: a read lock is released with its process, an OFD lock with its last descriptor" {
     python3 - "$A" "$B" <<'PYTHON'
 import errno, fcntl, os, signal, struct, sys, time
 
@@ -325,7 +325,7 @@ os.kill(other, signal.SIGKILL)
 os.kill(child, signal.SIGKILL)
 becomes_free('description')
 
-# Any close(2) of the file by the process.
+# Any close(2) of the file by the process releases the lock.
 file = os.open(a + '/closed', os.O_RDONLY)
 fcntl.lockf(file, fcntl.LOCK_SH)
 assert not is_free('closed')
@@ -335,7 +335,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "fcntl: what a child writes through a descriptor of its parent is there before its lock goes" {
+@test "fcntl: a child's writes through an inherited descriptor are published before its lock is released" {
     python3 - "$A/file" "$B/file" <<'PYTHON'
 import fcntl, os, sys
 
@@ -362,7 +362,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "fcntl: a close that tells of a failed publish gives the locks back, too" {
+@test "fcntl: a close that reports a failed publish still releases the locks" {
     python3 - "$A/file" "$B/file" "$T/a.log" <<'PYTHON'
 import errno, fcntl, os, sys, time
 a, b, log = sys.argv[1:]
@@ -410,7 +410,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "a counter under flock by eight processes of two mounts, killed at random, is exact" {
+@test "a counter under flock stays exact while eight processes on two mounts are killed at random" {
     echo 0 >"$A/counter"
     wait_for 5 test -s "$B/counter"
     python3 - "$A" "$B" <<'PYTHON'
@@ -419,7 +419,7 @@ import fcntl, os, random, signal, sys, time
 ROUNDS = 200
 
 def work(folder, done):
-    """Adds one under the lock, again and again; a line in `done` is what it has surely added."""
+    """Adds one under the lock, again and again; writes each new value to `done`."""
     while True:
         lock = os.open(folder + '/file', os.O_RDWR)
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -453,8 +453,8 @@ while len(seen) < ROUNDS:
 for pid in children:
     os.kill(pid, signal.SIGKILL)
     os.waitpid(pid, 0)
-# One that was killed between the rename and its line has counted too, so numbers may be missing; none
-# comes twice, and none goes back.
+# A process that is killed between the rename and its line has counted too, so numbers may be missing. No number may
+# repeat or decrease.
 assert all(a < b for a, b in zip(seen, seen[1:])), seen
 assert len(set(seen)) == len(seen)
 PYTHON
@@ -462,13 +462,13 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "a killed process: what it wrote is in the tree before another host has its lock" {
+@test "the writes of a killed process are in the tree before another host gets its lock" {
     : >"$A/state"
     wait_for 5 test -e "$B/state"
     python3 - "$A" "$B" <<'PYTHON'
 import fcntl, os, signal, sys
 
-# So many bytes that their publish takes longer than the way of a lock to the other host.
+# Enough bytes that publishing them takes longer than passing a lock to the other host.
 COPIES = 450000
 
 def hold_and_die(lock, text, told):
@@ -498,7 +498,7 @@ for lock in (fcntl.flock, fcntl.lockf):
 PYTHON
 }
 
-@test "nolock: ENOLCK, never a lock of this host alone" {
+@test "nolock: locking fails with ENOLCK and never takes a local lock" {
     OPTIONS="-o nolock" mount_tree c 3
     python3 - "$T/c/file" <<'PYTHON'
 import errno, fcntl, sys
@@ -514,7 +514,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "a paused host loses its lock: its descriptor answers EIO, what it writes then is nowhere" {
+@test "a paused host loses its lock: its descriptor gives EIO, and its later writes are dropped" {
     OPTIONS="-o session_timeout=2" mount_tree c 3
     python3 - "$T/c/file" "$T/held" "$T/result" <<'PYTHON' 3>&- 8>&- &
 import errno, fcntl, mmap, os, signal, sys, time
@@ -530,7 +530,7 @@ while not os.path.exists(held + '.go'):
     time.sleep(0.05)
 errors = []
 def write_mapped():
-    """Told by SIGBUS if the page has to be read again."""
+    """The error arrives as SIGBUS if the page has to be read again."""
     child = os.fork()
     if child == 0:
         try:
@@ -562,7 +562,7 @@ PYTHON
     local fence version
     fence=$(getfattr --only-values -n user.znode.fence "$B/file" 2>/dev/null)
     kill -STOP "$holder" "${MOUNT_PIDS[c]}"
-    # Session timeout and a second, at most.
+    # The lock is free after the session timeout plus one second, at most.
     wait_for 4 flock -n "$B/file" sh -c "printf theirs >'$B/file'"
     version=$(getfattr --only-values -n user.znode.version "$B/file" 2>/dev/null)
     : >"$T/held.go"
@@ -578,11 +578,11 @@ PYTHON
     [ "$(getfattr --only-values -n user.znode.fence "$B/file" 2>/dev/null)" -gt "$fence" ]
     kill -9 $!
     grep -q "^lost_locks *[1-9]" "$T/c/.quorumfs/status"
-    # Without a new mount: the next descriptor is as good as any.
+    # A new descriptor works without a remount.
     wait_for 10 flock -n "$T/c/file" true
 }
 
-# new_session MOUNT OLD: it has another session than this one.
+# new_session MOUNT OLD: the mount has a session other than OLD.
 new_session()
 {
     local session
@@ -591,7 +591,7 @@ new_session()
 }
 
 # bats test_tags=kernel
-@test "a lock that is lost takes what was written under it through other descriptors, too" {
+@test "losing a lock also drops the writes made under it through other descriptors" {
     python3 - "$A/file" "$T" <<'PYTHON' 3>&- 8>&- &
 import errno, fcntl, os, sys, time
 path, folder = sys.argv[1:]
@@ -617,12 +617,12 @@ PYTHON
     : >"$T/go"
     wait "$holder"
     [ "$(cat "$B/file")" = theirs ]
-    # Whoever has a lock of now writes as usual.
+    # The holder of a new lock writes as usual.
     flock "$A/file" sh -c 'printf again >"$1"' sh "$A/file"
     [ "$(cat "$B/file")" = again ]
 }
 
-@test "what was written under a lock and waits to be published is refused when the lock was lost" {
+@test "unpublished writes made under a lock are refused after the lock was lost" {
     OPTIONS="-o timeo=1" mount_tree c 1
     echo old >"$B/file"
     wait_for 5 grep -q old "$T/c/file"

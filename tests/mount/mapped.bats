@@ -12,16 +12,16 @@ load ../lib/mounts
 : "${WAL_SECONDS:=2}"
 : "${EXERCISE_SECONDS:=2}"
 
-@test "no request stands still while its file is mapped, written and invalidated" {
+@test "no request hangs while its file is mapped, written and invalidated" {
     python3 "$BATS_TEST_DIRNAME/mapped.py" "$ROW_SECONDS" "$T/a" "$T/b" >&8
 }
 
-@test "a lock carries what was written before it was given back, mapped pages too; a close frees it" {
+@test "an unlock publishes earlier writes, mapped pages too, and a close releases the lock" {
     python3 "$BATS_TEST_DIRNAME/mapped_locks.py" "$T/a" "$T/b"
 }
 
-# Each lock that goes makes the kernel give back all pages, and publishes what may be published.
-@test "while other programs take and give back locks, each read sees all that was done before" {
+# Each unlock makes the kernel write back all pages, and publishes every change that may be published.
+@test "while other programs take and release locks, each read sees all earlier changes" {
     touch "$T/a/f"
     # shellcheck disable=SC2016
     in_background python3 -c '
@@ -49,7 +49,7 @@ with open(sys.argv[1], "r+") as file:
     sync "$T/b"
     [ "$(cat "$T/b/file")" = after ]
     kill -0 "${HOLDERS[a]}"
-    # Who unmounts is obeyed.
+    # An explicit unmount still ends the mount.
     umount "$T/a"
     wait_for 10 sh -c "! kill -0 ${HOLDERS[a]}"
     [ "$(ls "$T/a")" = "" ]

@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Names that are longer than those of other filesystems: up to 1,024 bytes a mount shows them as they are, above it
-# shows short ones.
+# Names that are longer than other filesystems allow. A mount shows names of up to 1,024 bytes as they are, and shortens
+# longer ones.
 
 load ../lib/mounts
 
@@ -70,7 +70,7 @@ one" ]
     [ "$status" = 1 ]
 }
 
-@test "the stream of events names what the mount shows" {
+@test "the event stream uses the shortened names that the mount shows" {
     local whole
     whole=$(name_of 3000 a)
     in_background sh -c 'exec cat <"$1" >"$2"' - "$A/.quorumfs/events" "$T/events"

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317,SC2154
 # SPDX-License-Identifier: Apache-2.0
 #
-# Ways to mount: mount(8) and fstab, parts of the tree, read only, what is shown, a mount that died.
+# Ways to mount: mount(8) and fstab, subtrees, read-only, overridden owners and modes, a dead mount.
 
 load ../lib/mounts
 
@@ -17,8 +17,8 @@ teardown()
     ensemble_teardown
 }
 
-# In a namespace of mounts in which quorumfs is installed as /sbin/mount.quorumfs, and by the type that the kernel
-# tells of its mounts.
+# Runs the commands in a mount namespace in which quorumfs is installed as /sbin/mount.quorumfs and, for the type that
+# the kernel reports, as /sbin/mount.fuse.quorumfs.
 installed()
 {
     mkdir -p "$T/upper" "$T/work"
@@ -32,7 +32,7 @@ installed()
         eval "$1"' "$T" "$1"
 }
 
-@test "mount -t quorumfs and a line of fstab mount, df tells a size, umount ends the process" {
+@test "mount -t quorumfs and an fstab line both mount, df shows a size, and umount ends the process" {
     servers=$(servers 1 2)
     cat >"$T/fstab" <<FSTAB
 $servers $T/m quorumfs _netdev,nofail,x-systemd.automount,timeo=5,name=web1 0 0
@@ -51,7 +51,7 @@ FSTAB
     [ "$(ctl 1 ls / | sort | tr '\n' ' ')" = "d e " ]
 }
 
-@test "mount -f mounts nothing; unknown options are an error but with -s; -N mounts elsewhere" {
+@test "mount -f mounts nothing; unknown options are an error except with -s; -N mounts elsewhere" {
     servers=$(servers 1)
     installed "
         none() { if \"\$@\"; then echo \"unexpected: \$*\"; exit 1; fi; }
@@ -93,7 +93,7 @@ FSTAB
     [[ $output == *"'/none'"* ]]
 }
 
-@test "quorumctl finds the node of a file: in a part of the tree, behind links, in a bind mount" {
+@test "quorumctl finds the node of a file: in a subtree, through links, in a bind mount" {
     ctl 1 create -p --dir /app/conf/d >&8
     ctl 1 create /app/conf/d/x text >&8
     ctl 1 create /x other >&8
@@ -113,7 +113,7 @@ FSTAB
     [ "$status" -eq 1 ]
 }
 
-@test "read only: nothing can be changed, and what others change is seen" {
+@test "read only: nothing can be changed, and remote changes are visible" {
     ctl 1 create --dir /d >&8
     ctl 1 create /d/f one >&8
     for inotify in full off; do
@@ -136,7 +136,7 @@ FSTAB
     done
 }
 
-@test "remount makes a mount read-only and back; watchers are told, and flags of the kernel change" {
+@test "remount switches between read-only and writable and changes kernel flags; watchers still get events" {
     mkdir "$T/m2"
     servers=$(servers 1)
     ctl 1 create --dir /d >&8
@@ -188,7 +188,7 @@ FSTAB
     [ "$(findmnt -no OPTIONS "$T/c")" = "$flags" ]
 }
 
-@test "uid, gid and umask are shown of all; what is stored stays" {
+@test "uid, gid and umask change how all nodes are shown, but not how they are stored" {
     OPTIONS="-o uid=7,gid=8,umask=027" mount_tree shown 1
     mkdir "$T/shown/d"
     echo x >"$T/shown/f"
@@ -219,7 +219,7 @@ FSTAB
     [ "$(cat "$T/text")" = x ]
 }
 
-@test "the daemon tells systemd and its parent when programs may come, and not before" {
+@test "the daemon notifies systemd and its parent when the mount is usable, and not before" {
     python3 - "$T/notify" "$T/m" "$(servers 1)" "$QUORUMFS_BIN/quorumfs" <<'PYTHON'
 import os, socket, subprocess, sys
 path, mountpoint, servers, program = sys.argv[1:]
@@ -238,7 +238,7 @@ subprocess.check_call(['umount', mountpoint])
 PYTHON
 }
 
-@test "without a replica there is no mount but one clear line, and no process is left" {
+@test "without a replica mounting fails with one clear line and leaves no process" {
     run timeout 20 "$QUORUMFS_BIN/quorumfs" "unix:$T/none" "$T/m"
     [ "$status" -eq 1 ]
     [ "${#lines[@]}" -eq 1 ]
@@ -247,7 +247,7 @@ PYTHON
     wait_for 10 gone
 }
 
-# expect STATUS TEXT ARGUMENT...: quorumfs leaves with it and one line on stderr that has the text.
+# expect STATUS TEXT ARGUMENT...: quorumfs exits with STATUS, and its stderr contains TEXT.
 expect()
 {
     local wanted=$1 text=$2
@@ -257,7 +257,7 @@ expect()
     [ "$status" -eq "$wanted" ] && [[ $stderr == *"$text"* ]] && [ -z "$output" ]
 }
 
-@test "exit status: 2 for wrong use, 1 when it cannot be mounted, 0 when it has ended" {
+@test "quorumfs exits with 2 for wrong usage, 1 when it cannot mount, and 0 after a clean end" {
     bats_require_minimum_version 1.5.0
     local servers
     servers=$(servers)

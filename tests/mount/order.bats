@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# The order of answers: who has got a lock sees all that was done under it before, though both kernels
-# cache what they can. TURNS=20000 LISTING_SECONDS=600 for the long form.
+# The order of answers: the holder of a lock sees all changes of earlier holders, although both kernels cache what they
+# can. TURNS=20000 LISTING_SECONDS=600 for the long form.
 
 # bats file_tags=kernel
 
@@ -43,7 +43,7 @@ turns() { "$QUORUMFS_TESTS/mount/turns" "$1" "$2" "$TURNS" "$T/a" "$T/b" >&8; }
     done
 }
 
-@test "a name that is gone is in no listing behind a barrier, though the kernel was taking one in" {
+@test "a removed name is in no listing after a barrier, even if the kernel was caching a listing meanwhile" {
     mkdir "$T/a/d"
     sync "$T/b"
     python3 "$BATS_TEST_DIRNAME/listers.py" "${LISTING_SECONDS:-2}" "$T/a/d" "$T/b/d" >&8

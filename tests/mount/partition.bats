@@ -9,7 +9,7 @@ load ../lib/ensemble
 load ../lib/netns
 
 : "${ROUNDS:=1}"
-# Seconds. 1 is what is promised; on a busy machine the leader may change, from which sessions count anew.
+# In seconds. The promise is 1. On a busy machine the leader may change, which restarts the session timeouts.
 : "${SLACK:=15}"
 
 SESSION_S=6 # a quarter of it lies between the end of the lease and the grant
@@ -27,7 +27,7 @@ teardown()
     netns_teardown
 }
 
-# mount_within NAME I: in the network of replica I, which it alone knows: both are one host.
+# mount_within NAME I: mounts in the network namespace of replica I and uses only that replica, as on a single host.
 mount_within()
 {
     local name=$1
@@ -38,10 +38,10 @@ mount_within()
     mount_comes "$name" $!
 }
 
-@test "a host that is cut off: its holders get EIO before others get their locks" {
+@test "lock holders on a host that is cut off get EIO before other hosts get their locks" {
     local old
     old=$(leader)
-    # The leader is with the others, so that nobody waits for another one.
+    # The leader stays with the majority, so that no election is needed.
     mount_within cut $((old % 3 + 1))
     mount_tree a "$old"
     export NETNS NETNS_COUNT SLACK

@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Some 2,500 calls, as root and as two users, have the outcome that they have on ext4, but for a short
-# list of differences (posix_differences.txt).
+# Some 2,500 calls, as root and as two users, have the outcome that they have on ext4, except for a short list of
+# differences (posix_differences.txt).
 
 load ../lib/ensemble
 
@@ -10,7 +10,7 @@ setup()
 {
     ensemble_setup
     chmod 711 "$T"
-    start_ensemble 1 # what ext4 does is compared, not replicas
+    start_ensemble 1 # one replica is enough for a comparison with ext4
 }
 
 teardown()
@@ -19,7 +19,7 @@ teardown()
     ensemble_teardown
 }
 
-@test "each call gives what it gives on ext4, but for the known differences, all of which occur" {
+@test "each call has the same result as on ext4, except for the known differences, all of which occur" {
     truncate -s 64M "$T/image"
     mkfs.ext4 -q -F "$T/image"
     mkdir "$T/ext4"
@@ -37,7 +37,7 @@ teardown()
         while read -r line; do
             grep -qE "$line" "$T/different" || { echo "does not differ any more: $line"; return 1; }
         done <"$T/known"
-        # Nothing is missing in the one that stands in the other.
+        # Both outputs list the same calls.
         diff <(sed 's/: .*//' "$T/expected") <(sed 's/: .*//' "$T/found")
     done
 }

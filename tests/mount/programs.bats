@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Programs that others wrote run on the mount as on a local disk; what one mount does the other sees.
-# STRESS_ROUNDS=100 for the long form of stress-ng.
+# Third-party programs run on the mount as on a local disk, and each mount sees the other's changes. STRESS_ROUNDS=100
+# for the long form of stress-ng.
 
 load ../lib/mounts
 
@@ -18,12 +18,12 @@ setup()
     git config --global init.defaultBranch main
 }
 
-# What tar, rsync -a and cp -a keep, of each file below the working directory.
+# Prints the attributes that tar, rsync -a and cp -a preserve, for each file below the working directory.
 attributes() { find . ! -type d -printf '%P|%y|%m|%U:%G|%T@|%l\n' -o -printf '%P|%y|%m|%U:%G\n' | sort; }
 
 same_attributes() { diff <(cd "$1" && attributes) <(cd "$2" && attributes); }
 
-# A tree with what file systems have: modes, owners, links, fifos, times, odd names.
+# Creates a tree with varied modes, owners, links, fifos, times and odd names.
 make_tree()
 {
     mkdir -p "$1"/{bin,etc/deep/er,empty}
@@ -44,7 +44,7 @@ make_tree()
     touch -h -d '1999-01-01 00:00:00.000000001' "$1/etc/link"
 }
 
-@test "git: init, add, commit, gc and fsck; the other mount sees a clean tree" {
+@test "git init, add, commit, gc and fsck work, and the other mount sees a clean tree" {
     mkdir "$A/repo"
     cd "$A/repo"
     git init -q
@@ -69,7 +69,7 @@ make_tree()
     cd "$T"
 }
 
-@test "git clone, and a build of a part of this project" {
+@test "git clone and a build of a part of this project work on a mount" {
     mkdir "$T/source"
     cp -r "$BATS_TEST_DIRNAME"/../../{Makefile,common} "$T/source"
     (cd "$T/source" && git init -q && git add . && git commit -qm all)
@@ -86,7 +86,7 @@ make_tree()
     diff <(symbols "$B/clone") <(symbols "$QUORUMFS_BIN/../../..")
     # shellcheck disable=SC2086
     make $objects >"$T/make.out" 2>&1
-    # All is there, and no file is younger than it should be.
+    # A second make rebuilds nothing, so all files exist and their times are in order.
     [ "$(grep -cE '^ +CC ' "$T/make.out")" -eq 0 ]
     cd "$T"
 }
@@ -108,7 +108,7 @@ make_tree()
     same_attributes "$T/tree" "$T/back"
 }
 
-@test "tar and cp -a there and back keep all; find, du and diff agree" {
+@test "a round trip with tar and cp -a preserves all attributes; find, du and diff agree" {
     make_tree "$T/tree"
     mkdir "$A/there" "$T/back"
     tar -C "$T/tree" --format=posix -cf - . | tar -C "$A/there" -xpf -
@@ -125,7 +125,7 @@ make_tree()
     [ "$(find "$A" -xdev | wc -l)" -eq "$(find "$B" -xdev | wc -l)" ]
 }
 
-# saves COMMAND: while COMMAND N saves the file again and again, a reader on B sees it whole, always.
+# saves COMMAND: while `COMMAND OLD NEW` saves the file repeatedly, a reader on B always sees it whole.
 saves()
 {
     head -c 30000 /dev/zero | tr '\0' a >"$A/f"
@@ -167,7 +167,7 @@ save_by_rename()
     mv "$A/.f.swp" "$A/f"
 }
 
-@test "sed -i and saves by rename are never seen half" {
+@test "sed -i and saves by rename are never seen half written" {
     saves save_by_sed
     saves save_by_rename
 }
@@ -180,7 +180,7 @@ save_by_rename()
     [ "$(cat "$B/f~")" = "$(seq 100)" ]
 }
 
-@test "sqlite3: a journal on the mount; a writer that is killed leaves a whole database" {
+@test "sqlite3: a killed writer leaves an intact database, with its journal on the mount" {
     sqlite3 "$A/db" 'PRAGMA locking_mode=EXCLUSIVE; CREATE TABLE t(i INTEGER PRIMARY KEY, x TEXT);'
     for i in $(seq 1 20); do
         sqlite3 "$A/db" "INSERT INTO t(x) VALUES(hex(randomblob(2000)));"
@@ -203,7 +203,7 @@ save_by_rename()
     [ "$(sqlite3 "$B/db" 'SELECT count(*) FROM t')" -gt 20 ]
 }
 
-@test "sqlite3: writers on two hosts at once, and every row of them is there" {
+@test "sqlite3: concurrent writers on two hosts lose no row" {
     sqlite3 "$A/db" 'CREATE TABLE t(writer INTEGER, i INTEGER);'
     sync "$B"
     local writers=() folder i
@@ -243,7 +243,7 @@ save_by_rename()
 }
 
 # bats test_tags=kernel
-@test "fio: what is written at random, in order and by mapping is read back right" {
+@test "fio reads back correctly what it wrote at random, in order and through a mapping" {
     for job in "--rw=randwrite" "--rw=write" "--rw=randwrite --ioengine=mmap" "--rw=randrw"; do
         # shellcheck disable=SC2086 # words are wanted
         (cd "$A" && fio --output="$T/fio.out" --name=j --size=400k --bs=4k --numjobs=2 --verify=crc32c \
@@ -255,7 +255,7 @@ save_by_rename()
         --verify=crc32c --verify_fatal=1 --do_verify=1 --fallocate=none --ioengine=psync)
 }
 
-# They end by their number of operations: the signal at the end of a time would interrupt one (EINTR).
+# The stressors stop after a number of operations, because a timeout's signal would interrupt a call (EINTR).
 @test "stress-ng finds no error and no wrong byte" {
     local stressor stressors=()
     for stressor in hdd:20 dir:20 rename:40 touch:40 utime:2 chown:2 seek:20 readahead:1 open:20; do

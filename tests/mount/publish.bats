@@ -1,14 +1,14 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# A new content is published whole or not at all, whatever part of it fails; on condition of a version, by one of
-# all who looked at it.
+# New content is published whole or not at all, whichever part of it fails. Of all writers that set if-version to the
+# same version, one succeeds.
 
 load ../lib/mounts
 
 SETTINGS='file_bytes_max = 1M'
 
-# keeps COMMAND...: it fails as the file would be too long, and another host sees the old content.
+# keeps COMMAND...: the command fails with "File too large", and both hosts still see the old content.
 keeps()
 {
     echo good >"$A/f"
@@ -18,7 +18,7 @@ keeps()
     [ "$(cat "$B/f")" = good ] && [ "$(cat "$A/f")" = good ]
 }
 
-@test "a file that would be too long keeps its old content on all hosts, by whatever program" {
+@test "a file that would be too long keeps its old content on all hosts, whichever program writes it" {
     local script
     head -c 1048577 /dev/zero >"$T/big"
     keeps cp "$T/big" "$A/f"
@@ -37,7 +37,7 @@ keeps()
     [ -e "$B/new" ] && [ ! -s "$B/new" ]
 }
 
-@test "who goes on after a refused write is told again, until the new content is whole" {
+@test "a program that continues after a refused write gets the error again until the new content is whole" {
     python3 - "$A/f" "$B" <<'PYTHON'
 import errno, os, signal, sys
 path, other = sys.argv[1:]
@@ -65,7 +65,7 @@ def begin(flags=os.O_TRUNC, content=b'good'):
         file.write(content)
     return os.open(path, os.O_WRONLY | flags)
 
-# What is accepted later does not make up for what is missing.
+# A later successful write does not make up for the refused one.
 fd = begin()
 os.write(fd, b'new')
 fails(os.pwrite, fd, b'xy', LIMIT - 1)
@@ -75,7 +75,7 @@ fails(os.write, fd, b'its place would be in the old content')
 fails(os.fsync, fd)
 fails(os.close, fd)
 expect(b'good')
-# It does, if the program begins anew or shortens the file.
+# The error is cleared if the program starts again or shortens the file.
 fd = begin()
 fails(os.pwrite, fd, b'xy', LIMIT - 1)
 fails(os.fsync, fd)
@@ -89,7 +89,7 @@ fails(os.pwrite, fd, b'xy', LIMIT - 1)
 os.ftruncate(fd, 5)
 os.close(fd)
 expect(b'01234')
-# A length that is refused, too; programs that do without it write on.
+# A refused ftruncate counts too, unless the program then writes without it.
 fd = begin()
 fails(os.ftruncate, fd, LIMIT + 1)
 fails(os.close, fd)
@@ -99,7 +99,7 @@ fails(os.ftruncate, fd, LIMIT + 1)
 os.write(fd, b'short')
 os.close(fd)
 expect(b'short')
-# A program that is killed then.
+# The program is killed after the refused write.
 fd = begin()
 closed, close = os.pipe()
 pid = os.fork()
@@ -112,7 +112,7 @@ os.close(fd)
 os.write(close, b'x')
 os.waitpid(pid, 0)
 expect(b'good')
-# Lines that others appended stay; changes in place are those of a local disk.
+# Lines that other descriptors appended stay; writes in place behave as on a local disk.
 half = bytes(LIMIT // 2)
 fd = begin(os.O_APPEND, half)
 line = os.open(path, os.O_WRONLY | os.O_APPEND)
@@ -129,7 +129,7 @@ expect(b'food')
 PYTHON
 }
 
-@test "if-version judges the change of the program that set it, and of several on one host one wins" {
+@test "if-version applies to the program that set it, and one of several programs on a host wins" {
     python3 "$BATS_TEST_DIRNAME/conditions.py" "$A" "$B"
 }
 
@@ -146,13 +146,13 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "a lock that goes shows no half of what another program is writing, and all of what its holder wrote" {
+@test "an unlock publishes all of its holder's writes, and none of another program's unfinished ones" {
     python3 - "$A" "$B" <<'PYTHON'
 import fcntl, os, sys
 a, b = sys.argv[1:]
 
 class Program:
-    """Does one thing after the other. Its parent, this process, writes nothing."""
+    """A process that runs lines one at a time. Its parent, this process, writes nothing."""
 
     def __init__(self):
         inside, self.outside = os.pipe()
@@ -194,7 +194,7 @@ def by_end(holder):
     holder.does('fcntl.flock(lock, fcntl.LOCK_EX)')
     holder.ends()
 
-# Of another file, or of the same.
+# Lock another file, then the written file itself.
 for name in 'lock', 'file':
     for lock in by_fcntl, by_flock, by_end:
         with open(a + '/file', 'w') as file:

@@ -2,7 +2,7 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Quotas: limits of what lies below a directory, the same for all hosts.
+# Quotas limit the nodes and bytes below a directory, equally for all hosts.
 
 load ../lib/mounts
 
@@ -13,21 +13,21 @@ setup()
     wait_for 5 test -d "$B/q"
 }
 
-# value FILE NAME: of user.znode.NAME.
+# value FILE NAME: prints the attribute user.znode.NAME.
 value() { getfattr --absolute-names --only-values -n "user.znode.$2" "$1"; }
 
-# limit DIRECTORY WHAT NUMBER: for nodes or bytes below it.
+# limit DIRECTORY nodes|bytes NUMBER: sets a quota.
 limit() { setfattr -n "user.znode.quota.$2" -v "$3" "$1"; }
 
-# usage DIRECTORY: of its quota, in one line.
+# usage DIRECTORY: prints the usage of its quota on one line.
 usage() { value "$1" quota | tr '\n' ' '; }
 is_usage() { [ "$(usage "$1")" = "$2 " ]; }
 
-# figure MOUNT NAME: a number of its status.
+# figure MOUNT NAME: prints one number of the mount's status.
 figure() { awk -v name="$2" '$1 == name { print $2 }' "$T/$1/.quorumfs/status"; }
 is_figure() { [ "$(figure "$1" "$2")" = "$3" ]; }
 
-# fails NUMBER COMMAND...: with this text of an errno.
+# fails TEXT COMMAND...: the command fails, and its output contains TEXT.
 fails()
 {
     local text=$1
@@ -36,7 +36,7 @@ fails()
     [ "$status" -ne 0 ] && [[ $output == *"$text"* ]]
 }
 
-@test "a quota is set by root, on a directory, as a number; read as limit and as usage" {
+@test "only root sets a quota, as a number on a directory; its limit and usage can be read" {
     fails "No such attribute" getfattr -n user.znode.quota.nodes "$A/q"
     fails "No such attribute" getfattr -n user.znode.quota "$A/q"
     limit "$A/q" nodes 10
@@ -50,7 +50,7 @@ fails()
     is_usage "$A/q" "nodes 2 10 bytes 5 5000"
     is_usage "$A/q/d/f" "nodes 2 10 bytes 5 5000"
     fails "No such attribute" getfattr -n user.znode.quota.nodes "$A/q/d" # it is not its own
-    # One below another: the nearest.
+    # With nested quotas the nearest one is shown.
     limit "$A/q/d" nodes 3
     is_usage "$A/q/d/f" "nodes 1 3 bytes 5 -"
     setfattr -x user.znode.quota.nodes "$A/q/d"
@@ -73,7 +73,7 @@ fails()
     [ -z "$(getfattr --absolute-names -m - "$A/q")" ]
 }
 
-@test "nodes: EDQUOT for one too many of any kind, from any host, until one is removed" {
+@test "nodes: one node too many of any kind, from any host, gives EDQUOT until a node is removed" {
     limit "$A/q" nodes 3
     mkdir "$A/q/d"
     : >"$B/q/f"
@@ -84,11 +84,11 @@ fails()
     fails "Disk quota exceeded" ln -s x "$B/q/more"
     fails "Disk quota exceeded" mkfifo "$A/q/more"
     [ "$(value "$A/q" children)" = 3 ]
-    mv "$A/q/l" "$A/q/m" # is no more than before
+    mv "$A/q/l" "$A/q/m" # a rename adds no node
     sync "$B"
     rm "$B/q/m"
     mkdir "$A/q/more"
-    limit "$A/q" nodes 2 # what is there stays
+    limit "$A/q" nodes 2 # existing nodes stay
     sync "$B"
     is_usage "$B/q" "nodes 3 2 bytes 0 -"
     fails "Disk quota exceeded" mkdir "$A/q/even"
@@ -96,7 +96,7 @@ fails()
     mkdir "$A/q/d"
 }
 
-@test "bytes: EDQUOT from write, so that shells hear of it; a content that was to be replaced stays" {
+@test "bytes: write itself fails with EDQUOT, so that shells notice, and the old content stays" {
     head -c 6000 /dev/zero >"$A/q/old"
     limit "$A/q" bytes 10000
     head -c 4000 /dev/zero >"$B/q/rest"
@@ -104,7 +104,7 @@ fails()
     fails "write error: Disk quota exceeded" bash -c 'echo x >"$1"' - "$B/q/new"
     [ ! -s "$B/q/new" ]
     fails "write error: Disk quota exceeded" bash -c 'echo x >>"$1"' - "$A/q/old"
-    # It is asked for anew, not remembered.
+    # The mount asks for the usage again and does not remember the refusal.
     rm "$B/q/rest"
     sync "$A"
     echo x >>"$A/q/old"
@@ -134,22 +134,22 @@ os.fsync(file)
 assert os.fstat(file).st_size == 6000
 os.pwrite(file, b'y' * 10000, 0)
 fails(os.pwrite, file, b'x', 10000)
-os.close(file) # what was accepted is published
+os.close(file) # the accepted writes are published
 assert os.stat('old').st_size == 10000
-# Half of a new content is not: close says it again.
+# Partial new content is not published: close repeats the error.
 file = os.open('old', os.O_WRONLY | os.O_TRUNC)
 os.write(file, b'z' * 3000)
 fails(os.write, file, b'z' * 8000)
 fails(os.close, file)
 assert open('old').read() == 'y' * 10000
-# Less in its place is not all of it.
+# A shorter write in place of the refused one does not complete the content.
 file = os.open('old', os.O_WRONLY | os.O_TRUNC)
 os.write(file, b'z' * 3000)
 fails(os.write, file, b'z' * 8000)
 os.write(file, b'z' * 1000)
 fails(os.close, file)
 assert open('old').read() == 'y' * 10000
-# With room it can be written after all, in whatever pieces.
+# After the quota is raised the content can be completed, in pieces of any size.
 file = os.open('old', os.O_WRONLY | os.O_TRUNC)
 os.write(file, b'z' * 3000)
 fails(os.write, file, b'z' * 8000)
@@ -160,7 +160,7 @@ os.close(file)
 assert open('old').read() == 'z' * 11000
 os.truncate('old', 4000)
 os.setxattr('.', 'user.znode.quota.bytes', b'10000')
-# What another file will give back before this one is published is room.
+# Space counts as free if another file will release it before this one is published.
 old = os.open('old', os.O_WRONLY)
 os.ftruncate(old, 0)
 file = os.open('new', os.O_WRONLY)
@@ -171,13 +171,13 @@ os.close(file)
 PYTHON
     sync "$B"
     is_usage "$B/q" "nodes 2 - bytes 9000 10000"
-    # The end of an append is where the file ends; a quota that goes is none.
+    # An append counts from the end of the file. A removed quota no longer applies.
     fails "Disk quota exceeded" bash -c 'head -c 1001 /dev/zero >>"$1"' - "$A/q/old"
     setfattr -x user.znode.quota.bytes "$A/q"
     head -c 1001 /dev/zero >>"$A/q/old"
 }
 
-@test "bytes: EDQUOT from close or fsync for who was overtaken; what nobody hears of is counted" {
+@test "bytes: close or fsync gives EDQUOT if another host took the space; unreported losses are counted" {
     limit "$A/q" bytes 10000
     head -c 6000 /dev/zero >"$A/q/old"
     python3 - "$A/q" "$B/q" <<'PYTHON'
@@ -192,7 +192,7 @@ def fails(function, *arguments):
         raise AssertionError((function, arguments))
 def overtake():
     other = os.open(sys.argv[2], os.O_RDONLY)
-    os.fsync(other) # the name of before is gone here too
+    os.fsync(other) # this host now sees the earlier removal too
     os.close(other)
     with open(sys.argv[2] + '/rest', 'w') as other:
         other.write('x' * 3900)
@@ -202,7 +202,7 @@ overtake()
 fails(os.fsync, file)
 assert os.fstat(file).st_size == 6000
 assert os.pread(file, 7000, 0) == bytes(6000)
-os.close(file) # told once
+os.close(file) # the error is reported only once
 os.unlink('rest')
 file = os.open('old', os.O_WRONLY)
 os.pwrite(file, b'x' * 3000, 6000)
@@ -220,7 +220,7 @@ PYTHON
     sync "$B"
     [ "$(stat -c %s "$B/q/old")" = 6000 ]
     [ "$(figure a lost_closes)" = 0 ]
-    # A process that has not opened the file itself closes it last: nobody is told then.
+    # The last close is by a process that did not open the file, so no process gets the error.
     python3 - "$A/q/old" "$B/q/rest" <<'PYTHON'
 import os, sys
 file = os.open(sys.argv[1], os.O_WRONLY)
@@ -242,7 +242,7 @@ PYTHON
     is_usage "$A/q" "nodes 2 - bytes 9900 10000"
 }
 
-@test "a rename across a quota is EXDEV, so that mv copies; what goes with a process is given back" {
+@test "a rename across a quota gives EXDEV, so that mv copies; ephemeral nodes return their share" {
     limit "$A/q" nodes 2
     mkdir "$A/d"
     python3 - "$A" <<'PYTHON'
@@ -265,7 +265,7 @@ PYTHON
     wait_for 2 is_usage "$A/q" "nodes 1 2 bytes 0 -"
 }
 
-# shows MOUNT FORMAT TEXT: by stat -f.
+# shows MOUNT FORMAT TEXT: stat -f with this format prints TEXT.
 shows() { [ "$(stat -f -c "$2" "$T/$1")" = "$3" ]; }
 
 @test "statfs of a mount under a quota shows its size and what is left of it" {
@@ -279,6 +279,6 @@ shows() { [ "$(stat -f -c "$2" "$T/$1")" = "$3" ]; }
     wait_for 5 shows c "%c %d" "7 6"
     limit "$A/q" bytes 4096
     wait_for 5 shows c "%b %f" "1 0"
-    [ "$(stat -f -c %b "$A")" -gt 100 ] # the root is under none
+    [ "$(stat -f -c %b "$A")" -gt 100 ] # the root has no quota
     [ "$(df --output=iavail "$T/c" | tail -n 1 | tr -d ' ')" = 6 ]
 }

@@ -75,7 +75,7 @@ one_version() { timeout 900 python3 "$BATS_TEST_DIRNAME/one_version.py" "$1" "$A
     sync "$B"
     [ -z "$(cat "$B/closed" "$B/locked" "$B/open")" ]
     [ "$(getfattr --absolute-names --only-values -n user.znode.version "$B/closed")" = 0 ]
-    # Nobody waits for them any more: 60 waits would take two minutes.
+    # Reads no longer wait for these files: 60 waits would take two minutes.
     timeout 20 sh -c "for i in $(seq -s ' ' 20); do cat '$B/closed' '$B/locked' '$B/open'; done"
     exec 7>&- 9>&-
     run sh -c "set -C; : >'$B/open'"

@@ -23,7 +23,8 @@ two_hosts()
     mount_tree b 1
 }
 
-# recipe SECTION N [MOUNT]: the N-th block of that section, with this mount and $T/etc in it. Fails without one.
+# recipe SECTION N [MOUNT]: prints the N-th code block of the section, with MOUNT and $T/etc substituted. Fails if there
+# is no such block.
 recipe()
 {
     awk -v section="## $1" -v wanted="$2" '
@@ -41,7 +42,7 @@ follow()
     eval "$commands"
 }
 
-# resolves NAME ADDRESS: or to nothing.
+# resolves NAME ADDRESS: dnsmasq resolves NAME to ADDRESS, or to nothing if ADDRESS is empty.
 resolves()
 {
     python3 - "$PORT" "$@" <<'PYTHON'
@@ -86,7 +87,7 @@ nginx_answers() { [ "$(curl -s "http://127.0.0.1:$PORT/")" = "$1" ]; }
     two_hosts
     PORT=$(free_ports 1)
     mkdir "$T/etc/nginx" "$T/bin"
-    # Its defaults are those of this test; a later -c replaces the first.
+    # This wrapper gives nginx the test's defaults; a later -c replaces the first.
     printf '#!/bin/sh\nexec /usr/sbin/nginx -e stderr -c %s "$@"\n' "$T/etc/nginx/nginx.conf" >"$T/bin/nginx"
     chmod +x "$T/bin/nginx"
     PATH=$T/bin:$PATH
@@ -103,7 +104,7 @@ nginx_answers() { [ "$(curl -s "http://127.0.0.1:$PORT/")" = "$1" ]; }
     wait_for 10 nginx_answers v3
 }
 
-# $T/work: 3 MB that cannot be compressed, in more files than git unpacks by itself.
+# Creates the repository $T/work: 3 MB that cannot be compressed, in more files than git unpacks by itself.
 make_repository()
 {
     git init -q -b main "$T/work"
@@ -194,7 +195,7 @@ smb() { timeout 20 smbclient -N -p "$PORT" //127.0.0.1/q -c "lcd $T; $1"; }
     [ "$(ctl 1 get /app.conf)" = new ]
 }
 
-@test "two hosts go on without either of them, by a small third one" {
+@test "two hosts with a small third one survive the loss of either host" {
     local section='Two hosts and a small third one' lost
     write_configs 3
     sed -i "1i $(recipe "$section" 2)" "$T/3/conf"

@@ -1,17 +1,17 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The program that serves a mount is killed or replaced, and the mount goes on.
+# The program that serves a mount is killed or replaced, and the mount keeps working.
 
 load ../lib/mounts
 
-# The process that serves $T/NAME now, which may be another one than at the start.
+# Prints the pid of the process that now serves $T/NAME; it changes with each restart.
 server_of()
 {
     cat "/proc/${HOLDERS[$1]}/task/${HOLDERS[$1]}/children"
 }
 
-# kill_server NAME: and nothing else.
+# kill_server NAME: kills only the serving process, not its holder.
 kill_server()
 {
     # shellcheck disable=SC2046 # one number and a blank
@@ -30,7 +30,7 @@ kill_server()
     kill -0 "${HOLDERS[a]}"
 }
 
-@test "before Linux 6.9 it is mounted anew: by path all works again" {
+@test "before Linux 6.9 a killed mount is mounted again: paths work, but open files do not" {
     QUORUMFS_KERNEL=6.1 mount_tree c 1
     echo text >"$T/c/f"
     exec 7<"$T/c/f"
@@ -55,7 +55,7 @@ kill_server()
     [ "$(readlink "/proc/${HOLDERS[c]}/exe")" = "$T/quorumfs" ]
 }
 
-@test "after SIGHUP the new program goes on as soon as nobody loses a lock, and open files go on" {
+@test "after SIGHUP the new program takes over as soon as no lock is held, and open files keep working" {
     local old lock
     cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
     mkdir "$T/c"
@@ -83,7 +83,7 @@ kill_server()
     [ "$(xargs <"$B/log")" = "before after" ]
 }
 
-@test "who unmounts, or asks either process to end, ends the mount for good" {
+@test "an unmount, or SIGTERM to either process, ends the mount for good" {
     local how
     for how in "umount $T/c" 'kill "${HOLDERS[c]}"' 'kill "${MOUNT_PIDS[c]}"'; do
         mount_tree c 1
@@ -93,7 +93,7 @@ kill_server()
     done
 }
 
-@test "signals that come while the program is started anew are for the next one" {
+@test "signals that arrive during a restart of the program reach the new one" {
     local i before
     mount_tree c 1
     in_background sh -c 'while kill -HUP "$1"; do sleep 0.001; done' sh "${HOLDERS[c]}"
@@ -111,7 +111,7 @@ kill_server()
     [ "$(ls "$T/c")" = "" ]
 }
 
-@test "a mount whose holder is killed goes on, also when it is asked to run another program" {
+@test "a mount whose holder is killed keeps working, also when it is asked to run another program" {
     mount_tree c 1
     kill -9 "${HOLDERS[c]}"
     kill -HUP "${MOUNT_PIDS[c]}"
@@ -120,7 +120,7 @@ kill_server()
     umount "$T/c"
 }
 
-@test "what was remounted stays so, whether the next program takes the mount over or mounts anew" {
+@test "a remount stays in effect, whether the next program takes the mount over or mounts again" {
     local kernel
     mkdir "$A/d" # not below the mount point, where nothing is mounted for a moment
     remount() { "$QUORUMFS_BIN/quorumfs" -o "remount,$1" "$(servers 1)" "$T/c"; }
@@ -138,7 +138,7 @@ kill_server()
     done
 }
 
-@test "a program that is killed while it tells the kernel of changes by others does not leave a mount that hangs" {
+@test "the mount does not hang if its program is killed while it notifies the kernel of remote changes" {
     local i loop='import os, sys
 while True:
     try:
@@ -156,7 +156,7 @@ while True:
     done
 }
 
-@test "file handles are good after a restart of the program, and on another host" {
+@test "file handles stay valid after a restart of the program, and on another host" {
     mkdir -p "$A/d/e"
     echo text >"$A/d/e/f"
     echo gone >"$A/gone"
@@ -208,11 +208,11 @@ except OSError as error:
 PYTHON
 }
 
-@test "open files, working directories and mappings go on; what was lost gives EIO" {
+@test "open files, working directories and mappings survive a restart; lost state gives EIO" {
     python3 "$BATS_TEST_DIRNAME/recover.py" "$A" "$B" "$(server_of a)" "${HOLDERS[a]}"
 }
 
-@test "watches go on, and a replay that was under way is not done in earnest" {
+@test "watches survive a restart, and a replay in progress does not change the tree" {
     local i
     mkdir -p "$A/w/deep"
     ls "$B/w/deep"
@@ -245,12 +245,12 @@ PYTHON
     timeout 20 flock "$B/lock" true
     us=$((${EPOCHREALTIME/./} - begin))
     [ "$us" -lt $((3000000 + BUSY_MS * 1000)) ]
-    # Nor does the program that had it go on as if it still had it.
+    # The first mount no longer counts the lock as held either.
     run timeout 10 flock -n "$A/lock" true
     [ "$status" -eq 0 ]
 }
 
-@test "changes of names that were under way are done, or nobody knows: never EEXIST for what a program has made itself" {
+@test "name changes in progress at a restart succeed or give ETIMEDOUT, never EEXIST for the caller's own node" {
     python3 - "$A" <<'PYTHON' &
 import errno, os, sys
 os.chdir(sys.argv[1])

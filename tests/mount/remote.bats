@@ -2,8 +2,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Hosts without a replica, each in a network of its own: 4 and 5 mount the tree with a key, 6 has a ZooKeeper
-# client. What they may do, what happens when replicas, cables, hosts and keys go, and what others can hear.
+# Hosts without a replica, each in its own network namespace: 4 and 5 mount the tree with a key, 6 runs a ZooKeeper
+# client. Tests their permissions, the loss of replicas, links, hosts and keys, and encryption on the wire.
 
 bats_require_minimum_version 1.5.0
 load ../lib/ensemble
@@ -31,7 +31,7 @@ start()
     add_key web
 }
 
-# Two hosts; each was told of one replica.
+# Mounts on two hosts; each is given only one replica.
 start_mounts()
 {
     start
@@ -43,10 +43,10 @@ start_mounts()
 
 has() { [ "$(cat "$1")" = "$2" ]; }
 
-# ctl_at HOST COMMAND...: quorumctl there.
+# ctl_at HOST COMMAND...: runs quorumctl on that host.
 ctl_at() { at_host "$1" "$QUORUMFS_BIN/quorumctl" "${@:2}"; }
 
-# refused HOST OPTION,... SENTENCE: the mount program there says it in one line, and the replica says why, too.
+# refused HOST OPTION,... TEXT: mounting on HOST fails with one line that contains TEXT; the replica logs the refusal.
 refused()
 {
     mkdir -p "$T/refused"
@@ -80,10 +80,10 @@ refused()
     wait "$watcher"
 }
 
-# as USER COMMAND...: a user of this machine, who is the same one on all hosts.
+# as USER COMMAND...: runs the command as this user, who is the same on all hosts.
 as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
 
-@test "with a key without root users have their own files, and root is nobody" {
+@test "with a --no-root key, users have their own files and root is mapped to nobody" {
     start
     ctl 1 key add users --no-root >"$T/users.key"
     mount_at 4 a 10.77.0.1 "key=$T/users.key"
@@ -97,7 +97,7 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     install -m 660 -o 1001 -g 2000 /dev/null "$B/shared/group"
     wait_for 5 test -e "$A/shared/group"
 
-    # Own files work, also read-only ones, for longer than their writer lives.
+    # A user can use their own files, also read-only ones, and also after the opening process has exited.
     as 1000 sh -c "umask 077; mkdir '$A/own'; echo one >'$A/own/f'"
     wait_for 5 has "$B/own/f" one
     [ "$(stat -c '%u %g %a' "$B/own/f")" = "1000 1000 600" ]
@@ -111,7 +111,7 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     setpriv --reuid=1000 --regid=1000 --groups=2000 sh -c "echo ours >'$A/shared/group'"
     wait_for 5 has "$B/shared/group" ours
 
-    # Those of others do not, nor root's; root is nobody, whatever the host has in memory.
+    # Files of other users and of root are refused. Root counts as nobody, even for cached files.
     local user file
     for user in 1001 0; do
         for file in root own/f closed/f; do
@@ -131,7 +131,7 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     [ "$(cat "$B/own/f" "$B/open" "$B/root")" = $'three\nopen\nsecret' ]
 }
 
-@test "a host that was told of one replica goes on when that one dies" {
+@test "a host that was given one replica keeps working when that replica dies" {
     start_mounts
     echo one >"$A/f"
     wait_for 5 has "$B/f" one
@@ -145,7 +145,7 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     wait_for 20 has "$A/f" three
 }
 
-@test "the locks of a host that is cut off are free after its session; it comes back" {
+@test "the locks of a host that is cut off are free after its session timeout, and the host reconnects" {
     start_mounts
     echo one >"$A/f"
     wait_for 5 has "$B/f" one
@@ -164,7 +164,7 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     [ "$(cat "$B/f")" = two ]
 }
 
-@test "wrong, unknown and missing keys: one line on both sides" {
+@test "a wrong, unknown or missing key gives one line on both sides" {
     start
     sed 's/^secret = .*/secret = AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHv8=/' "$T/web.key" >"$T/wrong"
     sed 's/^name = .*/name = other/' "$T/web.key" >"$T/unknown"
@@ -175,7 +175,7 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     chmod 644 "$T/wrong"
     run -1 ctl_at 4 --server 10.77.0.1 --key "$T/wrong" status
     [ "$output" = "quorumctl: $T/wrong: mode 0644 lets other users access it: run chmod 600" ]
-    # Nobody is asked in a hurry: some attempts within the ten seconds of each mount.
+    # The mounts retry slowly: only a few attempts in the ten seconds of each.
     [ "$(grep -c event=client_refused "$T/1/log")" -lt 30 ]
 }
 
@@ -196,7 +196,7 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     [ "$(cat "$T/c/f")" = one ]
 }
 
-@test "a key for one directory shows that one, to quorumctl too" {
+@test "a key for one directory shows only that directory, to quorumctl too" {
     start
     ctl 1 create --dir /config
     ctl 1 create --dir /config/web
@@ -215,14 +215,14 @@ as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
     [ "$(QUORUMFS_KEY=$T/reader.key ctl_at 5 --server 10.77.0.2 get /config/web/conf)" = v1 ]
 }
 
-@test "on the wire there are neither contents nor keys" {
+@test "neither contents nor keys appear on the wire" {
     start
     in_background nsenter --net="/run/netns/$NETNS-4" "$PYTHON" "$BATS_TEST_DIRNAME/hear.py" "$T/heard"
     wait_for 10 test -e "$T/heard"
     mount_at 4 a 10.77.0.1 "key=$T/web.key"
     echo "a secret sentence" >"$T/a/f"
     ctl_at 4 --server 10.77.0.2 --key "$T/web.key" get /f
-    # What is not encrypted is heard: the refusal of a word.
+    # Prove that the tap works: it sees the unencrypted refusal of a four-letter word.
     at_host 4 timeout 5 bash -c 'exec 3<>/dev/tcp/10.77.0.1/2181; printf srvr >&3; cat <&3' | grep 'not encrypted'
     wait_for 10 grep -aq 'not encrypted' "$T/heard"
     local secret
@@ -255,6 +255,6 @@ assert all(f';10.77.0.{i}:2181' in config for i in (1, 2, 3)), config
 zk.stop()
 PYTHON
     wait_for 5 has "$T/a/from-afar" x
-    # The mount asks at one host, the clients at another one.
+    # The mount runs on one host, the ZooKeeper clients on another.
     at_host 6 timeout 200 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/../clients/modes.py" 10.77.0.1:2181 "$T/a" few
 }

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Files that another host replaces or removes while programs of this one use them: as on a local disk.
+# Files that another host replaces or removes while local programs use them behave as on a local disk.
 
 # bats file_tags=kernel
 
@@ -89,7 +89,7 @@ finally:
 PYTHON
 }
 
-@test "what is written to a name that another host has just removed, replaced or renamed is not lost" {
+@test "a write to a name that another host has just removed, replaced or renamed is not lost" {
     python3 - "$A" "$B" 3>&- 8>&- <<'PYTHON'
 import os, sys
 a, b = sys.argv[1:]
@@ -172,7 +172,7 @@ assert both == 0, both
 PYTHON
 }
 
-@test "nobody locks a file by a name that another host has taken away, nor writes to it" {
+@test "no program locks or writes a file through a name that another host has removed" {
     python3 - "$A" "$B" "${ROUNDS:-3}" 3>&- 8>&- <<'PYTHON'
 import fcntl, os, struct, sys
 a, b, rounds = sys.argv[1], sys.argv[2], int(sys.argv[3])
@@ -265,7 +265,7 @@ PYTHON
     exec 4<&-
 }
 
-@test "many threads open a file for writing that others rename all the time, and none hears of it" {
+@test "many threads open a file for writing without error while another host keeps replacing it" {
     python3 - "$A" "$B" 3>&- 8>&- <<'PYTHON'
 import os, sys, threading, time
 a, b = sys.argv[1:]
@@ -321,7 +321,7 @@ is_forgotten() { [ "$(content_bytes)" -eq 0 ]; }
     done
 }
 
-@test "removed files that nobody uses take no memory, on old kernels neither" {
+@test "unused removed files take no memory, also on old kernels" {
     local kernel
     for kernel in "" 6.1; do
         QUORUMFS_KERNEL=$kernel mount_tree "c$kernel" 1
@@ -369,7 +369,7 @@ open(here, 'w').close()
 os.system(f'sync {os.path.dirname(there)}')
 open(there, 'r+').close()
 with concurrent.futures.ThreadPoolExecutor(200) as threads:
-    os.kill(int(server), signal.SIGSTOP)  # so that all opens are in the kernel before it hears of the removal
+    os.kill(int(server), signal.SIGSTOP)  # so that all opens are in the kernel before the mount sees the removal
     try:
         os.unlink(here)
         opens = [threads.submit(open, there, 'r+') for _ in range(200)]

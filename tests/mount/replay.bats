@@ -1,14 +1,13 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Replay under stress: thousands of changes at full speed, programs of this host in between, processes
-# that are killed, and somebody who puts links and other file systems in the way. COUNT=2000 for the
-# long form, with TURNS=60.
+# Replay under stress: thousands of changes at full speed, local programs in between, killed processes, and links and
+# other file systems put in the way. COUNT=2000 TURNS=60 for the long form.
 
 load ../lib/mounts
 
 : "${COUNT:=200}"
-: "${TURNS:=20}" # of who puts links in the way
+: "${TURNS:=20}" # rounds of putting a link in the way
 
 teardown()
 {
@@ -19,12 +18,12 @@ teardown()
 figure() { awk -v name="$1" '$1 == name { print $2 }' "$B/.quorumfs/status"; }
 is_idle() { [ "$(figure replay_waiting)" -eq 0 ]; }
 
-# events KIND: how many lines of this kind, and how many different ones.
+# events KIND: prints the number of events of this kind.
 events() { grep -c "^$1 " "$T/events"; }
 
 watch()
 {
-    rm -f "$T/watch.err" # of a watch before
+    rm -f "$T/watch.err" # left by an earlier watch
     (cd "$B" && exec inotifywait -m --format '%e %w%f' "$@" >"$T/events" 2>"$T/watch.err") 3>&- 8>&- &
     WATCHER=$!
     OTHERS+=("$WATCHER")
@@ -32,7 +31,7 @@ watch()
 }
 
 # bats test_tags=kernel
-@test "of many changes of each kind at full speed no event is lost, and none comes twice" {
+@test "no event is lost or repeated during many changes of each kind at full speed" {
     mkdir "$A/d" "$A/e"
     sync "$B"
     watch d e
@@ -135,7 +134,7 @@ PYTHON
     done <"$T/on-a"
 }
 
-# A process that hangs in the kernel and cannot be killed.
+# True if a process of this test hangs in the kernel and cannot be killed.
 # shellcheck disable=SC2009 # the state is wanted
 hangs() { ps -eo stat=,args= | grep -E '^D' | grep -q "$T"; }
 moves() { ! hangs; }
@@ -183,7 +182,7 @@ moves() { ! hangs; }
     sync "$B"
     watch d
     : >"$T/turns"
-    # It names nothing by a path: links are in the way of the replays alone.
+    # This writer uses only relative names, so the links can mislead only the replays.
     (set +e
         cd "$A/d" || exit
         while [ ! -e "$T/done" ]; do
@@ -202,7 +201,7 @@ moves() { ! hangs; }
         sleep 0.01
         rm "$B/d" && mv "$B/others/d" "$B/d"
     done
-    # What is mounted there may be gone before it is unmounted: quorumfs(8).
+    # The bind mount may vanish before it is unmounted; see quorumfs(8).
     for round in $(seq 1 20); do
         mount --bind "$T/victim" "$B/d"
         sleep 0.02
@@ -215,7 +214,7 @@ moves() { ! hangs; }
     [ "$(stat -c '%Y' "$T/victim")" = "$(date -d 2001-01-01 +%s)" ]
 }
 
-# What others do on the mount $B is told, and done once.
+# Remote changes cause events on the mount $B, and are applied only once.
 events_come()
 {
     mkdir "$A/$1"
@@ -239,7 +238,7 @@ events_come()
     wait_for 20 is_mounted c
     B=$T/c
     events_come one
-    # New workers are wanted, and none comes.
+    # Kill the workers while their parent is stopped, so that no new ones start.
     daemon=$(pgrep -P "$(pgrep -P "${OTHERS[0]}")")
     zygote=$(pgrep -P "$daemon" quorumfs-zygote)
     kill -STOP "$zygote"
@@ -255,13 +254,13 @@ events_come()
     done
     kill -CONT "$zygote"
     events_come three
-    # The process that stays is the first of its namespace.
+    # The process that stays in the background is pid 1 of its namespace.
     unshare --pid "$QUORUMFS_BIN/quorumfs" "$(servers 3)" "$T/d"
     B=$T/d
     events_come four
 }
 
-@test "to tell of a write takes no capability away that was set behind it" {
+@test "the replay of a write does not remove a capability that was set after the write" {
     echo one >"$A/f"
     sync "$B"
     watch f

@@ -12,7 +12,7 @@ teardown() { ensemble_teardown; }
 stop_all() { for i in 1 2 3; do stop_replica "$i"; done; }
 start_all() { for i in 1 2 3; do start_replica "$i"; done; }
 
-# Between the copy and its return there are changes that will be lost.
+# Copies the data folders, makes changes that will be lost, and puts the copies back. Leaves the replicas stopped.
 restore_under_a_mount()
 {
     start_ensemble 3
@@ -56,11 +56,11 @@ goes_on()
     grep -q event=ensemble_restored "$T/a.log"
 }
 
-@test "restored data folders: the mount says so and goes on with what there is" {
+@test "restored data folders: the mount reports the restore and continues with the older tree" {
     restore_under_a_mount with_lock
     start_all
     goes_on
-    # The lock is of the lost future.
+    # The lock belongs to the lost history.
     run -1 sh -c 'echo x >&9'
     exec 9>&-
     flock --nonblock "$T/a/lock" true
@@ -78,7 +78,7 @@ keep_open()
     : >"$T/tried"
 }
 
-# Other nodes get the numbers of lost files.
+# Creates nodes that reuse the numbers of the lost files.
 make_others()
 {
     wait_for 20 serves 1
@@ -87,7 +87,7 @@ make_others()
     done
 }
 
-# Neither read nor written by who has a lost file open.
+# A program that has a lost file open neither reads nor writes the new nodes.
 others_are_safe()
 {
     : >"$T/go"
@@ -99,7 +99,7 @@ others_are_safe()
     done
 }
 
-@test "restored data folders whose log has grown past what the mount had seen: the same" {
+@test "restored data folders: the mount also notices when the log has grown past its last zxid" {
     restore_under_a_mount without_lock
     kill -STOP "${MOUNT_PIDS[a]}"
     start_all

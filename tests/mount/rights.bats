@@ -1,12 +1,12 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Owner and mode of a new file come with its content, in one log entry; and nobody elsewhere may ever read what the
-# program has kept from him.
+# The owner and mode of a new file are published with its content, in one log entry. No user on another host may ever
+# read content that the program has kept private.
 
 load ../lib/mounts
 
-# entries: how many the log has.
+# entries: prints the number of log entries.
 entries()
 {
     sync "$A"
@@ -69,7 +69,7 @@ make_source()
     [ -z "$(git -c safe.directory='*' -C "$A/clone" status --porcelain)" ]
 }
 
-@test "a file of an archive, and one of cp -p, is two log entries" {
+@test "a file of an archive, and one of cp -p, costs two log entries" {
     local before
     mkdir "$T/source"
     for i in {1..50}; do
@@ -86,7 +86,7 @@ make_source()
     [ $(($(entries) - before)) -le 110 ]
 }
 
-# run_files CODE: with functions for a file on $A that $B sees, too.
+# run_files CODE: runs Python code with helpers that create files on $A and inspect them on both mounts.
 run_files()
 {
     python3 -I -c '
@@ -106,7 +106,7 @@ def look(place, name):
 def make(name, mode=0o600, flags=0):
     return os.open(f"{a}/{name}", os.O_WRONLY | os.O_CREAT | os.O_EXCL | flags, mode)
 
-# A new file with content and rights that wait for it; then what it is when it is published.
+# begin() creates a file with unpublished content and rights; `wanted` is its state after the publish.
 def begin(name):
     fd = make(name)
     os.write(fd, b"text")
@@ -121,7 +121,7 @@ os.umask(0)
 
 @test "no other host sees the content with more rights than were asked for" {
     run_files '
-# Given: with the content.
+# Added rights are published with the content.
 fd = make("given")
 os.write(fd, b"text")
 os.fchown(fd, 1000, 1001)
@@ -133,7 +133,7 @@ assert look(b, "given") == (0o600, 0, 0, 0)
 os.close(fd)
 assert look(a, "given") == look(b, "given") == (0o640, 1000, 1001, 4)
 
-# Taken: at once. Whoever could open the file later would read what comes.
+# Removed rights are published at once. Otherwise a user could open the file now and read the content later.
 fd = make("taken", 0o644)
 os.write(fd, b"text")
 os.fchmod(fd, 0o600)
@@ -142,7 +142,7 @@ os.write(fd, b" and more")
 os.close(fd)
 assert look(a, "taken") == look(b, "taken") == (0o600, 0, 0, 13)
 
-# Taken behind some that were given.
+# Rights are removed after others were added.
 fd = make("both", 0o644)
 os.write(fd, b"text")
 os.fchmod(fd, 0o666)
@@ -153,7 +153,7 @@ assert look(b, "both") == (0o600, 0, 0, 0)
 os.close(fd)
 assert look(a, "both") == look(b, "both") == (0o600, 0, 0, 4)
 
-# Content that others have seen.
+# Once content is published, added rights are published at once too.
 fd = make("seen")
 os.write(fd, b"text")
 os.fsync(fd)
@@ -162,7 +162,7 @@ os.fchmod(fd, 0o644)
 assert look(b, "seen") == (0o644, 0, 0, 4)
 os.close(fd)
 
-# Taken on the other host meanwhile: that is newer.
+# The other host removes rights meanwhile: its newer change wins.
 fd = make("elsewhere", 0o640)
 os.write(fd, b"text")
 os.fchmod(fd, 0o644)
@@ -174,7 +174,7 @@ assert look(a, "elsewhere")[0] == 0o600
 os.close(fd)
 assert look(a, "elsewhere") == look(b, "elsewhere") == (0o600, 0, 0, 4)
 
-# Only the owner was changed there: the mode is still to come.
+# The other host changes only the owner: the pending mode is still published.
 fd = make("owner")
 os.write(fd, b"text")
 os.fchmod(fd, 0o644)
@@ -185,8 +185,8 @@ assert look(a, "owner") == look(b, "owner") == (0o644, 1000, 0, 4)
 '
 }
 
-# $A does not hear of it before: its replica stands still.
-@test "a private mode of another host stays, whatever makes waiting rights go ahead of the content" {
+# The replica of $A is frozen, so $A does not see the remote chmod in time.
+@test "another host's private mode stays, whichever call publishes pending rights before the content" {
     run_files '
 import signal, time
 replica = int(sys.argv[3])
@@ -211,7 +211,7 @@ for number, change in enumerate((["chown", "1000"], ["chgrp", "1000"],
 ' "${PIDS[1]}"
 }
 
-@test "whatever publishes a new file publishes its rights; what is by path, or an ACL, is seen at once" {
+@test "every publish of a new file includes its rights; changes by path and ACLs are visible at once" {
     run_files '
 def begin_unseen(name):
     fd = begin(name)
@@ -287,7 +287,7 @@ assert look(b, "owner") == wanted
 '
 }
 
-@test "random changes of new files do what they do on a local disk, and never give another host more" {
+@test "random changes of new files behave as on a local disk, and never give another host more rights" {
     mkdir "$T/local"
     run_files '
 import random
@@ -334,7 +334,7 @@ for number in range(rounds):
 ' "$T/local" "${RIGHTS_ROUNDS:-60}"
 }
 
-@test "a content that is refused leaves the old rights, and close tells" {
+@test "refused content leaves the old rights, and close reports the error" {
     mkdir "$A/d"
     setfattr -n user.znode.quota.bytes -v 10 "$A/d"
     run_files '
@@ -359,7 +359,7 @@ fill()
 refused(os.close, fd)
 assert look(a, "d/new") == look(b, "d/new") == (0o600, 0, 0, 0)
 
-# What is set at once takes the owner along, without whom it would mean more.
+# A mode that is published at once includes the pending owner; set-user-ID would otherwise apply to root.
 os.unlink(f"{b}/d/full")
 fd = make("d/setuid")
 os.write(fd, b"text")
@@ -392,7 +392,7 @@ assert look(b, "f") == (0o600, 0, 0, 0)
 ' "${MOUNT_PIDS[a]}"
 }
 
-@test "neither a new leader nor a new session parts them; without a leader both stay away" {
+@test "rights and content stay together across a new leader or session; without a leader neither is published" {
     local old session
     old=$(leader)
     session=$(awk '$1 == "session" { print $2 }' "$A/.quorumfs/status")
@@ -436,7 +436,7 @@ else:
 finally:
     for pid in pids:
         os.kill(pid, signal.SIGCONT)
-# What timed out may have been done after all, but not by half.
+# A publish that timed out may have been applied, but never in part.
 assert look(b, "outage") in ((0o600, 0, 0, 0), (0o644, 1000, 1001, 4))
 ' "${PIDS[*]}"
 }

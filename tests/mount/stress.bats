@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2034,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Everything at once on two mounts: the exerciser with its mappings, and what stress-ng has for filesystems. No call
+# Everything at once on two mounts: the exerciser with its mappings, and the filesystem stressors of stress-ng. No call
 # fails, no byte is wrong, and no process hangs.
 #
 # STRESS_SECONDS=600 for the long form, which has all stressors. On a machine that does other things too:
@@ -12,8 +12,8 @@ load ../lib/mounts
 
 : "${STRESS_SECONDS:=1}"
 
-# stressor NAME:OPERATIONS [OPTION...]: more for stress-ng. Options about a stressor must stand behind it. They end by
-# their number of operations: the signal at the end of a time would interrupt a call (EINTR).
+# stressor NAME:OPERATIONS [OPTION...]: adds a stressor; its options must follow it. Stressors stop after a number of
+# operations, because a timeout's signal would interrupt a call (EINTR).
 stressor()
 {
     stressors+=("--${1%:*}" 1 "--${1%:*}-ops" "${1#*:}" "${@:2}")

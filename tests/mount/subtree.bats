@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# A mounted part of the tree is a wall: whatever is asked of it, nothing outside changes or is told.
+# A subtree mount is confined: no request changes or reveals anything outside the subtree.
 
 load ../lib/mounts
 
@@ -20,7 +20,7 @@ setup()
     local seed=${SEED:-$RANDOM}
     echo "SEED=$seed"
     timeout 100 python3 "$BATS_TEST_DIRNAME/ctl_lines.py" "$T/part" "$A" sub "$seed" "${LINES_COUNT:-400}"
-    # The root of the part is a directory as any other to what is in it.
+    # From inside, the root of the subtree is an ordinary directory.
     exec 9<>"$T/part/.quorumfs/ctl"
     echo "create -s / x" >&9
     read -r ok path <&9
@@ -31,7 +31,7 @@ setup()
     exec 9>&-
 }
 
-@test "events tell what happens inside, with paths of the part" {
+@test "events report only changes inside the subtree, with paths relative to it" {
     local zxid
     exec 9<>"$T/part/.quorumfs/ctl"
     echo sync >&9
@@ -50,7 +50,7 @@ setup()
 }
 
 # bats test_tags=kernel
-@test "a part that others rename goes on, and what takes its place is not touched" {
+@test "a mounted subtree keeps working when it is renamed, and the directory that takes its place is untouched" {
     exec 9<>"$T/part/.quorumfs/ctl"
     local zxid
     echo sync >&9
@@ -78,7 +78,7 @@ $A/sub/not-mine:" ]
     [ "$(ls "$A/else/moved" | wc -l)" -eq 4 ]
     cut -d ' ' -f 2,3 "$T/events" | grep -v '^attr' |
         diff - <(printf 'created %s\n' /mine /d/e /d/e/f /0000000002 /last)
-    # Removed, it is gone for good.
+    # Once the subtree is removed, a new directory at its path does not revive the mount.
     rm -r "$A/else/moved"
     mkdir -p "$A/else/moved"
     sync "$T/part" || true
@@ -89,7 +89,7 @@ $A/sub/not-mine:" ]
     wait_for 10 grep -q "removed / " "$T/events"
 }
 
-@test "a key is for the directory that lies at its path now: so is the mount" {
+@test "a key and its mount follow the directory that is currently at the key's path" {
     mkdir -p "$A/own/d"
     echo one | tee "$A/own/f" >"$A/own/d/f"
     ctl 1 key add tenant --path /own >"$T/tenant.key"

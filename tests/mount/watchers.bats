@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Programs of Debian that wait for inotify, on one mount, are woken by changes made on another. None
-# but tail polls: it does so on every FUSE mount, whatever that can.
+# Debian's programs that wait for inotify on one mount are woken by changes made on another. Only tail polls, as it does
+# on every FUSE mount.
 
 load ../lib/mounts
 
@@ -31,7 +31,7 @@ has_lines() { [ "$(wc -l <"$1")" -ge "$2" ]; }
     wait_for 5 has_lines "$T/out" 7
     echo "line 7" >>"$A/d/f"
     wait_for 5 has_lines "$T/out" 8
-    # One that is replaced.
+    # A log that is replaced.
     echo "line 8" >"$A/d/new"
     mv "$A/d/new" "$A/d/f"
     wait_for 5 has_lines "$T/out" 9
@@ -49,8 +49,8 @@ has_lines() { [ "$(wc -l <"$1")" -ge "$2" ]; }
 # watches PID FILE: the program has an inotify watch on the file that has the name now.
 watches() { grep -qs "inotify .* ino:$(printf %x "$(stat -c %i "$2")") " "/proc/$1/fdinfo/"*; }
 
-# entr_waits PID FILE: on a tmpfs, too, it misses what comes in the 50 ms behind each run of its command, and while it
-# begins to watch a file of the same name. Then it waits in poll(2) without an end.
+# entr_waits PID FILE: entr watches the file and blocks in poll(2) without a timeout. Even on a tmpfs, entr misses
+# changes in the 50 ms after each run of its command and while it starts to watch a replaced file.
 entr_waits() { watches "$@" && grep -q '^7 0x[0-9a-f]* 0x[0-9a-f]* 0xffffffff* ' "/proc/$1/syscall"; }
 
 @test "entr runs its command for each change of a file, by > and by rename, and for a new file with -d" {
@@ -70,7 +70,7 @@ entr_waits() { watches "$@" && grep -q '^7 0x[0-9a-f]* 0x[0-9a-f]* 0xffffffff* '
         wait_for 5 has_lines "$T/out" $((i + 1))
     done
     diff "$T/out" <(seq -f 'line %g' 0 4)
-    # Ends, with 2, when a file has come to the directory of one it watches.
+    # With -d, entr exits with 2 when a file appears in the directory of a watched file.
     in_background sh -c 'exec entr -n -d echo watching <"$1" >"$2"' - "$T/list" "$T/end"
     wait_for 5 grep -q watching "$T/end"
     wait_for 5 entr_waits $! "$B/d"
@@ -99,9 +99,9 @@ SCRIPT
     diff "$T/out" <(seq -f 'line %g' 50)
 }
 
-@test "a watcher of a path as in systemd's path units is woken when a path comes to be, part by part" {
-    # As systemd does it (PathExists, PathChanged): each directory on the way is watched for what may
-    # bring the rest; the last part for a close after writing.
+@test "a watcher like systemd's path units is woken when a path is created component by component" {
+    # Like systemd (PathExists, PathChanged): watch each directory on the path for new entries, and the last component
+    # for a close after writing.
     cat >"$T/path.py" <<'PYTHON'
 import ctypes, os, select, sys
 libc = ctypes.CDLL(None, use_errno=True)

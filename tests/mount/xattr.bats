@@ -1,17 +1,17 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Extended attributes: user.znode.* tells what the tree knows of a node, other user.* are stored.
+# Extended attributes: user.znode.* shows a node's metadata; other user.* are stored.
 
 load ../lib/mounts
 
-# value FILE NAME: of one attribute.
+# value FILE NAME: prints one attribute.
 value() { getfattr --absolute-names --only-values -n "$2" "$1"; }
 
-# names FILE: of all that are listed.
+# names FILE: prints the names of all listed attributes.
 names() { getfattr --absolute-names -m - "$1" | grep -v '^#' | grep . || true; }
 
-@test "user.znode tells versions, zxids, kind, owner, children and holder, and is not listed" {
+@test "user.znode shows versions, zxids, kind, owner, children and holder, and is not listed" {
     mkdir "$A/d"
     echo one >"$A/d/f"
     echo two >"$A/d/f"
@@ -41,7 +41,7 @@ names() { getfattr --absolute-names -m - "$1" | grep -v '^#' | grep . || true; }
     [ "$(value "$B/d" user.znode.aversion)" = 1 ]
 }
 
-@test "what is unknown, virtual or of another namespace is refused with the usual errors" {
+@test "unknown and virtual attributes and other namespaces are refused with the usual errors" {
     touch "$A/f"
     python3 - "$A/f" "$A" <<'PYTHON'
 import errno, os, sys
@@ -68,7 +68,7 @@ os.setxattr(file, 'user.x', b'22', os.XATTR_REPLACE)
 assert os.getxattr(file, 'user.x') == b'22'
 os.setxattr(file, 'user.empty', b'')
 assert os.getxattr(file, 'user.empty') == b''
-# 64 KiB a node, names counted.
+# The limit is 64 KiB per node, including the names.
 os.setxattr(file, 'user.large', b'x' * 60000)
 fails(errno.ENOSPC, os.setxattr, file, 'user.more', b'x' * 6000)
 assert sorted(os.listxattr(file)) == ['user.empty', 'user.large', 'user.x']
@@ -128,7 +128,7 @@ PYTHON
 }
 
 # bats test_tags=kernel
-@test "if-version: a publish happens only on the version that was looked at" {
+@test "if-version: a publish succeeds only if the file still has the given version" {
     echo one >"$A/f"
     sync "$B"
     version=$(value "$A/f" user.znode.version)
@@ -136,9 +136,9 @@ PYTHON
     echo two >"$A/f"
     sync "$B"
     [ "$(cat "$B/f")" = two ]
-    run setfattr -n user.znode.if-version -v "$version" "$A/f" # is another already
+    run setfattr -n user.znode.if-version -v "$version" "$A/f" # the version has already changed
     [[ $output == *"Stale file handle"* ]]
-    # Somebody else is faster between the look and the write.
+    # Another host writes between the check and the write.
     setfattr -n user.znode.if-version -v $((version + 1)) "$A/f"
     echo other >"$B/f"
     run python3 - "$A/f" <<'PYTHON'
@@ -205,7 +205,7 @@ PYTHON
     [ "$(cat "$A/n")" = 210 ]
 }
 
-# wrote FILE WORDS: who wrote it last, seen by both hosts, a moment ago.
+# wrote FILE WORDS: both hosts show WORDS as the file's last writer, with a recent time.
 wrote()
 {
     local host writer
@@ -232,26 +232,26 @@ wrote()
     setpriv --reuid 1234 --clear-groups dd if=/dev/zero of="$B/f" count=1 status=none
     sync "$A"
     wrote f "$host 1234 dd"
-    # What is done to a file, but not to its data, is no writing.
+    # Changes of the name or the times do not count as writes.
     mv "$A/f" "$A/g"
     touch -d 2001-01-01 "$A/g"
     sync "$B"
     wrote g "$host 1234 dd"
     ctl 1 set /g text
     wrote g "$host 0 quorumctl"
-    # A program may be called anything.
+    # A program's name may contain any bytes.
     cp "$(type -P tee)" "$T/$(printf 'a\nb\033[m')"
     echo x | "$T/$(printf 'a\nb\033[m')" "$A/g" >/dev/null
     sync "$B"
     wrote g "$host 0 a?b?[m"
-    # Whoever may not read the file learns nothing.
+    # A user without read permission cannot see the writer.
     chmod 600 "$A/g"
     sync "$B"
     run setpriv --reuid 1234 --clear-groups getfattr --absolute-names -n user.znode.writer "$B/g"
     [[ $status -ne 0 && $output != *tee* ]]
 }
 
-@test "with a key for one directory one learns who wrote or made something only of those with the same key" {
+@test "a key for one directory shows writers and holders only if they used the same key" {
     local mount
     mkdir "$A/own" "$A/own/their-lock"
     echo x >"$A/own/theirs"
