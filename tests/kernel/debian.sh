@@ -15,7 +15,7 @@ cd "$(dirname "$0")/../.."
 
 : "${QUORUMFS_BIN:?run by make check}"
 # What depends on the kernel: streams, cached names, events for watchers, shared mappings.
-selection='one line in, one answer out|an event comes when the new state|before Linux 6.6|one version:|an overlay copies'
+selection='each line gets one answer|an event comes when the new state|before Linux 6.6|one version:|an overlay copies'
 if [ $# -eq 0 ]; then
     set -- -f "$selection" tests/mount/{acl,ctl,inotify,kernels,reading}.bats
 fi
