@@ -182,6 +182,7 @@ struct history *history_of_dir(struct tree *tree, uint64_t dir)
         dir = get_be64(row->data);
     }
     history = history_get(tree, dir);
+    CHECK(history != NULL);
     return history->shown.is_on ? history : NULL;
 }
 
@@ -397,7 +398,7 @@ static enum err inherit(const struct apply *apply, const struct node_attr *attr)
     struct history *history = history_get(tree, attr->ino);
     const struct history *outer = NULL;
 
-    if (!history_is_border(tree, attr->ino)) {
+    if (history == NULL || history->is_removed) {
         return ERR_OK;
     }
     outer = attr->ino != ROOT_INO ? history_of_dir(tree, attr->parent) : NULL;
@@ -470,6 +471,7 @@ static void write_journals(const struct apply *apply)
     while (row != NULL) {
         struct history *history = history_get(tree, get_be64(row->key));
         uint8_t next[8];
+        CHECK(history != NULL);
         put_be64(next, history->shown.ino + 1);
         journal_write(apply, history);
         if (history->shown.bytes > history->shown.bytes_max) {
@@ -493,6 +495,7 @@ void histories_end_entry(const struct apply *apply)
         uint64_t ino = change->replaced ? change->replaced_attr.ino : change->ino;
         if ((change->kind == CHANGE_REMOVED || change->replaced) && history_is_border(tree, ino)) {
             struct history *history = history_get(tree, ino);
+            CHECK(history != NULL);
             switch_to(apply, history, STATE_REMOVED);
             history_store(tree, history);
         }
