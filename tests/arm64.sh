@@ -23,7 +23,7 @@ for package in build/deb/quorumfs{,-server}_*_arm64.deb; do
 done
 mkdir "$work/bin"
 for program in sbin/quorumd bin/quorumfs bin/quorumctl; do
-    # The tests know a process by its name.
+    # The tests find a process by its name.
     ln -s "$(command -v qemu-aarch64)" "$work/${program#*/}"
     printf '#!/bin/sh\nexec %s "$@"\n' "$work/${program#*/} ${emulator#* } $work/usr/$program" >"$work/bin/${program#*/}"
 done

@@ -126,7 +126,7 @@ end_test()
     exit "$status"
 }
 
-# In a process of its own.
+# Runs one test, in a subshell.
 run_test()
 {
     trap end_test EXIT
@@ -163,7 +163,7 @@ end_file()
     exit "$failed"
 }
 
-# In a process of its own.
+# Runs one file, in a subshell.
 run_file()
 {
     local i folders status

@@ -75,7 +75,7 @@ if [ $# -ne 0 ]; then
     exit
 fi
 
-# A network of its own has the ports of the demo free.
+# In a separate network namespace the demo's ports are free.
 inside packaging/deps.sh build
 inside make -j"$(nproc)"
 inside packaging/deps.sh test

@@ -1,14 +1,13 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# The checks of the house: format, heads, layers, circles of folders, sizes, symbols, banned functions,
-# scripts, cited documentation, lint.
-# Writes TAP, one test a check. A check that looked at no file fails: it would be green for ever.
+# The project's static checks: format, heads, layers, circles of folders, sizes, symbols, banned functions, scripts,
+# cited documentation, lint. Writes TAP, one test per check. A check that looked at no file fails, because it could
+# never find anything.
 #
-# Started by make, which exports BUILD: its objects are looked at, and clang-tidy sees what its
-# compiler saw. The analyzer follows the paths through each function, which takes minutes: by
-# `make tidy` only. What format, scripts, lint and analyzer had no finding in is not looked at again until the file,
-# what it includes, the configuration or the release of the linter changes, in no clone of this user ($cache).
+# make starts this script and exports BUILD, whose objects and compiler flags the checks use. The analyzer takes
+# minutes, so only `make tidy` runs it. Clean results of format, scripts, lint and analyzer are cached for all clones of
+# this user ($cache), until the file, its includes, the configuration or the linter's release changes.
 #
 #   tests/tidy.sh                 all checks but the analyzer
 #   tests/tidy.sh check...        only these checks; `analyzer` is lint and the analyzer
@@ -25,7 +24,7 @@ LINES_MAX_C=800
 LINES_MAX_H=300
 NESTING_MAX=4 # blocks within a function body
 
-# Our C, without what is generated.
+# Lists the C sources, without generated files.
 sources()
 {
     find common fs net server tests -name '*.[ch]' | sort
@@ -37,7 +36,7 @@ without_comments()
     if [ ! -e "$work/code" ]; then
         sources | python3 -c '
 import re, sys
-# Comments go but for their ends of lines; texts and characters stay, whatever is in them.
+# Remove comments but keep their newlines. String and character literals stay, whatever they contain.
 PATTERN = re.compile(r"/\*.*?\*/|//[^\n]*|\"(?:\\.|[^\"\\])*\"|\x27(?:\\.|[^\x27\\])*\x27", re.DOTALL)
 def keep(match):
     text = match.group()
@@ -65,7 +64,7 @@ check_format()
     elif [ ! -s "$work/format" ]; then
         echo "clang-format failed"
     fi
-    # Anything else that it says means that it did not come to its end.
+    # Any other output means that clang-format did not finish.
     awk -F : '
         /^[^ ]+[.][ch]:[0-9]+:[0-9]+: error: code should be clang-formatted/ {
             if (!seen[$1]++) {
@@ -78,7 +77,7 @@ check_format()
         { print }' "$work/format"
 }
 
-# Every file says whose it is in its first line, and a C file for what it is there.
+# Every file starts with its licence line, and a C file then says what it is for.
 check_heads()
 {
     { sources; scripts; } >"$files"
@@ -93,7 +92,7 @@ check_heads()
         FNR == 3 { nextfile }' <"$files"
 }
 
-# Who includes what, by tests/layers.txt.
+# All includes obey tests/layers.txt.
 check_layers()
 {
     sources >"$files"
@@ -108,21 +107,21 @@ check_layers()
         sub(/\/[^\/]*$/, "", file)
         return file
     }
-    # Whether one word of the right side allows the header.
+    # True if one word on the right side of a row allows the header.
     function allows(word, header) {
         if (word ~ /\/>$/) {
             return index(header, substr(word, 1, length(word) - 1)) == 1
         }
         return word == header || (header !~ /^</ && word !~ /^</ && folder_of(header) == word)
     }
-    # The words of the rows for the room of a file and for the file itself.
+    # Returns the words of the rows for the folder of a file and for the file itself.
     function words_for(file,    i, folder, found, words) {
         folder = file ~ /^tests\// ? "tests" : folder_of(file)
         for (i = 1; i <= rows; i++) {
-            if (room[i] == folder) {
+            if (left[i] == folder) {
                 found = 1
                 words = words " " right[i]
-            } else if (room[i] ~ /[.]/ && file ~ ("^" pattern_of(room[i]) "$")) {
+            } else if (left[i] ~ /[.]/ && file ~ ("^" pattern_of(left[i]) "$")) {
                 words = words " " right[i]
             }
         }
@@ -137,7 +136,7 @@ check_layers()
             libraries = libraries " " halves[2]
         } else if (halves[1] != "symbols") {
             rows++
-            room[rows] = halves[1]
+            left[rows] = halves[1]
             right[rows] = halves[2]
         }
         next
@@ -146,7 +145,7 @@ check_layers()
         own = folder_of(FILENAME)
         allowed = words_for(FILENAME)
         if (allowed == "none") {
-            print FILENAME ": its room stands not in tests/layers.txt"
+            print FILENAME ": its folder has no row in tests/layers.txt"
         }
     }
     /^[ \t]*#[ \t]*include/ {
@@ -209,7 +208,7 @@ check_circles()
             }
         }
     }
-    # Folders that need none go, and those that nobody needs. What stays is a circle.
+    # Repeatedly drop the folders that need no other or that no other needs. Only circles remain.
     END {
         do {
             gone = 0
@@ -240,7 +239,7 @@ check_circles()
 check_sizes()
 {
     sources >"$files"
-    # A line that begins with a brace in column 1 ends all blocks, whatever #if has done to us.
+    # A line that begins with a brace in column 1 ends all blocks, even if #if has unbalanced the braces.
     without_comments | sed 's/"[^"]*"//g' | awk -v max="$NESTING_MAX" '
         $2 == "}" { depth = 0; next }
         {
@@ -254,18 +253,18 @@ check_sizes()
         $2 ~ /[.]c$/ && $1 > c || $2 ~ /[.]h$/ && $1 > h { print $2 ": " $1 " lines" }'
 }
 
-# The pure rooms ask nothing of the world but what layers.txt allows.
+# The pure folders use no external symbols except those that layers.txt allows.
 check_symbols()
 {
     allowed=$(sed -n 's/^symbols *: *//p' tests/layers.txt | tr -s ' \n' '|')
-    for room in raft tree; do
-        objects=$(find "$BUILD/obj/server/$room" -name '*.o' 2>/dev/null | sort)
+    for folder in raft tree; do
+        objects=$(find "$BUILD/obj/server/$folder" -name '*.o' 2>/dev/null | sort)
         if [ -z "$objects" ]; then
-            echo "no objects of server/$room in $BUILD"
+            echo "no objects of server/$folder in $BUILD"
             continue
         fi
         echo "$objects" >>"$files"
-        # Names that another object of the room defines are its own.
+        # Symbols that another object of the same folder defines are allowed.
         echo "$objects" | xargs nm --defined-only -A | awk '{ print $NF }' | sort -u >"$work/own"
         echo "$objects" | xargs nm --undefined-only -A | sed 's/^\([^:]*\):.* \([^ ]*\)$/\2 \1/' |
             sort -u | awk 'NR == FNR { own[$1]; next } !($1 in own)' "$work/own" - |
@@ -273,7 +272,7 @@ check_symbols()
     done
 }
 
-# Functions and words that have no place here.
+# Banned functions and words.
 check_banned()
 {
     sources >"$files"
@@ -310,13 +309,13 @@ check_scripts()
     cut -d : -f 2 "$work/new" | xargs -r shellcheck --severity=style --external-sources && remember_results
     while read -r file; do
         if [ ! -x "$file" ] && head -n 1 "$file" | grep -q '^#!'; then
-            echo "$file: has a first line of a script but is not executable"
+            echo "$file: starts with #! but is not executable"
         fi
     done <"$files"
 }
 
-# The pages and sections that comments cite are there: docs/PAGE.md, "SECTION" and "SECTION". So are
-# the files and sections behind the links of the pages.
+# The pages and sections that comments cite exist: docs/PAGE.md, "SECTION" and "SECTION". So do the targets of the
+# pages' links.
 check_docs()
 {
     find common fs net server tests packaging docs Makefile ./*.md -type f >"$files"
@@ -363,8 +362,8 @@ for page in glob.glob('*.md') + glob.glob('docs/*.md'):
 PYTHON
 }
 
-# lint OPTION-OR-KEY:FILE...: the findings of clang-tidy. Without one the keys are kept. The path to a finding is
-# shown by clang-tidy FILE -- FLAGS.
+# lint OPTION-OR-KEY:FILE...: prints the findings of clang-tidy, or caches the keys if there are none. To see the path
+# to a finding, run clang-tidy FILE -- FLAGS.
 lint()
 {
     local options=() keys=() names=() word
@@ -377,7 +376,7 @@ lint()
             ;;
         esac
     done
-    # The words of $flags are wanted.
+    # $flags must be split into words.
     # shellcheck disable=SC2086
     output=$(clang-tidy --quiet "${options[@]}" "${names[@]}" -- $flags 2>&1) && touch "${keys[@]}" && return
     findings=$(printf '%s\n' "$output" | grep -E '(error|warning): ' |
@@ -385,8 +384,8 @@ lint()
     echo "${findings:-clang-tidy ${names[*]}: $(printf '%s\n' "$output" | tail -n 1)}"
 }
 
-# without_result FILE... -- CHECK...: KEY:FILE for each file on standard input that this check had a finding in, or did
-# not look at with this content, these files beside it and these headers. The headers are those that its compiler saw.
+# without_result FILE... -- CHECK...: prints KEY:FILE for each file on standard input that has no cached clean result.
+# The key covers the check, the file, the FILE arguments and the headers that the compiler read.
 without_result()
 {
     mkdir -p "$cache"
@@ -412,10 +411,10 @@ for name in sys.stdin.read().split():
         print(f"{key.hexdigest()}:{name}")' "$BUILD" "$cache" "$@"
 }
 
-# The files in $work/new had no finding.
+# Caches that the files in $work/new had no finding.
 remember_results() { sed "s|:.*||; s|^|$cache/|" "$work/new" | xargs -r touch; }
 
-# lint_all COUNT OPTION...: all C files, so many by each start of clang-tidy.
+# lint_all COUNT OPTION...: lints all C files, COUNT per start of clang-tidy.
 lint_all()
 {
     local count=$1
@@ -428,7 +427,7 @@ lint_all()
         xargs -r -n "$count" -P "$(nproc)" "$0" --lint "$@"
 }
 
-# All of clang-tidy but its analyzer: a start of it takes longer than a file.
+# All of clang-tidy except its analyzer. Files go in batches, because a start takes longer than a file.
 check_lint() { lint_all 24 '--checks=-clang-analyzer-*'; }
 
 check_analyzer() { lint_all 1; }
@@ -439,7 +438,7 @@ if [ "${1:-}" = --lint ]; then
     exit 0
 fi
 
-find "$cache" -type f -mtime +14 -delete 2>/dev/null # nobody needs them any more
+find "$cache" -type f -mtime +14 -delete 2>/dev/null # stale cache entries
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-tidy.XXXXXX") || exit 1
 trap 'rm -rf "$work"' EXIT
 files=$work/files

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# What binds ZooKeeper's clients: ACLs, and the modes of the nodes that others make.
+# Permissions of ZooKeeper clients: ACLs, and the modes of nodes created by mounts and quorumctl.
 
 load ../lib/ensemble
 load ../lib/zookeeper
@@ -22,7 +22,7 @@ start()
     OURS=127.0.0.1:${CLIENT_PORTS[1]}
 }
 
-# zk [AUTH] STATEMENTS: with a kazoo client `zk`, that has proved AUTH (USER:PASSWORD).
+# zk [AUTH] STATEMENTS: runs Python statements with a kazoo client `zk`, authenticated as AUTH (USER:PASSWORD).
 zk()
 {
     local auth=
@@ -53,19 +53,19 @@ PYTHON
 
 acl() { getfattr --absolute-names --only-values -n user.znode.acl "$1"; }
 
-@test "for all modes a client may do what nobody may do in the mount" {
+@test "for every mode a client has the same rights as the user nobody on the mount" {
     start
     chmod 711 "$T"
     timeout 200 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/modes.py" "$OURS" "$A" ${MODES:+"$MODES"}
 }
 
-@test "the mode of a node of a mount or quorumctl binds clients until the node gets an ACL" {
+@test "the mode of a node from a mount or quorumctl applies to clients until the node gets an ACL" {
     start
     (umask 077 && echo secret >"$A/f" && mkdir "$A/d" && echo x >"$A/d/f")
     echo text >"$A/g"
     ctl 1 create --mode 600 --plain /p secret
     [ "$(stat -c %a "$A/p")" = 600 ]
-    for node in f g p; do # what was set, and nothing was
+    for node in f g p; do # shows the ACL that was set, and none was
         [ "$(acl "$A/$node") $(ctl 1 acl "/$node")" = "world:anyone:cdrwa world:anyone:cdrwa" ]
     done
     [ "$(ctl 1 --json acl /g | jq .of_mode)" = true ]
@@ -75,7 +75,7 @@ for path in "/f", "/d", "/p":
 assert refused(zk.exists, "/d/f") and refused(zk.create, "/d/x") and refused(zk.delete, "/d/f")
 assert refused(zk.set, "/g", b"") and refused(zk.set_acls, "/g", [make_acl("world", "anyone", all=True)])
 assert refused(zk.delete, "/g") and zk.exists("/f")'
-    # What is granted to one is not granted to others, also below.
+    # An ACL for one user grants nothing to others, not even below the node.
     hash=$(printf jan:secret | openssl dgst -sha1 -binary | base64)
     setfattr -n user.znode.acl -v "digest:jan:$hash:r" "$A/d"
     chmod 644 "$A/d/f"
@@ -89,20 +89,20 @@ assert refused(zk.delete, "/g") and zk.exists("/f")'
     zk 'assert refused(zk.get, "/f")'
 }
 
-@test "clients keep what they make in the root and anywhere, and remove only that in the root" {
+@test "clients keep access to their own nodes anywhere, and remove only their own nodes in the root" {
     start
     mkdir "$A/made" "$A/open"
     chmod 777 "$A/open"
     zk 'zk.create("/app", b"1"); zk.create("/app/x", b"2"); zk.create("/open/x")
 zk.set_acls("/", [make_acl("world", "anyone", all=True)]); zk.set("/", b"")
 assert refused(zk.delete, "/made"); assert refused(zk.create, "/made/x")'
-    chmod 600 "$A/app" # binds users of mounts only
+    chmod 600 "$A/app" # applies only to users of mounts
     mkdir "$A/app/closed"
     echo y >"$A/app/file"
     chmod 700 "$A/app/closed"
     zk 'assert zk.get("/app/x")[0] == b"2" and zk.get("/app/file")[0] == b"y\n"
 assert refused(zk.create, "/app/closed/x")'
-    chmod 700 "$A" # their own nodes stay with them, all else is closed
+    chmod 700 "$A" # clients keep their own nodes; all others are closed
     zk 'zk.set("/app/x", b"3"); zk.create("/app2"); zk.delete("/app2")
 assert refused(zk.get, "/app/file"); assert refused(zk.get, "/made"); assert zk.exists("/none") is None'
     chmod 777 "$A"
@@ -112,7 +112,7 @@ assert refused(zk.get, "/app/file"); assert refused(zk.get, "/made"); assert zk.
     zk 'assert refused(zk.delete, "/made"); zk.delete("/app/x")'
 }
 
-@test "clients close the root by an ACL, as in ZooKeeper, and gain nothing by one" {
+@test "clients can close the root with an ACL, as in ZooKeeper, but gain no rights by it" {
     start
     echo x >"$A/f"
     zk 'zk.create("/other", b"1"); zk.create("/other/x")'
@@ -122,7 +122,7 @@ zk.create("/app"); assert refused(zk.delete, "/f")'
     zk 'assert refused(zk.create, "/own") and refused(zk.delete, "/app") and refused(zk.set, "/", b"")
 assert "app" in zk.get_children("/")
 zk.set("/other/x", b"2"); zk.create("/other/y"); zk.create("/app/x")'
-    echo y >"$A/g" # It binds no mount.
+    echo y >"$A/g" # The ACL does not apply to mounts.
     chmod 700 "$A"
     zk jan:secret 'assert refused(zk.get_children, "/") and refused(zk.get, "/f"); zk.create("/app/y")'
     chmod 755 "$A"
@@ -133,7 +133,7 @@ zk.set("/other/x", b"3")'
     zk 'zk.create("/own")'
 }
 
-@test "an application works in its tree again that a mount has restored, once that has ACLs" {
+@test "an application can use a tree that was restored through a mount once the tree has ACLs" {
     start
     zk 'zk.create("/app", b"1"); zk.create("/app/x", b"2"); zk.create("/app/x/y", b"3")'
     tar -C "$A" -cf "$T/tar" app
@@ -145,7 +145,7 @@ zk.set("/other/x", b"3")'
     zk 'zk.set("/app/x", b"4"); zk.create("/app/x/z"); zk.delete("/app/x", recursive=True)'
 }
 
-@test "no event tells of what a client may not read, or not reach" {
+@test "a client gets no events for nodes that it may not read or reach" {
     start
     mkdir "$A/seen" "$A/closed"
     chmod 700 "$A/closed"
@@ -204,7 +204,7 @@ zk.stop()
 PYTHON
 }
 
-@test "the ACL that the mount sets binds ZooKeeper's clients, and is given back" {
+@test "an ACL set through the mount applies to ZooKeeper clients and can be read back" {
     start
     hash='jan:7Yo7FVqHwTLUrzKnQCBbzvwPsNo='
     echo x >"$A/f"
@@ -225,7 +225,7 @@ assert zk.get_acls("/f")[1].aversion == 1'
     [ "$(ctl 1 --json acl /f | jq -r .acl)" = world:anyone:cdrwa ]
 }
 
-@test "bad text is EINVAL, a user that does not own the node gets EPERM" {
+@test "an invalid ACL gives EINVAL, and a user who does not own the node gets EPERM" {
     start
     echo x >"$A/f"
     chmod 666 "$A/f"
@@ -276,7 +276,7 @@ zk.set_acls("/mine", [make_acl("world", "anyone", all=True)])'
     [[ $output == *"Permission denied"* ]]
 }
 
-@test "zk_default_acl is what new nodes of mounts and quorumctl have" {
+@test "new nodes of mounts and quorumctl get zk_default_acl" {
     write_configs 1
     sed -i '1i zk_default_acl = world:anyone:r' "$T/1/conf"
     start_replica 1
@@ -298,7 +298,7 @@ zk.create("/own", b""); assert acl("/own") == "world:anyone:31"'
     [ "$(acl "$A/f")" = world:anyone:r ]
 }
 
-@test "an open zk_default_acl frees clients of all modes, also on nodes from before" {
+@test "with an open zk_default_acl no mode restricts clients, not even on older nodes" {
     start
     (umask 077 && mkdir "$A/d" && echo x >"$A/d/f")
     zk 'assert refused(zk.get, "/d/f")'

@@ -17,13 +17,13 @@ both_worlds()
     timeout 200 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/both_worlds.py" "$1" "$T/m" ${ONLY_TEST:-}
 }
 
-@test "both worlds: a client and a mount on one replica" {
+@test "a client and a mount on one replica see each other's changes" {
     start_ensemble 1
     mount_tree m 1
     both_worlds "127.0.0.1:${CLIENT_PORTS[1]}"
 }
 
-@test "both worlds: a client on a follower of the replica that the mount is on" {
+@test "a client and a mount on different replicas see each other's changes" {
     start_ensemble 3
     mount_tree m 1
     both_worlds "127.0.0.1:${CLIENT_PORTS[2]}"

@@ -14,12 +14,12 @@ setup()
 
 teardown() { ensemble_teardown; }
 
-@test "the C client: all its functions on one replica" {
+@test "all functions of the C client work on one replica" {
     start_servers 1
     timeout 60 "$MT_CLIENT" "$SERVERS"
 }
 
-@test "the C client: all its functions on three replicas" {
+@test "all functions of the C client work on three replicas" {
     start_servers 3
     timeout 60 "$MT_CLIENT" "$SERVERS"
 }
@@ -29,7 +29,7 @@ has_line()
     grep -q "^$1 " "$T/client.out"
 }
 
-# The replica whose port the client named in the line $1.
+# Prints the replica whose port the client reported in the line that starts with $1.
 server_of()
 {
     local port i=0 address

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# The members of the ensemble for ZooKeeper's clients: /zookeeper/config, the watches on it, and
-# reconfig, from zkCli.sh and kazoo; and what the mount and quorumctl have to do with it.
+# The members of the ensemble for ZooKeeper's clients: /zookeeper/config, the watches on it, and reconfig, from zkCli.sh
+# and kazoo; and the same through the mount and quorumctl.
 
 load ../lib/ensemble
 load ../lib/zookeeper
@@ -26,8 +26,8 @@ lines_of()
     done
 }
 
-# zkcli I COMMAND...: what zkCli.sh prints through replica I, one session for all. (Its status is that
-# of the last of them.)
+# zkcli I COMMAND...: runs the commands in one zkCli.sh session on replica I and prints the output. Ignores the exit
+# status, which is that of the last command.
 zkcli()
 {
     local i=$1
@@ -37,12 +37,12 @@ zkcli()
         true
 }
 
-# The text at replica I, without its version.
+# Prints the members in /zookeeper/config of replica I, without the version line.
 members_at() { ctl "$1" get /zookeeper/config | grep '^server'; }
 
 shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
 
-@test "config shows the members, their version is the zxid of the node, on every replica" {
+@test "config shows the members on every replica, with the node's zxid as their version" {
     start_servers 3
     local i text
     for i in 1 2 3; do
@@ -50,13 +50,13 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
         [ "$(grep '^server' "$T/out")" = "$(lines_of 1 2 3)" ]
         text=$(sed -n 's/^version=//p' "$T/out")
         grep -qx "mZxid = 0x$text" "$T/out"
-        # As a client reads it that follows the ensemble, whatever the order.
+        # The client addresses, as a client that follows the ensemble reads them, in any order.
         grep "^$text 127" "$T/out" | cut -d ' ' -f 2 | tr , '\n' | sort >"$T/addresses"
         diff <(printf '127.0.0.1:%d\n' "${CLIENT_PORTS[@]:1}" | sort) "$T/addresses"
     done
 }
 
-@test "clients are told the address that is advertised, and none of the loopback beside it" {
+@test "clients get the advertised address, and no loopback addresses beside it" {
     write_configs 3
     sed -i '1i advertise = db1.example:7000' "$T/1/conf"
     start_replicas
@@ -67,7 +67,7 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     ) <(members_at 2)
 }
 
-@test "a replica alone shows nothing, as a server that stands alone" {
+@test "a single replica shows an empty config, like a standalone server" {
     start_servers 1
     zkcli 1 'config -s' 'addauth digest super:secret' 'reconfig -remove 2' >"$T/out"
     grep -qx 'dataLength = 0' "$T/out"
@@ -81,7 +81,7 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     [ "$(grep -c '^server' "$T/out")" = 3 ]
 }
 
-@test "zkCli.sh: from three to four and back, with watches" {
+@test "zkCli.sh: reconfig grows the ensemble from three to four and back, and fires watches" {
     start_servers 3
     new_member 4
     zkcli 1 'reconfig -remove 3' 'addauth digest super:secret' 'config -w' \
@@ -89,14 +89,14 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
         'reconfig -s -remove 4' "reconfig -add $(line_of 4)" 'reconfig -add server.5=h:1:2' \
         'reconfig -remove x' 'reconfig -remove 1,2,3' >"$T/out"
     grep -q 'Insufficient permission' "$T/out"
-    # Each reconfig that was done tells all members of then; a new one may still be catching up.
+    # Each successful reconfig prints all members at that time; a new member may still be catching up.
     diff <(lines_of 1 2 3 4 && lines_of 1 2 3) <(awk '
         /^Committed/ { tells = 1; next }
         /^version=/ { tells = 0 }
         tells && /^server/ { sub(/:observer;/, ":participant;"); print }' "$T/out")
     [ "$(grep -c '^WatchedEvent state:SyncConnected type:NodeDataChanged path:/zookeeper/config' "$T/out")" = 2 ]
     grep -q 'version No is not valid' "$T/out"
-    # An id that was used, no port for clients, no id, nobody left.
+    # Four invalid requests: a used id, no client port, no id, and no member left.
     [ "$(grep -c 'Arguments are not valid' "$T/out")" = 4 ]
     grep -h 'err=MEMBER_USED' "$T"/*/log
     grep -q 'reason="server 5 has no client port"' "$T/1/log"
@@ -106,17 +106,17 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     done
 }
 
-@test "zkCli.sh: a persistent watch tells every change of the members" {
+@test "zkCli.sh: a persistent watch reports every change of the members" {
     start_servers 3
     new_member 4
     zkcli 2 'addauth digest super:secret' 'addWatch -m PERSISTENT /zookeeper/config' \
         "reconfig -add $(line_of 4 observer)" 'reconfig -remove 4' 'getAcl /' >"$T/out"
     [ "$(grep -c '^Committed' "$T/out")" = 2 ]
-    # At the least; where a new one takes clients may be known a moment later than itself.
+    # At least two: a new member's client address may be published a moment after the member.
     [ "$(grep -c 'type:NodeDataChanged path:/zookeeper/config' "$T/out")" -ge 2 ]
 }
 
-@test "the leader goes by a reconfig that a follower is asked for" {
+@test "a reconfig sent to a follower can remove the leader" {
     start_servers 3
     local leader other
     leader=$(leader)
@@ -129,7 +129,7 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     ctl "$other" create /still x
 }
 
-@test "nobody goes whom a majority needs that is up" {
+@test "reconfig refuses a removal after which the online voters would be no majority" {
     start_servers 3
     local leader dead
     leader=$(leader)
@@ -142,7 +142,7 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     grep -q '^Committed' "$T/out"
 }
 
-@test "kazoo: reconfig by parts and as a whole, its errors, and watches on every replica" {
+@test "kazoo: incremental and full reconfig work, with their errors and with watches on every replica" {
     start_servers 3
     new_member 4
     timeout 100 "$PYTHON" "$BATS_TEST_DIRNAME/config_kazoo.py" "$SERVERS" "$(line_of 4)" \
@@ -163,7 +163,7 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     wait_for 10 mounted
     in_mount() { grep -qxF "$(line_of 4 observer)" "$T/m/zookeeper/config"; }
     wait_for 10 in_mount
-    # What has a new address for clients says so when it is back.
+    # A replica with a new client address announces it after its restart.
     local version
     version=$(ctl 1 get /zookeeper/config | tail -n 1)
     stop_replica 4
@@ -173,7 +173,7 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
     wait_for 20 demoted
     ctl 1 sync >/dev/null
     [ "$(ctl 1 get /zookeeper/config | tail -n 1)" != "$version" ]
-    # And all of it is there after a start.
+    # The config survives a restart.
     ctl 1 get /zookeeper/config >"$T/text"
     stop_replica 2
     start_replica 2

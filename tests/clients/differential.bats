@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# The same requests on Apache ZooKeeper and on us, every answer and event compared (differential.py).
+# Sends the same requests to Apache ZooKeeper and to quorumfs, and compares every answer and event (differential.py).
 # SEED=n OPS=n for another sequence; with KEEP=folder the transcripts stay there.
 
 load ../lib/ensemble
@@ -9,12 +9,12 @@ load ../lib/zookeeper
 
 SERVER_JARS=$ZOOKEEPER_JARS_39
 
-: "${SEED:=1}" # the same in each run: what a sequence of others finds is for whoever looks for it
+: "${SEED:=1}" # fixed, so that make check is repeatable; set SEED to search for new differences
 : "${OPS:=800}"
 ENFORCE_QUOTA=true # without it zkcli.bats
 FOLDER=$BATS_TEST_DIRNAME
 
-# What Apache ZooKeeper answers.
+# Records the answers of Apache ZooKeeper.
 setup_file()
 {
     ensemble_setup
@@ -47,7 +47,7 @@ compare()
     "$PYTHON" "$FOLDER/differential.py" compare "$@"
 }
 
-# same_on N DIFFERENCES...: N of ours, but for what these files allow.
+# same_on N DIFFERENCES...: N replicas answer like ZooKeeper, except for the differences in these files.
 same_on()
 {
     echo "SEED=$SEED OPS=$OPS"
@@ -57,20 +57,20 @@ same_on()
     compare "$PEER" "$T/ours.json" "$T/differences"
 }
 
-@test "every answer and event is Apache ZooKeeper's, but for the differences that are meant" {
+@test "every answer and event matches Apache ZooKeeper, except for the intended differences" {
     same_on 1 differences.txt
 }
 
 # Each session is on a replica of its own.
-@test "every answer and event is Apache ZooKeeper's, on three replicas" {
+@test "every answer and event matches Apache ZooKeeper on three replicas" {
     # shellcheck disable=SC2034 # start_servers reads it
     local RECONFIG=false
     same_on 3 differences.txt differences_of_three.txt
 }
 
-# Each change of a transcript must be found and named. (What two runs may differ in is replaced: else the tests
-# above would fail.)
-@test "the comparison finds what differs, and nothing where nothing does" {
+# The comparison must find and name each change of a transcript. Values that may differ between two runs are masked, or
+# the tests above would fail.
+@test "the comparison finds each planted difference, and none between equal transcripts" {
     local plant
     compare "$PEER" "$PEER"
     tail -n 600 "$PEER" >"$T/part.json"
@@ -81,13 +81,13 @@ same_on()
         [ "$status" -eq 1 ]
         [[ $output == *" 1 differences, 0 allowed" ]]
     done
-    # Nothing that is allowed hides a wrong answer to an application.
+    # No allowed difference hides a wrong answer to an application.
     "$PYTHON" "$FOLDER/plant.py" applications "$PEER" >"$T/planted.json"
     run compare "$PEER" "$T/planted.json" "$FOLDER/differences.txt"
     echo "applications: $output"
     [ "$status" -eq 1 ]
     [[ $output == *" 6 differences, 0 allowed" ]]
-    # What is allowed must be seen.
+    # An allowed difference that never occurs is an error.
     printf '# no reason\nA ask * => create2 no such thing\n' >"$T/allowed"
     run compare "$PEER" "$PEER" "$T/allowed"
     [ "$status" -eq 1 ]

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Bytes that no client of ZooKeeper sends, with real clients beside: garbage.py. SEED=n for another.
+# Bytes that no ZooKeeper client sends, while real clients run (garbage.py). SEED=n for other bytes.
 
 load ../lib/ensemble
 load ../lib/zookeeper
@@ -14,7 +14,7 @@ setup() { ensemble_setup; }
 
 teardown() { ensemble_teardown; }
 
-@test "garbage on the port does not touch the clients beside" {
+@test "garbage on the port does not affect other clients" {
     start_servers 1
     local server=${PIDS[1]:-${ZOOKEEPER_PIDS[1]:-}}
     SERVER_PID=$server timeout 120 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/garbage.py" \

@@ -1,14 +1,14 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl import and export between ZooKeeper 3.9 and us, node by node.
+# quorumctl import and export between ZooKeeper 3.9 and quorumfs, node by node.
 
 load ../lib/ensemble
 load ../lib/zookeeper
 
 SERVER_JARS=$ZOOKEEPER_JARS_39
 
-# One server with one tree for all tests. The last of them ends it.
+# All tests share one server and one tree. The last tests kill the server.
 setup_file()
 {
     ensemble_setup
@@ -41,7 +41,7 @@ teardown() { ensemble_teardown; }
 
 moved() { timeout 120 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/moved.py" "$@"; }
 
-# ctl_in_background ARGUMENTS...: on replica 1; its number is in CTL_PID, what it says in $T/ctl.*.
+# ctl_in_background ARGUMENTS...: runs quorumctl on replica 1; its pid is in CTL_PID, its output in $T/ctl.*.
 ctl_in_background()
 {
     "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" "$@" \
@@ -59,10 +59,10 @@ same_trees()
     diff "$T/first" "$T/second"
 }
 
-# The line of a summary that ends in this number of a kind: nodes, ephemeral, ACLs.
+# number KIND: prints the summary's count of a kind: nodes, ephemeral nodes, ACLs.
 number() { grep -oE "[0-9]+ $1" "$T/out" | cut -d' ' -f1; }
 
-@test "a tree goes from ZooKeeper to us and back, node by node the same" {
+@test "a tree is the same, node by node, after an import from ZooKeeper and an export back" {
     ctl 1 import "${AUTH[@]}" "zk://$ZOOKEEPER/app" >"$T/out" 2>"$T/err"
     cat "$T/out" "$T/err" >&2
     [ "$(number 'ephemeral nodes')" = 4 ]
@@ -76,7 +76,7 @@ number() { grep -oE "[0-9]+ $1" "$T/out" | cut -d' ' -f1; }
     same_trees "$OURS" /app "$ZOOKEEPER" /back/again
 }
 
-@test "a whole tree is imported with its quotas, without what each ensemble has of its own" {
+@test "a whole tree is imported with its quotas, but without the system nodes" {
     local quota=/zookeeper/quota options own
     "$PYTHON" -W ignore - "$ZOOKEEPER" $quota <<'PYTHON'
 import sys
@@ -88,7 +88,7 @@ for name in '/app', '/held':
     zk.create(sys.argv[2] + name + '/zookeeper_stats', b'count=5,bytes=5')
 zk.stop()
 PYTHON
-    # One that is there stays.
+    # An existing quota stays.
     ctl 1 create -p $quota/held/zookeeper_limits count=500,bytes=-1
     own="/zookeeper/config $quota/held/zookeeper_limits"
     for options in "" --merge; do
@@ -106,7 +106,7 @@ PYTHON
     ctl 1 import --merge --files "$BATS_FILE_TMPDIR/zookeeper/data" /
 }
 
-@test "a target that is not empty is refused, with --merge only what differs is changed" {
+@test "a target that is not empty is refused; --merge changes only the nodes that differ" {
     ctl 1 import "${AUTH[@]}" "zk://$ZOOKEEPER/app" /to/app >"$T/out"
     run ctl 1 import "${AUTH[@]}" "zk://$ZOOKEEPER/app" /to/app
     [ "$status" = 1 ]
@@ -122,7 +122,7 @@ PYTHON
     [ "$(ctl 1 get /to/app/own)" = mine ]
     [ "$(ctl 1 --json stat /to/app/size-2 | jq .version)" = "$version" ]
     ctl 1 rm /to/app/own
-    # The counter has gone on by what was made here.
+    # The node created here has advanced the sequence counter.
     same_trees "$ZOOKEEPER" /app "$OURS" /to/app || [ "$(diff "$T/first" "$T/second" | grep -c '^>')" = 1 ]
 }
 
@@ -133,7 +133,7 @@ PYTHON
     ctl 1 --json import "${AUTH[@]}" "zk://$ZOOKEEPER/app" >"$T/wet"
     jq -e -s '.[0] as $dry | .[1] as $wet | ["nodes", "bytes", "acls", "skipped_ephemerals"] |
         all($dry[.] == $wet[.] and $wet[.] > 0)' "$T/dry" "$T/wet"
-    # What ZooKeeper has no room for: a byte more than a packet, and more than we read.
+    # Two nodes that are too large for ZooKeeper: one byte more than a packet, and more than the export reads.
     head -c 1048576 /dev/zero | ctl 1 create /app/large -
     ctl 1 create /app/larger ""
     head -c 1048577 /dev/zero | ctl 1 set /app/larger -
@@ -148,7 +148,7 @@ PYTHON
     done
 }
 
-@test "what is hidden from us is named, and how to see it" {
+@test "an import reports unreadable nodes and suggests --auth" {
     run ctl 1 import "zk://$ZOOKEEPER/app"
     [ "$status" = 1 ]
     [[ $output == *"ZooKeeper: permission denied: no permission to read the node or its whole ACL: use --auth (ACCESS)"* ]]
@@ -157,7 +157,7 @@ PYTHON
     same_trees "$ZOOKEEPER" /app "$OURS" /app
 }
 
-@test "nodes of SASL users keep their ACLs, and what they need is said" {
+@test "nodes of SASL users keep their ACLs, and the import names the setting that they need" {
     "$PYTHON" -W ignore - "$ZOOKEEPER" <<'PYTHON'
 import sys
 from kazoo.client import KazooClient
@@ -175,7 +175,7 @@ PYTHON
     [ "$(ctl 1 acl /secured/kafka)" = sasl:kafka:cdrwa,world:anyone:r ]
 }
 
-@test "a path that is too long for us is left out, and all the rest is there" {
+@test "a path that is too long is left out, and all other nodes are imported" {
     "$PYTHON" -W ignore - "$ZOOKEEPER" <<'PYTHON'
 import sys
 from kazoo.client import KazooClient
@@ -191,7 +191,7 @@ PYTHON
     [ "$status" = 1 ]
     [[ $output == *"/below: left out: name or path too long (NAME_TOO_LONG)"* ]]
     [[ $output == *'"nodes": 3'*'"left_out": 1'* ]]
-    # Deeper in our tree there is room for less.
+    # A longer target path leaves less room for the imported paths.
     run ctl 1 --json import --files "$BATS_FILE_TMPDIR/zookeeper/data" /long /deeper/long
     [ "$status" = 1 ]
     [[ $output == *'"nodes": 2'*'"left_out": 1'* ]]
@@ -203,8 +203,8 @@ is_special()
     [ "$(ctl 1 --json stat "$1/mortal" | jq .ttl_ms)" = 3600000 ]
 }
 
-# What only the files tell: containers, times to live, and ACLs without a password.
-@test "the files of a ZooKeeper server are taken over, and a new server starts from ours" {
+# Only the files reveal containers, times to live, and ACLs without a password.
+@test "the files of a ZooKeeper server can be imported, and a new server starts from exported files" {
     moved special "$ZOOKEEPER"
     ctl 1 import --files "$BATS_FILE_TMPDIR/zookeeper/data" /app >"$T/out" 2>"$T/err"
     cat "$T/out" "$T/err" >&2
@@ -212,7 +212,7 @@ is_special()
     is_special /app
     [ "$(ctl 1 create -s --plain /app/queue/job-)" = /app/queue/job-0000000250 ]
     ctl 1 rm /app/queue/job-0000000250
-    # More than ZooKeeper loads without being told so.
+    # This node is larger than ZooKeeper loads by default.
     ctl 1 create --plain /app/large ""
     head -c 3000000 /dev/urandom | ctl 1 set /app/large -
     ctl 1 export --files "$T/back" /app /again >"$T/out"
@@ -239,23 +239,23 @@ is_special()
     same_trees "$OURS" /app "$OURS" /saved stamps
 }
 
-@test "servers that are down do not keep an import from what it can prove to the others" {
+@test "an import authenticates with the running server although other servers are down" {
     local proofs=()
-    # As many as there may be: the library is told them while it looks for a server.
+    # The maximum number of credentials: the library receives them while it still looks for a server.
     for i in {1..63}; do
         proofs+=(--auth "digest:$i:x")
     done
-    # It fails if anything is hidden.
+    # The import fails if any node is unreadable.
     ctl 1 import "${proofs[@]}" "${AUTH[@]}" "zk://127.0.0.1:1,127.0.0.1:2,127.0.0.1:3,$ZOOKEEPER/app"
     run ctl 1 import --merge --auth digest "zk://$ZOOKEEPER/app"
     [ "$status" = 1 ]
     [[ $output == *"--auth needs SCHEME:PROOF (INVALID)"* ]]
 }
 
-# nodes_at I N: so many nodes are there, as replica I says: the import that runs is in its midst.
+# nodes_at I N: replica I has more than N nodes, so the import is under way.
 nodes_at() { [ "$(ctl "$1" status | awk '/^nodes / { print $2 }')" -gt "$2" ]; }
 
-@test "an import that is interrupted says so and goes on with --merge" {
+@test "an import that is interrupted says so and continues with --merge" {
     ctl_in_background --json import "${AUTH[@]}" "zk://$ZOOKEEPER/large"
     wait_for 30 nodes_at 1 300
     kill -INT "$CTL_PID"
@@ -274,7 +274,7 @@ nodes_at() { [ "$(ctl "$1" status | awk '/^nodes / { print $2 }')" -gt "$2" ]; }
         "$(ctl 1 --json import "${AUTH[@]}" --merge --dry-run "zk://$ZOOKEEPER/large" | jq .nodes)" ]
 }
 
-@test "the leader of three replicas is killed in the middle of an import, which is whole" {
+@test "an import completes although the leader of three replicas is killed in the middle" {
     stop_replica 1
     rm -r "$T/1"
     start_ensemble 3
@@ -291,21 +291,21 @@ nodes_at() { [ "$(ctl "$1" status | awk '/^nodes / { print $2 }')" -gt "$2" ]; }
     ctl "$((old % 3 + 1))" --json import "${AUTH[@]}" --merge "zk://$ZOOKEEPER/large" >"$T/again"
     jq -e -s '.[0].complete and .[0].nodes > 2000 and .[1].unchanged == .[0].nodes and
         .[1].nodes + .[1].changed == 0' "$T/out" "$T/again"
-    # Each was made once.
+    # Each node was created once.
     [ "$(ctl "$((old % 3 + 1))" create -s --plain /large/a/n)" = /large/a/n0000000667 ]
 }
 
-@test "a client that was connected to ZooKeeper goes on with us" {
+@test "a client that was connected to ZooKeeper continues with quorumfs" {
     ctl 1 import "${AUTH[@]}" "zk://$ZOOKEEPER/app"
     moved follow "$ZOOKEEPER" "$OURS"
 }
 
-@test "a client of ours that is connected while zxids leap keeps its session and its watches" {
+@test "a client that is connected while an import raises the zxid keeps its session and its watches" {
     moved stay "$OURS" "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" import "${AUTH[@]}" \
         --zxid 0x10000000000 "zk://$ZOOKEEPER/app"
 }
 
-@test "wrong usage is said" {
+@test "wrong usage is reported" {
     for bad in zk:// zk://127.0.0.1:0/a zk://127.0.0.1/a/ 127.0.0.1:2181/a; do
         run ctl 1 import "$bad"
         [ "$status" = 2 ]
@@ -318,12 +318,12 @@ nodes_at() { [ "$(ctl "$1" status | awk '/^nodes / { print $2 }')" -gt "$2" ]; }
     [[ $output == *"import /none: ZooKeeper: no such node (NO_NODE)"* ]]
 }
 
-# The last one: none is left for others.
-@test "--follow copies what changes and removes what is removed, until the last client has left" {
+# This test ends the builder, the last client of the source, so the tests that need it come first.
+@test "--follow copies changes and removals until the last client has left the source" {
     moved live "$ZOOKEEPER"
     ctl_in_background import --follow "zk://$ZOOKEEPER/live"
     wait_for 30 ctl 1 stat /live/removed/below
-    # Who is here already keeps what he writes.
+    # Writes of clients that have already moved to quorumfs are kept.
     ctl 1 set /live/ours ours
     ctl 1 create --plain /live/new ours
     moved change "$ZOOKEEPER"
@@ -344,7 +344,7 @@ nodes_at() { [ "$(ctl "$1" status | awk '/^nodes / { print $2 }')" -gt "$2" ]; }
     diff "$T/first" "$T/second"
 }
 
-@test "a source that dies in the middle is a clear error" {
+@test "a source that dies in the middle gives a clear error" {
     ctl_in_background --timeout 8 import "${AUTH[@]}" "zk://$ZOOKEEPER/large"
     wait_for 30 nodes_at 1 300
     kill -9 "$ZOOKEEPER_PID"
@@ -369,10 +369,10 @@ PYTHON
 
 is_anew() { [ "$(ctl 1 get /app/a/n000000)" = anew ]; }
 
-@test "--follow waits for a source that is away, and goes on when it has begun anew" {
+@test "--follow waits for a source that is down, and continues after its restart" {
     ln -s "$(readlink "$BATS_FILE_TMPDIR/zookeeper")" "$T/zookeeper1"
     kill -9 "$ZOOKEEPER_PID" 2>/dev/null || true
-    # Longer than for an answer, and than an import without --follow.
+    # --follow waits longer than --timeout, after which an import without --follow fails.
     ctl_in_background --timeout 5 import --follow "${AUTH[@]}" "zk://$ZOOKEEPER/app"
     wait_for 20 grep -q 'no server of the source answers; waiting for it' "$T/ctl.err"
     run ctl 1 --timeout 6 import --merge "zk://$ZOOKEEPER/large"
@@ -384,6 +384,6 @@ is_anew() { [ "$(ctl 1 get /app/a/n000000)" = anew ]; }
     start_zookeeper_server 1
     wait_for 60 set_anew
     wait_for 60 is_anew
-    # Its clients may still look for it.
+    # The import keeps running: the source's clients may still be reconnecting.
     kill -0 "$CTL_PID"
 }

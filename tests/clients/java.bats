@@ -13,7 +13,7 @@ setup_file()
     local jars=/usr/share/java
     export CLASSES JARS=$ZOOKEEPER_JARS:$jars/curator-recipes.jar:$jars/curator-framework.jar
     JARS=$JARS:$jars/curator-client.jar:$jars/guava.jar
-    # Not by ecj(1): that of Debian 13 looks for the compiler in the wrong jar.
+    # Do not use ecj(1): on Debian 13 it looks for the compiler in the wrong jar.
     "${JAVA[@]}" -cp "$jars/eclipse-jdt-core.jar:$jars/eclipse-jdt-core-compiler-batch.jar" \
         org.eclipse.jdt.internal.compiler.batch.Main -11 -proc:none -nowarn -cp "$JARS" -d "$CLASSES" "$BATS_TEST_DIRNAME"/*Client.java
 }
@@ -31,18 +31,18 @@ java_client()
     timeout 90 "${JAVA[@]}" -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$JARS:$CLASSES" "$1" "$SERVERS"
 }
 
-@test "the Java client: all its functions on one replica" {
+@test "all functions of the Java client work on one replica" {
     java_client JavaClient 1
 }
 
-@test "the Java client: all its functions on three replicas" {
+@test "all functions of the Java client work on three replicas" {
     java_client JavaClient 3
 }
 
-@test "the Java client of ZooKeeper 3.9: the same" {
+@test "all functions of the Java client of ZooKeeper 3.9 work on three replicas" {
     JARS=$ZOOKEEPER_JARS_39:$JARS java_client JavaClient 3
 }
 
-@test "Curator: locks, leaders, caches, barriers and counters on three replicas" {
+@test "Curator: locks, leaders, caches, barriers and counters work on three replicas" {
     java_client CuratorClient 3
 }

@@ -17,10 +17,10 @@ recipes()
     timeout 200 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/kazoo_recipes.py" "$SERVERS" ${ONLY_RECIPE:-}
 }
 
-@test "kazoo: all recipes on one replica" {
+@test "kazoo: all recipes work on one replica" {
     recipes 1
 }
 
-@test "kazoo: all recipes on three replicas" {
+@test "kazoo: all recipes work on three replicas" {
     recipes 3
 }

@@ -11,10 +11,10 @@ setup() { ensemble_setup; }
 
 teardown() { ensemble_teardown; }
 
-@test "nodes of some MiB are made, set and read, also in a transaction" {
+@test "nodes of several MiB can be created, set and read, also in a transaction" {
     SETTINGS='jute_maxbuffer = 4M' start_servers 3
     timeout 100 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/large.py" "$SERVERS"
-    # So does an import of them, again and again.
+    # An import handles them too, also when it is repeated.
     for _ in 1 2; do
         ctl 1 --json import --merge "zk://$SERVERS/config" /copy >"$T/json"
         cat "$T/json" >&2

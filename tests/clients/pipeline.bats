@@ -1,9 +1,9 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Sessions that have much: many requests at a time, also while leaders are killed (fifo.py, pipeline.py),
-# many connections one after the other (hop.py), more ephemeral nodes than go in one entry
-# (many_ephemerals.py), much to read (slow_reader.py). And how they end (leaving.py).
+# Demanding sessions: many requests at a time, also while leaders are killed (fifo.py, pipeline.py), many connections in
+# a row (hop.py), more ephemeral nodes than fit in one entry (many_ephemerals.py), and much to read (slow_reader.py).
+# Also the end of a session (leaving.py).
 
 load ../lib/ensemble
 load ../lib/zookeeper
@@ -12,12 +12,12 @@ setup() { ensemble_setup; }
 
 teardown() { ensemble_teardown; }
 
-@test "a pipelined read shows what was written before it, and nothing that was sent behind it" {
+@test "a pipelined read shows the writes sent before it, and none sent after it" {
     start_servers 3
     timeout 200 "$PYTHON" "$BATS_TEST_DIRNAME/fifo.py" "$SERVERS" "${PIPELINED:-400}"
 }
 
-@test "who goes to another replica sees nothing older, and is told what happened meanwhile" {
+@test "a client that moves to another replica sees nothing older, and gets the events that it missed" {
     start_servers 3
     timeout 200 "$PYTHON" "$BATS_TEST_DIRNAME/hop.py" "$SERVERS" "${HOPS:-50}"
 }
@@ -39,12 +39,12 @@ teardown() { ensemble_teardown; }
     wait "$client"
 }
 
-@test "who reads longer than its session timeout keeps the session" {
+@test "a client that reads for longer than its session timeout keeps its session" {
     start_servers 1
     timeout 100 "$PYTHON" "$BATS_TEST_DIRNAME/slow_reader.py" "$SERVERS"
 }
 
-@test "a session ends at once though its client does not wait for that" {
+@test "a session ends at once, even if its client does not wait for the answer to its close" {
     start_servers 3
     timeout 100 "$PYTHON" "$BATS_TEST_DIRNAME/leaving.py" "$SERVERS"
 }
@@ -54,7 +54,7 @@ has_none_left()
     [ -z "$(ctl "$1" ls /many)" ]
 }
 
-@test "a session with more ephemerals than go in one entry leaves none, though the leader dies" {
+@test "a session with more ephemerals than fit in one entry leaves none, though the leader dies" {
     local leader
     start_servers 3
     timeout 200 "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/many_ephemerals.py" "$SERVERS" 15000

@@ -1,9 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Quotas that ZooKeeper's clients set, and mounts: what a mount makes is counted and refused as well,
-# the counts are files, and every replica has them. How ZooKeeper's clients see them is compared with
-# the peer by differential.bats and zkcli.bats.
+# Quotas that ZooKeeper clients set also count and refuse the changes of mounts. The counts are files, and every replica
+# has them. differential.bats and zkcli.bats compare the clients' view with Apache ZooKeeper.
 
 load ../lib/ensemble
 load ../lib/zookeeper
@@ -26,7 +25,7 @@ teardown() { ensemble_teardown; }
 # shell COMMAND...: one command of zkCli.sh.
 shell() { (cd "$T" && timeout 60 /usr/share/zookeeper/bin/zkCli.sh -server "$SERVERS" "$@" 2>&1); }
 
-# counts I TEXT: the same in the mounts and by that replica.
+# is_count I TEXT: replica I has these counts. counts TEXT: all replicas and both mounts have them.
 is_count() { [ "$(ctl "$1" get "/$STATS")" = "$2" ]; }
 counts()
 {
@@ -48,7 +47,7 @@ fails()
     [ "$status" -ne 0 ] && [[ $output == *"$text"* ]]
 }
 
-@test "what comes and goes through mounts is counted, on every replica, and after each restart" {
+@test "changes through mounts are counted on every replica, also after restarts" {
     local i
     mkdir "$A/q"
     shell setquota -n 100 /q
@@ -62,7 +61,7 @@ fails()
     ctl 3 run --register /q/d/e -- true
     counts count=4,bytes=10 # its session has ended
     rm "$B/q/l"
-    # A watch is not fired, an inotify watch is.
+    # A change of the counts fires no ZooKeeper watch, but does fire an inotify watch.
     inotifywait -t 20 -e modify "$B/$STATS" >"$T/modified" 2>"$T/watching" 3>&- &
     i=$!
     OTHERS+=("$i")
@@ -70,7 +69,7 @@ fails()
     : >"$A/q/g"
     wait "$i"
     grep -q MODIFY "$T/modified"
-    # Moved: a file by itself, a directory with what is in it by mv(1), which copies.
+    # A file is renamed across the quota. A directory cannot be, so mv(1) copies it.
     mkdir "$A/p"
     mv "$A/q/f" "$A/p/f"
     counts count=3,bytes=0
@@ -100,7 +99,7 @@ fails()
     [ -z "$(ls -A "$A/zookeeper/quota")" ]
 }
 
-@test "hard limits refuse writes of mounts, soft ones are told by the leader in its log" {
+@test "hard limits refuse writes of mounts, and the leader logs exceeded soft limits" {
     mkdir -m 777 "$A/q"
     shell setquota -N 3 /q
     shell setquota -B 8 /q

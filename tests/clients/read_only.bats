@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Clients of a replica without a majority, which only read there (zk_read_only; ZooKeeper's
-# readonlymode.enabled): kazoo, the C client and the Java client.
+# Read-only clients of a replica without a majority (zk_read_only; ZooKeeper's readonlymode.enabled): kazoo, the C
+# client and the Java client.
 
 load ../lib/ensemble
 load ../lib/zookeeper
@@ -15,7 +15,7 @@ teardown() { ensemble_teardown; }
 
 said() { grep -qx "$1" "$T/said"; }
 
-@test "without a majority clients that allow it read, and change again when it is back" {
+@test "clients that allow read-only mode read without a majority, and write again when it is back" {
     start_servers 3
     local first=${SERVERS%%,*}
     in_background "$PYTHON" -W ignore "$BATS_TEST_DIRNAME/read_only.py" "$SERVERS" >"$T/said"

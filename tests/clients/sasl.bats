@@ -22,7 +22,7 @@ start()
     wait_for 10 serves 1
 }
 
-# zkcli MODULE OPTIONS: what zkCli.sh prints that logs in so, for the commands on its input.
+# zkcli MODULE OPTIONS: runs zkCli.sh with this login module on the commands of standard input.
 zkcli()
 {
     printf 'Client { %s required %s; };\n' "$1" "$2" >"$T/jaas"
@@ -37,7 +37,7 @@ by_password()
     zkcli org.apache.zookeeper.server.auth.DigestLoginModule "username=\"$1\" password=\"$2\""
 }
 
-# What anybody gets who has not logged in.
+# Reads a node without logging in, and prints the data or the error.
 anonymous()
 {
     "$PYTHON" - "127.0.0.1:${CLIENT_PORTS[1]}" "$1" <<'PYTHON'
@@ -53,7 +53,7 @@ zk.stop()
 PYTHON
 }
 
-@test "a user with a password owns what it makes" {
+@test "a user with a password owns the nodes that it creates" {
     (umask 077 && printf 'bob = "bob'\''s #secret"\r\nalice = other\r\n' >"$T/users")
     start "zk_sasl_users = $T/users" "zk_super_user = sasl:alice"
     run by_password bob "bob's #secret" <<<$'whoami\ncreate /mine m auth::cdrwa\ncreate /hers h sasl:alice:cdrwa\nget /hers\nget /mine'
@@ -128,7 +128,7 @@ accepts() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
     [[ $output == *"Insufficient permission : /broker"* || $output == *NoAuth* ]]
 }
 
-@test "what is wrong with the files is said before the start" {
+@test "--check reports errors in the users file and the keytab" {
     write_configs 1
     printf 'bob = secret\n' >"$T/users"
     chmod 644 "$T/users"

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Four-letter words beside the peer's, and the limits of connections and packets.
+# Four-letter words, compared with Apache ZooKeeper, and the limits of connections and packets.
 bats_require_minimum_version 1.5.0
 load ../lib/ensemble
 load ../lib/zookeeper
@@ -25,7 +25,7 @@ with_lines()
     start_replicas
 }
 
-@test "words have the shape of the peer's, standalone" {
+@test "four-letter words have the same format as on a standalone ZooKeeper" {
     with_lines 1 'zk_words = *' 'zk_connections_max = 0'
     start_zookeeper 1
     words compare "$(address 1)" "$ZOOKEEPER"
@@ -34,7 +34,7 @@ with_lines()
 # row I KEY: the value of a key in what replica I answers to mntr.
 row() { four_letters "$(address "$1")" mntr | sed -n "s/^zk_$2\t//p"; }
 
-# first_of MODE ADDRESS...: the first that is that.
+# first_of MODE ADDRESS...: prints the first address whose server is in this mode.
 first_of()
 {
     local mode=$1 address
@@ -47,10 +47,10 @@ first_of()
     done
 }
 
-# Who leads stays so while other tests have the processors.
+# Long election timeouts keep the leader while other tests use the processors.
 STEADY=('election_min_ms = 1500' 'election_max_ms = 3000')
 
-@test "words have the shape of the peer's, leading and following" {
+@test "four-letter words have the same format as on a ZooKeeper leader and follower" {
     local mode theirs
     with_lines 3 'zk_words = *' 'zk_connections_max = 0' "${STEADY[@]}"
     start_zookeeper 3
@@ -78,7 +78,7 @@ STEADY=('election_min_ms = 1500' 'election_max_ms = 3000')
     wait_for 20 eval '[ "$(four_letters "$(address 3)" isro)" = rw ]'
 }
 
-@test "mntr tells the leader from those who follow" {
+@test "mntr distinguishes the leader from the followers" {
     local replica leads keys
     with_lines 3 'zk_words = mntr' "${STEADY[@]}"
     for replica in 1 2 3; do
@@ -104,7 +104,7 @@ STEADY=('election_min_ms = 1500' 'election_max_ms = 3000')
     [ -z "$(four_letters "$(address 1)" abcd)" ]
 }
 
-@test "an address has as many connections as the configuration says, others go on" {
+@test "connections from one address are limited by zk_connections_max; other clients are still served" {
     local before after
     with_lines 1 'zk_words = mntr' 'zk_connections_max = 5'
     mkfifo "$T/end"
@@ -133,17 +133,17 @@ STEADY=('election_min_ms = 1500' 'election_max_ms = 3000')
     exec 7>&-
 }
 
-# What start_replica puts before the daemon.
+# The prefix that start_replica puts before the daemon.
 with_few_files() { echo prlimit --nofile=700:700; }
 
-@test "connections that say nothing keep nobody out" {
+@test "silent connections do not keep other clients out" {
     PREFIX=with_few_files with_lines 1 'zk_words = mntr'
     mkfifo "$T/end"
     "$PYTHON" "$WORDS" silent "$(address 1)" 900 <"$T/end" >"$T/held" 3>&- 8>&- &
     OTHERS+=($!)
     exec 7>"$T/end"
     wait_for 20 grep -q 900 "$T/held"
-    # Those that say nothing are closed after 10 s.
+    # Silent connections are closed only after 10 s, so these requests must succeed sooner.
     timeout 9 "$QUORUMFS_BIN/quorumctl" --server "$(address 1)" --timeout 8 stat /
     four_letters "$(address 1)" mntr | grep '^zk_version'
     exec 7>&-
@@ -170,7 +170,7 @@ PYTHON
     four_letters "$(address 1)" mntr | grep -P '^zk_large_requests_rejected\t1$'
 }
 
-@test "a listing larger than a packet is whole, one state of the directory, and not held in memory" {
+@test "a listing larger than a packet is complete, consistent, and not held in memory" {
     with_lines 1 'file_bytes_max = 1M'
     run -0 timeout 120 "$PYTHON" "$BATS_TEST_DIRNAME/listing.py" "${CLIENT_PORTS[1]}" "${PIDS[1]}" \
         30000

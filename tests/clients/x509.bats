@@ -46,7 +46,7 @@ zkcli()
         org.apache.zookeeper.ZooKeeperMain -waitforconnection -server "localhost:${CLIENT_PORTS[1]}" 2>&1
 }
 
-@test "clients with certificates own what they make, by the name in the certificate" {
+@test "clients with certificates own the nodes that they create, by the name in the certificate" {
     start
     timeout 60 "$PYTHON" -W ignore - "${CLIENT_PORTS[1]}" "$T" <<'PYTHON'
 import sys
@@ -77,7 +77,7 @@ PYTHON
     [[ $output == *"secret text"* ]]
 }
 
-# ZooKeeper's C client, built with OpenSSL, overlooks what stands behind an answer in the same record.
+# ZooKeeper's C client, built with OpenSSL, ignores data that follows an answer in the same TLS record.
 @test "each answer has a TLS record of its own" {
     start
     timeout 60 "$PYTHON" - "${CLIENT_PORTS[1]}" <<'PYTHON'
@@ -95,7 +95,7 @@ for i in range(100):
 PYTHON
 }
 
-@test "certificates of others, and half a configuration, are refused with a reason" {
+@test "foreign certificates and an incomplete TLS configuration are refused with a reason" {
     start
     mkdir others
     ca client web1 -d others
@@ -113,7 +113,7 @@ PYTHON
     [[ $output == *"web1.key: cannot read a private key"* ]]
 }
 
-@test "no file of certificates is replaced, and only their owner reads the keys" {
+@test "quorumctl ca replaces no file, and only the owner can read the keys" {
     mkdir before
     cp ca.* web1.* before
     [ "$(stat -c %a -- *.key | sort -u) $(stat -c %a -- *.pem | sort -u)" = "600 644" ]

@@ -20,9 +20,9 @@ commands()
     echo quit
 }
 
-# answers TRANSCRIPT SAID: as zkcli.txt has them: each below its command; zxids and times masked; what the
-# thread of the watches prints, at a time of its own and in the midst of lines, at the end (that it ends it may
-# be too late to say).
+# answers TRANSCRIPT SAID: formats the output like zkcli.txt, with each answer below its command and zxids and times
+# masked. The watcher thread prints at any time, even within a line, so its events move to the end. Its event for the
+# close is dropped, because it may come too late.
 answers()
 {
     # shellcheck disable=SC2016 # the dollars are awk's
@@ -55,15 +55,15 @@ shell_answers()
     diff -u <(grep -v '^#' "$transcript") "$T/answers"
 }
 
-@test "zkCli.sh: every command on one replica" {
+@test "zkCli.sh: every command gives the expected answer on one replica" {
     shell_answers 1
 }
 
-@test "zkCli.sh: every command on three replicas" {
+@test "zkCli.sh: every command gives the expected answer on three replicas" {
     shell_answers 3
 }
 
-@test "zkCli.sh: a command as arguments" {
+@test "zkCli.sh: a command can be given as arguments" {
     start_servers 1
     cd "$T"
     run /usr/share/zookeeper/bin/zkCli.sh -server "$SERVERS" create /a b

@@ -1,14 +1,13 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/cluster/soak.sh [SECONDS [SEED]]`: clients write and read for so long (300) while all kinds
-# of faults come over three replicas (SOAK_REPLICAS), one or two at a time: kill -9 of one or all,
-# restarts, processes that stand still, partitions of all kinds, loss, delay, full disks, clocks
-# that jump, lost disks, a new leader. At the end the history must be linearizable, nothing be lost
-# or doubled, no session have expired, and all replicas hold the same.
+# `tests/cluster/soak.sh [SECONDS [SEED]]`: clients write and read for SECONDS (300) while faults hit three replicas
+# (SOAK_REPLICAS), one or two at a time: kill -9 of one or all, restarts, frozen processes, partitions, packet loss,
+# delay, full disks, clock jumps, lost disks, a new leader. At the end the history must be linearizable, no write may be
+# lost or repeated, no session may have expired, and all replicas must agree.
 #
-# The order of faults comes from the seed, which is printed; when they come does not. Prints a line
-# for each fault. It is `make soak-faults`; a short run is a test (soak.bats).
+# The seed, which is printed, decides the order of the faults but not their timing. Prints one line per fault. `make
+# soak-faults` runs this script, and soak.bats runs it briefly.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -47,16 +46,16 @@ quit()
     exit $status
 }
 
-# say TEXT...: with the second it is said in.
+# say TEXT...: prints the text with the elapsed seconds.
 say() { printf '%4d s  %s\n' $((($(date +%s%3N) - BEGIN) / 1000)) "$*"; }
 
-# draw N: a number below N in DRAWN. Not by $(...): that would draw from a copy.
+# draw N: sets DRAWN to a random number below N. Not with $(...), whose subshell would not advance RANDOM.
 draw()
 {
     DRAWN=$((RANDOM % $1))
 }
 
-# A replica in ONE, the leader as often as not; another in TWO.
+# Sets ONE to a random replica, which is the leader at least half of the time, and TWO to another.
 draw_replicas()
 {
     draw "$REPLICAS"
@@ -93,7 +92,7 @@ begin()
     SLOW_NET=1 netns_configs "$REPLICAS"
     for ((i = 1; i <= REPLICAS; i++)); do
         jump "$i" +0
-        # Compaction and snapshots belong to it.
+        # Keep the log short, so that compaction and snapshots happen.
         sed -i '1i log_keep_mib = 16' "$T/$i/conf"
     done
     mkdir "$T/disk"
@@ -220,8 +219,8 @@ lose_disk()
     wait_for "$BACK_SECONDS" is_voter "$ONE"
 }
 
-# Without one free block RocksDB cannot be opened: a replica that is started then ends, and whoever
-# supervises it starts it again.
+# RocksDB cannot open without a free block, so a replica that starts on the full disk exits. Restart it, as a supervisor
+# would.
 start_again_1()
 {
     if ! kill -0 "${PIDS[1]}" 2>/dev/null; then
@@ -273,7 +272,7 @@ round()
 
 # ---- the end ----
 
-# What the tree of replica I is like, in one line.
+# Prints a one-line summary of the tree of replica I.
 summary()
 {
     ctl "$1" --timeout 5 status | grep -E '^(applied index|nodes|data bytes|sessions) ' | xargs

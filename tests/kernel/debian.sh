@@ -1,20 +1,20 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Runs a selection of the tests on Debian 12's own kernel 6.1, which Debian also builds as a program (user-mode
-# Linux): it needs no virtual machine. What it lacks that newer kernels have, the mount must do without.
+# Runs a selection of the tests on Debian 12's own kernel 6.1, which Debian also builds as a program (user-mode Linux):
+# it needs no virtual machine. The mount must work without the features of newer kernels.
 #
 #   debian.sh               writes TAP, as all test files do
 #   debian.sh FILE...       all tests of these files
 #   debian.sh -f WORD FILE  those whose name has the word
 #
-# Inside, the files of this machine are there to read; what is written is gone at the end. It has one slow
-# processor, so that ensembles have one replica.
+# Inside, this machine's files are readable, and writes are discarded at the end. The kernel has one slow processor, so
+# ensembles have one replica.
 set -eu
 cd "$(dirname "$0")/../.."
 
 : "${QUORUMFS_BIN:?run by make check}"
-# What depends on the kernel: streams, cached names, events for watchers, shared mappings.
+# The tests that depend on the kernel: streams, cached names, events for watchers, shared mappings.
 selection='each line gets one answer|an event comes when the new state|before Linux 6.6|one version:|an overlay copies'
 if [ $# -eq 0 ]; then
     set -- -f "$selection" tests/mount/{acl,ctl,inotify,kernels,reading}.bats
@@ -26,7 +26,7 @@ unpacked=/usr/local/lib/quorumfs-tests/linux-6.1
 kernel=$unpacked/usr/bin/linux.uml
 [ -x "$kernel" ] || { echo "linux.uml is not installed: packaging/deps.sh" >&2 && exit 1; }
 
-# Not below /dev, where run.sh likes folders to be: that kernel has a /dev of its own.
+# Not below /dev, where run.sh puts its folders: the guest kernel has its own /dev.
 case ${TMPDIR:-} in
 "" | /dev/*) TMPDIR=/tmp ;;
 esac

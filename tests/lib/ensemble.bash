@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Replicas and mounts for the bats files: `load ../lib/ensemble`. Each test gets a folder of its own
-# ($T), free ports, and an end of all that it started, also after a failure, by pid.
+# Replicas and mounts for the bats files: `load ../lib/ensemble`. Each test gets its own folder ($T) and free ports. All
+# processes that it started are ended by pid, also after a failure.
 #
 #   setup() { ensemble_setup; }
 #   teardown() { ensemble_teardown; }
@@ -11,16 +11,15 @@
 
 : "${QUORUMFS_BIN:?run by make check}"
 
-# Debian's programs, which packaging/deps.sh has installed, before others of these names: a wrapper
-# that only chooses between versions of python3 takes half a second each time.
+# Prefer Debian's programs, which packaging/deps.sh has installed: a wrapper that chooses between versions of python3
+# takes half a second for each call.
 PATH=/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 
-# Milliseconds that other tests may take of the processors: added to each time that is promised. On a machine
-# that does nothing else: BUSY_MS=0.
-# SLOWNESS multiplies this and the time that wait_for waits: run.sh sets it for sanitizers and emulators.
+# Milliseconds that are added to each promised time, because other tests use the processors too. On an idle machine:
+# BUSY_MS=0. SLOWNESS multiplies this and the timeouts of wait_for; run.sh sets it for sanitizers and emulators.
 export BUSY_MS="${BUSY_MS:-$((3000 * ${SLOWNESS:-1}))}"
 
-# From which nothing ever comes: to wait on for a moment without a process.
+# A descriptor that never has data: `read -t` on it sleeps without starting a process.
 exec {IDLE}<> <(:)
 
 ensemble_setup()
@@ -28,10 +27,10 @@ ensemble_setup()
     T=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-test.XXXXXX")
     PIDS=()   # pid of replica i at i
     MOUNTS=() # names of mounts
-    OTHERS=() # pids of what in_background started
-    declare -gA MOUNT_PIDS=() HOLDERS=() # by name: the process that serves it, the one that starts that anew
+    OTHERS=() # pids started by in_background
+    declare -gA MOUNT_PIDS=() HOLDERS=() # by name: the serving process, and the holder that restarts it
     COUNT=0
-    # What a failed test should show.
+    # Descriptor 8 collects the test's notes.
     exec 8>"$T/notes"
 }
 
@@ -59,7 +58,7 @@ ensemble_teardown()
     rm -rf --one-file-system "$T"
 }
 
-# has_ended PID: with all its threads, so that its files and ports are free.
+# has_ended PID: all threads of the process have exited, so its files and ports are free.
 has_ended()
 {
     local file stat
@@ -69,7 +68,7 @@ has_ended()
     done
 }
 
-# Asks a process to end, insists after 5 s, takes the status of a child.
+# Sends SIGTERM, then SIGKILL after 5 s, and reaps the process if it is a child.
 end_process()
 {
     local pid=$1 tries=0
@@ -83,22 +82,21 @@ end_process()
     wait "$pid" 2>/dev/null || true
 }
 
-# in_background COMMAND...: its number is in $! and it ends with the test.
+# in_background COMMAND...: starts the command, which ends with the test; $! is its pid.
 in_background()
 {
     "$@" </dev/null 3>&- 8>&- &
     OTHERS+=($!)
 }
 
-# free_ports N [OFFSET...]: N ports that nobody else gets before this test ends, each with those at the offsets
-# from it.
+# free_ports N [OFFSET...]: reserves N ports until this test ends, each together with the ports at these offsets.
 free_ports()
 {
     "$QUORUMFS_TESTS/cluster/free_ports" "$$" "$@" 3>&- 8>&-
 }
 
-# wait_for SECONDS COMMAND...: until the command succeeds, at least ten seconds, as the processors have other
-# tests to run; looks less often after a quarter of a second.
+# wait_for SECONDS COMMAND...: retries the command until it succeeds. The timeout is at least ten seconds, because other
+# tests share the processors. Polls less often after a quarter of a second.
 wait_for()
 {
     local end=$((SECONDS + ($1 > 10 ? $1 : 10) * ${SLOWNESS:-1})) tries=0
@@ -115,8 +113,8 @@ wait_for()
 
 # ---- replicas ----
 
-# write_configs N: $T/1/conf ... with ports in CLIENT_PORTS and PEER_PORTS (from 1). SETTINGS: more lines; HTTP: an
-# address for each, from 1.
+# write_configs N: writes $T/1/conf ... and sets CLIENT_PORTS and PEER_PORTS (indexed from 1). SETTINGS holds more
+# lines; HTTP holds an address for each replica.
 write_configs()
 {
     local n=$1 i ports
@@ -142,13 +140,13 @@ write_configs()
 start_replica()
 {
     local i=$1
-    # 3 is the descriptor that bats waits for. PREFIX: a function that says what runs the daemon.
+    # bats waits for descriptor 3. PREFIX names a function that prints a command prefix for the daemon.
     # shellcheck disable=SC2046
     $(${PREFIX:-true} "$i") "$QUORUMFS_BIN/quorumd" --config "$T/$i/conf" >>"$T/$i/log" 2>&1 </dev/null 3>&- 8>&- &
     PIDS[i]=$!
 }
 
-# start_replicas: all that are configured, until they serve.
+# start_replicas: starts all configured replicas and waits until they serve.
 start_replicas()
 {
     local i
@@ -160,14 +158,14 @@ start_replicas()
     done
 }
 
-# start_ensemble N: N replicas that serve; REPLICAS: so many instead, where the processor is slow.
+# start_ensemble N: starts N replicas and waits until they serve. REPLICAS overrides N on slow machines.
 start_ensemble()
 {
     write_configs "${REPLICAS:-$1}"
     start_replicas
 }
 
-# new_member I: waits to be added; its ports are in CLIENT_PORTS and PEER_PORTS.
+# new_member I: starts a replica that waits to be added; its ports are in CLIENT_PORTS and PEER_PORTS.
 new_member()
 {
     local i=$1 ports
@@ -186,12 +184,12 @@ new_member()
 kill_replica()
 {
     kill -9 "${PIDS[$1]}"
-    # A shared one may be the child of another test.
+    # A shared replica may be the child of another test.
     wait "${PIDS[$1]}" 2>/dev/null || wait_for 10 has_ended "${PIDS[$1]}"
     unset "PIDS[$1]"
 }
 
-# All at once. Nobody needs what they would still do, but faketime removes files when its process ends.
+# Kills all replicas at once. With a PREFIX they stop cleanly, because faketime removes its files only then.
 end_replicas()
 {
     local i
@@ -223,7 +221,7 @@ ctl()
     "$QUORUMFS_BIN/quorumctl" --server "unix:$T/$i/sock" "$@"
 }
 
-# Waits itself while there is no answer: a second would be too short for the kernel of kernel/debian.sh.
+# Uses quorumctl's own timeout: one second is too short for the kernel of kernel/debian.sh.
 takes_changes() { ctl "$1" --timeout 20 status; }
 
 serves()
@@ -252,14 +250,14 @@ leader()
     return 1
 }
 
-# How often some replica became leader, but for the times when one handed over because its disk was
-# slow, or had no processor: that is the matter of the machine.
+# Prints how often a replica became leader. Handovers caused by a slow disk or a lack of processor time are subtracted,
+# because the machine is to blame for them.
 leaderships()
 {
     echo $(($(cat "$T"/*/log | grep -c "role=leader") - $(cat "$T"/*/log | grep -cE "event=(disk_slow|stalled) ")))
 }
 
-# has_leader_but X: the running ones follow another leader than X.
+# has_leader_but X: the running replicas follow a leader other than X.
 has_leader_but()
 {
     local now
@@ -295,20 +293,20 @@ applied()
 
 has_applied() { [ "$(applied "$1")" -ge "$2" ]; }
 
-# catches_up I J: I comes to where J is now.
+# catches_up I J: waits until replica I has applied all that replica J has applied now.
 catches_up()
 {
     wait_for 20 has_applied "$1" "$(applied "$2")"
 }
 
-# fill_folder FOLDER: its file system has no block left. Most of it is taken without writing it.
+# fill_folder FOLDER: fills its file system to the last block, mostly with fallocate.
 fill_folder()
 {
     fallocate -l "$(($(df -B 1 --output=avail "$1" | tail -n 1) * 9 / 10))" "$1/filler" 2>/dev/null || true
     dd if=/dev/zero of="$1/filler" bs=64K oflag=append conv=notrunc,fsync status=none 2>/dev/null || true
 }
 
-# flip_bit FILE [OFFSET]: there, or in the middle of what is written, behind which there are zeros.
+# flip_bit FILE [OFFSET]: flips one bit, by default in the middle of the data before the trailing zeros.
 flip_bit()
 {
     python3 - "$@" <<'PYTHON'
@@ -324,7 +322,7 @@ PYTHON
 
 # ---- mounts ----
 
-# mount_tree NAME I...: at $T/NAME, through these replicas first. OPTIONS: more for quorumfs.
+# mount_tree NAME I...: mounts at $T/NAME, and tries these replicas first. OPTIONS holds more options for quorumfs.
 mount_tree()
 {
     local name=$1
@@ -336,7 +334,7 @@ mount_tree()
     mount_comes "$name" $!
 }
 
-# mount_comes NAME PID: this process mounts it.
+# mount_comes NAME PID: records PID as the holder of the mount and waits until the mount is served.
 mount_comes()
 {
     MOUNTS+=("$1")
@@ -344,7 +342,7 @@ mount_comes()
     wait_for 20 is_served "$1"
 }
 
-# A dead mount may have been there before, and the program may not have begun.
+# Checks the process too: a dead mount may still be in place before the program has started.
 is_served()
 {
     local pid=${HOLDERS[$1]} command=""
@@ -353,7 +351,7 @@ is_served()
     [ "$command" = quorumfs ] && is_mounted "$1"
 }
 
-# kill_mount NAME: as if its host had died.
+# kill_mount NAME: kills the mount as if its host had died.
 kill_mount()
 {
     kill -9 "${HOLDERS[$1]}" "${MOUNT_PIDS[$1]}"

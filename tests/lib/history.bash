@@ -1,13 +1,13 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Clients whose history is checked when they end, for the bats files: `load ../lib/history` behind
-# ../lib/ensemble. See tests/cluster/history.c.
+# Clients whose history is checked when they end, for the bats files: `load ../lib/history` after ../lib/ensemble. See
+# tests/cluster/history.c.
 #
 #   start_history 60 --clients 6;  kill_replica 2;  stop_history;  [ "$(value gap_ms)" -lt 1000 ]
 
-# start_history SECONDS OPTION...: six clients that begin with all replicas in turn (HISTORY_SERVERS:
-# with these), in the background, which have begun when this returns; in $T/history what they said.
+# start_history SECONDS OPTION...: starts six clients in the background and waits until they run. They connect to the
+# replicas in turn, or to HISTORY_SERVERS. Their output goes to $T/history.
 start_history()
 {
     local seconds=$1
@@ -19,18 +19,18 @@ start_history()
     HISTORY_END=$(($(date +%s%3N) + seconds * 1000))
 }
 
-# The clients go on for some time: so many milliseconds at least.
+# history_lasts [MS]: the clients will run for at least MS more milliseconds.
 history_lasts() { [ $(($(date +%s%3N) + ${1:-0})) -lt "$HISTORY_END" ]; }
 
-# The clients stop now, not when their time is over.
+# Stops the clients early and checks their history.
 stop_history()
 {
     kill "$HISTORY_PID" 2>/dev/null || true
     end_history
 }
 
-# What must hold whatever was done to the replicas: linearizable, nothing lost, nothing doubled, no
-# session expired that was alive. A history of nothing would prove nothing.
+# Waits for the clients and checks the rules that hold under any fault: the history is linearizable, nothing is lost or
+# repeated, and no live session has expired. A nearly empty history fails, because it proves nothing.
 end_history()
 {
     local status=0 least=100
@@ -41,11 +41,10 @@ end_history()
         [ "$(value appends)" -gt $((least / 50)) ]
 }
 
-# A figure of the history that has ended.
+# Prints one figure of the finished history.
 value() { tr ' ' '\n' <"$T/history" | sed -n "s/^$1=//p"; }
 
-# no_gap MS: some client got a write answered at least so often. Time limits say nothing where
-# sanitizers slow all down.
+# no_gap MS: at most MS passed between two acknowledged writes. Not checked under sanitizers, which are slow.
 no_gap()
 {
     echo "longest gap $(value gap_ms) ms of $1"

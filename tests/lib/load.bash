@@ -1,13 +1,13 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# A load of writes that is checked afterwards, for the bats files: `load ../lib/load` behind
-# ../lib/ensemble. See tests/cluster/write_load.c.
+# A load of writes that is checked afterwards, for the bats files: `load ../lib/load` after ../lib/ensemble. See
+# tests/cluster/write_load.c.
 
 declare -gA LOAD_PIDS
 
-# start_load NAME I...: begins to create nodes below /load, LOAD_IN_FLIGHT at a time, in one session through
-# these replicas first; what was answered stands in $T/NAME.acked. Ended and checked by end_load.
+# start_load NAME I...: starts to create nodes below /load, LOAD_IN_FLIGHT at a time, in one session that tries these
+# replicas first. $T/NAME.acked lists the acknowledged writes. end_load stops the load.
 start_load()
 {
     local name=$1
@@ -19,7 +19,7 @@ start_load()
     wait_for 10 test -s "$T/$name.acked"
 }
 
-# Every write of the load was answered and none failed.
+# Stops the load, and checks that every write was answered and none failed.
 end_load()
 {
     local status=0
@@ -34,14 +34,14 @@ answers() { wc -l <"$T/$1.acked"; }
 # has_answers NAME N
 has_answers() { [ "$(wc -l <"$T/$1.acked")" -ge "$2" ]; }
 
-# The load goes on: so many more answers than now.
+# goes_on NAME N: waits until the load has N more answers.
 goes_on()
 {
     wait_for 20 has_answers "$1" $(($(answers "$1") + $2))
 }
 
-# check_load I NAME...: as replica I tells, nothing that was answered is lost, nothing was done
-# twice, and nothing failed that was counted.
+# check_load I NAME...: replica I has each acknowledged write exactly once, no other node, and no gap in the sequence
+# numbers.
 check_load()
 {
     local i=$1

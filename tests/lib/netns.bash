@@ -1,19 +1,19 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Replicas in network namespaces of their own, for partitions: `load ../lib/netns` behind
-# ../lib/ensemble. Replica I has 10.77.0.I, all hang on a bridge in one more namespace; nothing of it
-# touches the network of the host. Clients come by the unix sockets, as files are shared. (Not by `ip netns
-# exec`: each program has a copy of all mounts there, also of other tests', which stay when these unmount.)
+# Replicas in network namespaces of their own, for partitions: `load ../lib/netns` after ../lib/ensemble. Replica I has
+# 10.77.0.I. All are connected to a bridge in one more namespace, apart from the host's network. Clients use the unix
+# sockets, because files are shared. `ip netns exec` is not used: it copies all mounts, also those of other tests, and
+# the copies would outlive their unmount.
 #
 #   start_netns_ensemble 3;  part_from 1 2;  lose_from 1 2 20;  heal
 #
-# With HOSTS=K there are K hosts more, without a replica, numbered behind these; the replicas take clients at
-# 10.77.0.I:2181 then, too:
+# HOSTS=K adds K hosts without a replica, numbered after the replicas. The replicas then also accept clients at
+# 10.77.0.I:2181:
 #
 #   HOSTS=2 start_netns_ensemble 3;  at_host 4 COMMAND;  mount_at 5 b 10.77.0.1 key=FILE
 #
-# With SLOW_NET=1 the replicas hang on tests/cluster/slow_net instead, for delays:
+# With SLOW_NET=1 the replicas are connected by tests/cluster/slow_net instead, for delays:
 #
 #   SLOW_NET=1 start_netns_ensemble 3;  delay 20 10;  delay 0 0
 
@@ -59,13 +59,13 @@ join_by_slow_net()
         spaces+=("$NETNS-$i")
     done
     mkfifo "$T/delay"
-    # Opened for both: it waits for no other side and never ends.
+    # Opened for reading and writing, so that the open does not block and the input never ends.
     "$QUORUMFS_TESTS/cluster/slow_net" "${spaces[@]}" 0<>"$T/delay" >"$T/slow_net" 2>&1 3>&- 8>&- &
     OTHERS+=($!)
     wait_for 10 grep -q ready "$T/slow_net"
 }
 
-# delay MIN_MS JITTER_MS: every packet between replicas takes so long, one way.
+# delay MIN_MS JITTER_MS: delays every packet between replicas by this time, each way.
 delay() { echo "$1 $2" >"$T/delay"; }
 
 netns_teardown()
@@ -80,13 +80,13 @@ netns_teardown()
     } | ip -force -batch - 2>/dev/null || true
 }
 
-# What start_replica puts before the daemon.
+# The prefix that start_replica puts before the daemon.
 in_netns()
 {
     echo "nsenter --net=/run/netns/$NETNS-$1"
 }
 
-# nft_at I ARGUMENT...: what the network of replica I lets in.
+# nft_at I ARGUMENT...: runs nft in the namespace of replica I.
 nft_at()
 {
     nsenter --net="/run/netns/$NETNS-$1" nft "${@:2}"
@@ -99,7 +99,7 @@ start_netns_ensemble()
     start_netns_replicas
 }
 
-# netns_configs N: namespaces, $T/1/conf ...
+# netns_configs N: creates the namespaces and writes $T/1/conf ...
 netns_configs()
 {
     local i listen=none
@@ -127,7 +127,7 @@ mount_at()
     mount_comes "$2" $!
 }
 
-# By PREFIX, which start_replica uses; they serve when this returns.
+# Starts the replicas with the caller's PREFIX and waits until they serve.
 start_netns_replicas()
 {
     local i
@@ -161,7 +161,7 @@ cut_between()
     part_from "$2" "$1"
 }
 
-# lose_from I J PERCENT: so many of the packets from J do not reach I.
+# lose_from I J PERCENT: this share of the packets from J do not reach I.
 lose_from()
 {
     nft_at "$1" add rule inet faults input ip saddr "10.77.0.$2" \

@@ -86,7 +86,7 @@ make_base_image()
     mkdir -p "$more"/etc "$more"/var/lib/dpkg
     cp /usr/share/base-passwd/passwd.master "$more/etc/passwd"
     cp /usr/share/base-passwd/group.master "$more/etc/group"
-    # Without their dependencies, of which some are virtual packages and not in the list.
+    # Omit the dependencies: some are virtual packages and not in the list.
     # shellcheck disable=SC2086
     dpkg-query --status $packages | grep -vE '^(Pre-)?Depends:' >"$more/var/lib/dpkg/status"
     tar -c --no-recursion --ignore-failed-read -T "$T/base-files" -C "$more" etc/{passwd,group} var/lib/dpkg/status 2>/dev/null |

@@ -1,18 +1,17 @@
 # shellcheck shell=bash disable=SC2016
 # SPDX-License-Identifier: Apache-2.0
 #
-# Programs under quorumctl lock, run and elect, for the bats files: `load ../lib/programs` behind
-# ../lib/ensemble.
+# Programs under quorumctl lock, run and elect, for the bats files: `load ../lib/programs` after ../lib/ensemble.
 #
 #   under lock /l -- sh -c 'touch "$0"; exec sleep 1000' "$T/in";  launcher=$!
 #   wait_for 5 test -e "$T/in";  kill -9 "$(keeper_of "$launcher")";  ends_with 137 "$launcher"
 
-# What happens at once takes some hundredths of a second, and a second is promised.
+# "At once" takes some hundredths of a second; the promise is one second.
 # shellcheck disable=SC2034 # for the bats files
 AT_ONCE_MS=$((1000 + BUSY_MS))
 
-# under COMMAND ARGUMENT...: quorumctl in the background; $! is the launcher. Signals that nohup ignores, or bash for
-# what it starts in the background are as at a terminal.
+# under COMMAND ARGUMENT...: runs quorumctl in the background; $! is the launcher. Signals that nohup or bash would
+# ignore get their default action, as at a terminal.
 under()
 {
     in_background env --default-signal=HUP,INT,QUIT "$QUORUMFS_BIN/quorumctl" --server "$(servers)" "$@"
@@ -24,7 +23,7 @@ keeper_of() { pgrep -P "$1"; }
 # The program of a launcher.
 program_of() { pgrep -P "$(keeper_of "$1")"; }
 
-# ends_with CODE FRONT: waits for its end; the exit status is CODE.
+# ends_with CODE PID: waits for the process, whose exit status must be CODE.
 ends_with()
 {
     local status=0
@@ -36,8 +35,8 @@ ends_with()
 
 is_gone() { ! kill -0 "$1" 2>/dev/null; }
 
-# hold FILE OPTION... -- : a holder of a lock that runs until it is killed, and has said in FILE that it
-# has it; $! is the launcher.
+# hold FILE OPTION... -- : starts a lock holder that runs until it is killed, and waits until it has written its pid to
+# FILE. $! is the launcher.
 hold()
 {
     local file=$1
@@ -53,7 +52,7 @@ now() { date +%s%N; }
 # "${BEATS[@]}" FILE.
 BEATS=(bash -c 'exec 9<> <(:); while :; do echo "${EPOCHREALTIME/./}000" >>"$0"; read -r -t 0.01 -u 9; done')
 
-# is_within MS FROM TO: so many milliseconds at most lie between two times of `now`.
+# is_within MS FROM TO: at most MS lie between two times of `now`.
 is_within()
 {
     [ $((($3 - $2) / 1000000)) -le "$1" ] && return 0
@@ -61,7 +60,7 @@ is_within()
     return 1
 }
 
-# waiters N [I]: so many locks are held and waited for by all sessions, as replica I says.
+# waiters N [I]: replica I counts N held and waiting locks over all sessions.
 waiters()
 {
     local ask=(ctl_any)
@@ -69,13 +68,13 @@ waiters()
     [ "$("${ask[@]}" session ls | awk 'NR > 1 { locks += $4 } END { print locks + 0 }')" -eq "$1" ]
 }
 
-# max_inside FILE: how many were inside at once, by lines `in ...` and `out ...` in their order.
+# max_inside FILE: prints the largest number of concurrent holders, from the lines `in ...` and `out ...`.
 max_inside()
 {
     awk '$1 == "in" { n++ } $1 == "out" { n-- } n > max { max = n } END { print max + 0 }' "$1"
 }
 
-# grows FILE: the numbers in its first column grow strictly, and there are some.
+# grows FILE: the numbers in its first column grow strictly, and there is at least one.
 grows()
 {
     awk '$1 <= last { bad = 1 } { last = $1 } END { exit bad || NR == 0 }' "$1"

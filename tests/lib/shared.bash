@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Three replicas that the tests of a file share: `load ../lib/shared` in place of ensemble.bash. To start them
-# takes longer than most tests. Each test finds an empty tree. It may kill replicas and start them again.
+# Three replicas that the tests of a file share: `load ../lib/shared` in place of ensemble.bash. Starting them takes
+# longer than most tests. Each test finds an empty tree. It may kill replicas and start them again.
 #
 # SETTINGS has lines for the configurations: SETTINGS='file_bytes_max = 1M'. Tests that need data folders or
 # exit statuses of replicas are in files that use ensemble.bash.
@@ -24,7 +24,7 @@ share_ensemble()
     disown "${PIDS[@]}" # else bash tells of their end
 }
 
-# For the next test, which is another process.
+# Saves the pids and ports for the next test, which runs in another process.
 keep_replicas()
 {
     declare -p PIDS CLIENT_PORTS PEER_PORTS | sed 's/^declare -a/declare -ga/' >"$SHARED/replicas"
@@ -45,7 +45,8 @@ join_replicas()
     ln -s "$SHARED"/[1-9] "$SHARED/key" "$T"
 }
 
-# After a test all replicas run, and the tree is empty. A test that failed may have left anything.
+# Restores the shared state after a test: all replicas run, and the tree is empty. After a failed test the data folders
+# are replaced.
 return_replicas()
 {
     local i at ask lines line missing=()
@@ -68,10 +69,10 @@ return_replicas()
     for i in "${missing[@]}"; do
         wait_for 20 takes_changes "$i"
     done
-    # Each process costs milliseconds, and this is done after each test.
+    # Start few processes: each costs milliseconds, and this runs after every test.
     printf -v at 'unix:%s/sock,' "$T"/[1-9]
     ask=("$QUORUMFS_BIN/quorumctl" --server "${at%,}" --timeout 20)
-    # Of programs and mounts that were killed.
+    # End the sessions of killed programs and mounts.
     mapfile -s 1 -t lines < <("${ask[@]}" session ls)
     for line in "${lines[@]}"; do
         "${ask[@]}" session kill "${line%% *}" || true

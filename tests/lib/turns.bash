@@ -1,11 +1,11 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# How long the turns of a replica's event loop take: `load ../lib/turns` behind ensemble.bash, and before the
-# replicas start `write_turns_library; PREFIX=with_turns`. A turn is what the loop does between two waits. It is
-# measured in processor time, so that other programs on the machine do not count.
+# Measures the turns of a replica's event loop: `load ../lib/turns` after ensemble.bash, and run `write_turns_library;
+# PREFIX=with_turns` before the replicas start. A turn is the loop's work between two waits. It is measured in processor
+# time, so that other programs on the machine do not count.
 
-# The library between the loop and the kernel. Of each turn above 1 ms it writes the microseconds.
+# Builds a library that wraps epoll and logs the microseconds of each turn above 1 ms.
 write_turns_library()
 {
     export TURNS_LIBRARY=$BATS_FILE_TMPDIR/turns.so
@@ -63,8 +63,8 @@ with_turns() { echo "env LD_PRELOAD=$TURNS_LIBRARY TURNS=$T/$1/turns"; }
 turns_begin() { truncate -s 0 "$T"/[1-9]/turns; }
 longest_turn() { cat "$T"/[1-9]/turns | sort -n | awk 'END { printf "%.1f", $1 / 1000 }'; }
 
-# turns_stay_short COMMAND...: none takes 20 ms while it runs, with BUSY_MS=0. On a busy machine more work has come
-# together for a turn, and it lasts up to three times as long. So 50 ms will do there, in one of three runs.
+# turns_stay_short COMMAND...: no turn takes 20 ms while the command runs, with BUSY_MS=0. On a busy machine more work
+# piles up, and a turn lasts up to three times as long. The limit is then 50 ms, in one of three runs.
 turns_stay_short()
 {
     local try longest

@@ -1,17 +1,17 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Apache ZooKeeper as Debian packages it, beside which we are compared: `load ../lib/zookeeper`
-# after ensemble.bash, in whose folder ($T) and by whose rules (free ports, ended by pid) it runs.
-# Starting a JVM takes a second or two, so one peer serves all tests of a file:
+# Debian's Apache ZooKeeper, the "peer" with which quorumfs is compared: `load ../lib/zookeeper` after ensemble.bash. It
+# runs in $T on free ports and is ended by pid. Starting a JVM takes a second or two, so one peer serves all tests of a
+# file:
 #
 #   setup_file() { ensemble_setup; start_zookeeper 1; export ZOOKEEPER; }
 #   teardown_file() { ensemble_teardown; }
 #
-# start_servers starts what the tests of a file run against: replicas of ours, or with
-# CLIENTS_AGAINST=zookeeper the peer, by which a test itself is tested.
+# start_servers starts the servers under test: quorumfs replicas, or with CLIENTS_AGAINST=zookeeper the peer, which
+# checks the test itself.
 
-# Debian's interpreter is the one that finds Debian's kazoo.
+# Only Debian's interpreter finds Debian's kazoo.
 # shellcheck disable=SC2034
 PYTHON=/usr/bin/python3
 
@@ -19,25 +19,25 @@ PYTHON=/usr/bin/python3
 JAVA=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1)
 export CLIENT_JVMFLAGS="${JAVA[*]:1}"
 
-# Every jar named on the way (zookeeper.jar names its own dependencies).
+# Prints the class path of the ZooKeeper in a folder (zookeeper.jar names its own dependencies).
 jars_in() { printf '%s/%s:' "$1" zookeeper-jute.jar "$1" zookeeper.jar && echo /usr/share/java/slf4j-{api,simple}.jar | tr ' ' :; }
 ZOOKEEPER_JARS=$(jars_in /usr/share/java) # 3.8, also of the clients
 ZOOKEEPER_JARS_39=$(jars_in /usr/local/lib/quorumfs-tests/zookeeper-3.9) # packaging/deps.sh
 
-# Those of the servers.
+# The class path of the servers.
 SERVER_JARS=$ZOOKEEPER_JARS
 
-# Whether quotas below /zookeeper/quota refuse: an option of the peer that both have, false by default.
+# If true, quotas below /zookeeper/quota refuse writes. Both servers have this option, false by default.
 : "${ENFORCE_QUOTA:=false}"
 
-# Whether servers without a majority take clients that only read.
+# If true, servers without a majority accept read-only clients.
 : "${READ_ONLY:=false}"
 
 # The password of super is "secret": echo -n super:secret | openssl dgst -sha1 -binary | base64.
 SUPER_DIGEST=super:lK75jTNcA+U9vtVEw5vB51mj/w4=
 
-# Read by the peer from the system properties of Java. Asking the disk for each write would only
-# slow the tests: no test ends the machine. So would threads that hand requests to each other.
+# The peer reads these Java system properties. It does not sync each write, because no test crashes the machine, and it
+# uses no worker threads. Both would only slow the tests.
 ZOOKEEPER_OPTIONS=(
     -Xmx256m
     -Dzookeeper.nio.numSelectorThreads=1
@@ -51,8 +51,8 @@ ZOOKEEPER_OPTIONS=(
     -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
 )
 
-# start_zookeeper N: servers of one ensemble that serve; their addresses are in ZOOKEEPER, with
-# commas, and the pids in ZOOKEEPER_PIDS (from 1).
+# start_zookeeper N: starts an ensemble of N servers and waits until they serve. ZOOKEEPER gets their addresses, with
+# commas, and ZOOKEEPER_PIDS their pids (indexed from 1).
 start_zookeeper()
 {
     local n=$1 i ports
@@ -121,8 +121,8 @@ zookeeper_serves()
     four_letters "$1" srvr | grep -q '^Mode: '
 }
 
-# start_servers N: ours or the peer's, N of them; their addresses are in SERVERS. kill_server and
-# restart_server know them by their place there, from 1. RECONFIG=false: members of ours stay as they are.
+# start_servers N: starts N replicas or peers and puts their addresses into SERVERS. kill_server and restart_server take
+# a position in that list, from 1. RECONFIG=false disables reconfig on the replicas.
 start_servers()
 {
     if [ "${CLIENTS_AGAINST:-quorumfs}" = zookeeper ]; then

@@ -30,7 +30,7 @@ write_files()
     cp -r "$T/expected/$1" "$T/a"
 }
 
-# has_all_files I: as a new mount finds them through this replica alone.
+# has_all_files I: a new mount that uses only replica I finds all expected files.
 has_all_files()
 {
     local name=check$((++CHECKS))
@@ -44,7 +44,7 @@ has_all_files()
 # lead I
 lead() { [ "$(leader)" = "$1" ] || { ctl_any members transfer "$1" && [ "$(leader)" = "$1" ]; }; }
 
-@test "an ensemble of both agrees under each leader, and each rebuilds the other from a snapshot" {
+@test "an ensemble of both builds agrees under each leader, and each rebuilds the other from a snapshot" {
     SETTINGS=$'log_keep_mib = 16\nelection_min_ms = 1500\nelection_max_ms = 3000' write_configs 3
     start_as ours 1
     start_as other 2
@@ -56,7 +56,7 @@ lead() { [ "$(leader)" = "$1" ] || { ctl_any members transfer "$1" && [ "$(leade
         read -r leading lost kind <<<"$turn"
         wait_for 20 lead "$leading"
         write_files "under-$leading"
-        # Until the log of the leader has lost its beginning.
+        # Write until the leader has compacted its log.
         for _ in 1 2 3; do
             head -c 20M /dev/zero | ctl_any --timeout 60 set "/under-$leading/aaa" -
         done
@@ -70,7 +70,7 @@ lead() { [ "$(leader)" = "$1" ] || { ctl_any members transfer "$1" && [ "$(leade
     ! grep -E 'event=(state_diverged|states_differ)' "$T"/?/log
 }
 
-@test "each opens the data folder of the other, after a stop and after a kill" {
+@test "each build opens the data folder of the other, after a stop and after a kill" {
     local turn kind end
     write_configs 1
     for turn in 'ours stop' 'other stop' 'ours kill' 'other kill'; do

@@ -16,7 +16,7 @@ level() { ctl "$1" status | awk '/^feature level/ { print $3 }'; }
 is_above() { [ "$(level "$1")" -gt "$2" ]; }
 lead() { [ "$(leader)" = "$1" ] || { ctl_any members transfer "$1" && [ "$(leader)" = "$1" ]; }; }
 
-# Appends numbers to a file through the mount until $T/enough exists. $T/counted gets those that were confirmed.
+# Appends numbers to a file through the mount until $T/enough exists. $T/counted gets the acknowledged numbers.
 count()
 {
     local number=0
@@ -27,7 +27,7 @@ count()
     done
 }
 
-# More entries than lie between two digests.
+# Waits until both loads together have written more entries than lie between two digests.
 all_write()
 {
     local from
