@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What files cost in a folder of any file system: `bench_files FOLDER`. One line of key=value, in
- * microseconds an operation: cat (open, read to the end, close) and stat of a file that was read
- * before, enoent (stat of a name that is not there), ls of a folder with 100 entries,
- * create+write+close of new files, rewrite of one, cycle (create, write, close, unlink).
+ * Measures file operations in a folder of any file system: `bench_files FOLDER`. One line of key=value, in microseconds
+ * per operation: cat (open, read to the end, close) and stat of a file that was read before, enoent (stat of a name
+ * that is not there), ls of a folder with 100 entries, create+write+close of new files, rewrite of one, cycle (create,
+ * write, close, unlink).
  */
 #include <dirent.h>
 #include <errno.h>
@@ -89,7 +89,7 @@ static void cycle(const char *path)
     CHECK_OP(unlink(path), ==, 0);
 }
 
-/* Microseconds of one of `rounds` calls; the first one is not counted. */
+/* Returns the mean microseconds of `rounds` calls, after one call to warm up. */
 static double measure(void (*run)(const char *path), const char *path, unsigned rounds)
 {
     double begin = 0;
@@ -119,7 +119,7 @@ static double measure_creates(const char *folder)
     return begin;
 }
 
-/* `age_s`: how long the files lie before they are read; a mount may treat fresh ones otherwise. */
+/* `age_s`: the age of the files when they are read; a mount may treat fresh files differently. */
 int main(int argc, char **argv)
 {
     char folder[4000];

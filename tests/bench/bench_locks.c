@@ -2,11 +2,10 @@
  *
  * bench_locks SERVERS flock|range COUNT [PID]...: many locks of one session, over the native protocol.
  *
- * COUNT nodes are made and locked, one owner each. Then as many owners wait for one more lock; each that
- * gets it gives it back at once, so that it goes from one to the next. They must get it in the order in
- * which they asked. In the end all wait once more, to read, and get it at once. Prints one line of key=value: times, and how much memory the replicas with these
- * process numbers use before, with the locks held, and with the owners waiting. Status 1 if the order
- * was another or an answer was an error.
+ * Creates COUNT nodes and locks each with its own owner. Then as many owners wait for one more lock. Each releases it
+ * at once, and they must get it in the order in which they asked. Finally all wait for a read lock and get it together.
+ * Prints one line of key=value: the times, and the memory of the replicas with these pids at the start, with the locks
+ * held, and with the owners waiting. Exits with 1 if the order was wrong or a call failed.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,7 +22,7 @@
 #define COUNT_MAX       60000u /* below LOCKS_PER_SESSION_MAX */
 #define OUTSTANDING     200u   /* calls in flight */
 #define CALL_TIMEOUT_MS 60000u
-#define NO_NUMBER       UINT64_MAX /* of a lock that is given back: the events tell */
+#define NO_NUMBER       UINT64_MAX /* for an unlock: events report its effect */
 #define STILL_MS        60000u     /* without an answer: it hangs */
 
 enum phase {
@@ -141,7 +140,7 @@ static void send_lock(uint64_t ino, Wire__LockType type, uint64_t owner)
     send_op(&op, type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE ? owner - 1 : NO_NUMBER);
 }
 
-/* Owners are numbered from 1; those of the second lock behind those of the first. */
+/* Owners are numbered from 1; those of the second lock after those of the first. */
 static void send_next(void)
 {
     uint64_t number = locks.sent++;
@@ -172,7 +171,7 @@ static void give_back(uint64_t number)
     send_lock(locks.inos[locks.count], WIRE__LOCK_TYPE__LOCK_TYPE_NONE, locks.count + 1 + number);
 }
 
-/* Calls of this phase: one more node and one more owner than are locked first. */
+/* Returns the number of calls in this phase. The contended lock adds one node and one owner. */
 static uint64_t wanted(void)
 {
     return locks.phase == PHASE_HOLD || locks.phase == PHASE_READERS ? locks.count
@@ -253,7 +252,7 @@ static void answered(void *arg, enum err err, const Wire__Answer *answer)
     if (locks.phase == PHASE_CREATE) {
         locks.inos[number] = answer->attr->ino;
     } else if (answer->queued != is_to_wait(number)) {
-        die("waited where nobody was, or the other way round");
+        die("a free lock made its caller wait, or a held lock did not");
     }
     if (answer->queued && locks.phase == PHASE_QUEUE) {
         locks.tickets[number - locks.count] = answer->zxid;
@@ -283,7 +282,7 @@ static void on_event(void *arg, const Wire__Event *event)
     locks.granted_ns = now_ns;
     locks.granted++;
     if (event->ticket != locks.tickets[locks.granted]) {
-        die("got it before one who had asked earlier");
+        die("a lock was granted out of order");
     }
     if (locks.granted == locks.count) {
         end_phase();

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Thousands of mounts as the ensemble sees them, in one process: each is a client of fs/client with a key, a session,
- * an open file that all have, and a lock. Told by tests/bench/mounts.sh when to go on: a line on stdin a step. Prints
- * a line of key=value for each:
+ * an open file that all have, and a lock. Each line on stdin, from tests/bench/mounts.sh, starts one step. Prints a
+ * line of key=value for each step:
  *
  *   open       all have the file and their lock
  *   told       a file was changed 21 times: when the last client knew it
@@ -77,12 +77,12 @@ static void read_line(struct bench *bench)
 {
     char line[64];
 
-    /* At the end nobody says any more when to go on. */
+    /* After the end of stdin the remaining steps run without waiting. */
     bench->lines = read(STDIN_FILENO, line, sizeof line) > 0 ? bench->lines + 1 : UINT64_MAX;
     bench->wakes[0].fd = bench->lines == UINT64_MAX ? -1 : STDIN_FILENO;
 }
 
-/* Waits for anything, and lets those go on whom it concerns. */
+/* Waits for any event, and runs the loops that have work. */
 static void turn(struct bench *bench)
 {
     uint64_t now_ns = uv_hrtime();
@@ -107,7 +107,7 @@ static void turn(struct bench *bench)
     }
 }
 
-/* Ends the program if that takes too long. */
+/* Runs until the counter reaches `wanted`; exits on a timeout. */
 static void run_until(struct bench *bench, const uint64_t *counter, uint64_t wanted,
                       const char *what)
 {
@@ -151,7 +151,7 @@ static void ask(struct mount *mount, Wire__Request *request, client_answer_fn *d
 
 /* ---- connecting ---- */
 
-/* Also behind a change of the replica: that of a RESYNC. */
+/* Also gets the events of a RESYNC, after a change of the replica. */
 static void on_event(void *arg, const Wire__Event *event)
 {
     struct mount *mount = arg;
@@ -184,7 +184,8 @@ static void on_state(void *arg, enum client_state state)
     }
 }
 
-/* They try the replicas in all orders alike, as mounts of other hosts do (servers_spread): here all are on this host. */
+/* The clients use all orders of the replicas equally, like mounts of different hosts (servers_spread), although all run
+ * on this host. */
 static enum err connect_one(struct bench *bench, struct mount *mount)
 {
     static const uint8_t orders[6][SERVERS] = {{0, 1, 2}, {1, 2, 0}, {2, 0, 1},
@@ -269,7 +270,7 @@ static int compare(const void *a, const void *b)
     return difference < 0 ? -1 : difference > 0;
 }
 
-/* Its maker is told by the answer, all others by an event. */
+/* The writer learns of the change from its answer, all other clients from an event. */
 static void change(struct bench *bench)
 {
     double ms[CHANGES];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A load for an ensemble over the native protocol: so many sessions, each with so many requests in
- * flight, from one thread. Prints one line of key=value. Also fills a tree for start tests.
+ * A load for an ensemble over the native protocol: several sessions, each with several requests in flight, from one
+ * thread. Prints one line of key=value. Also fills a tree for start tests.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -46,7 +46,7 @@ struct worker {
     bool closed;
 };
 
-/* One request in flight; its place in the struct is its argument. */
+/* One request in flight; the slot is the argument of its callback. */
 struct slot {
     struct worker *worker;
     uint64_t begun_ns;
@@ -222,7 +222,7 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
     bench->in_flight--;
     bench->done++;
     bench->classes[class_of(uv_hrtime() - slot->begun_ns)]++;
-    /* What a killed run left is as good as made. */
+    /* Nodes that a killed run has already created or removed count as done. */
     bool is_fine = err == ERR_OK || (err == ERR_EXISTS && slot->what == WHAT_FILL) ||
                    (err == ERR_NO_NODE && slot->what == WHAT_REMOVE);
     if (!is_fine) {
@@ -400,7 +400,7 @@ static enum err prepare(struct bench *bench)
 
 static int measure(struct bench *bench)
 {
-    /* What makes or removes nodes has an end. */
+    /* Loads that create or remove nodes are bounded. */
     bool bounded = bench->what != WHAT_SET && bench->what != WHAT_GET;
     uint64_t limit = bench->ops != 0 ? bench->ops : bounded ? bench->nodes : UINT64_MAX;
     double seconds = run_part(bench, bench->what, limit, bench->seconds);

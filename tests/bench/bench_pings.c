@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * bench_pings PORT SESSIONS RATE SECONDS: sessions of ZooKeeper clients on this host's replica tell in turn that they
- * live, so many times a second altogether. None waits for its answer. Says `ready` when all are connected and waits for a
- * line; then prints how many signs of life were sent and answered in a second.
+ * bench_pings PORT SESSIONS RATE SECONDS: ZooKeeper sessions ping this host's replica in turn, RATE times a second in
+ * total, without waiting for answers. Prints `ready` when all are connected and waits for a line; then prints the pings
+ * sent and answered per second.
  */
 #include <arpa/inet.h>
 #include <err.h>
@@ -58,7 +58,7 @@ static int session_open(uint16_t port)
     return fd;
 }
 
-/* Takes the answers that have come, and sends the next sign of life. Returns the bytes of the answers. */
+/* Takes the answers that have come, and sends the next ping. Returns the bytes of the answers. */
 static size_t session_ping(int fd)
 {
     uint8_t packet[12];

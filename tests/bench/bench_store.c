@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Figures of the store beside those of a bare map in memory, as `key=value` lines on stdout: what
- * overlay, freezing and RocksDB cost the loop. Operations per second; a ratio is store / map.
+ * Figures of the store beside those of a bare map in memory, as `key=value` lines on stdout: the cost of overlay,
+ * freezing and RocksDB for the loop. Operations per second; a ratio is store / map.
  *
  *   bench_store [rows]      in a temporary folder; 100000 rows
  */

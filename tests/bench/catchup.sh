@@ -1,10 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/catchup.sh [ENTRIES]`: a replica that was away for so many entries (1,000,000), or
-# that lost its disk, is back while clients write at full speed: how long it takes, how fast the
-# others go on beside, and what memory the leader needs. Once from the log (log_keep_mib = 256, the
-# default), once by a snapshot (16). Part of `make bench`.
+# `tests/bench/catchup.sh [ENTRIES]`: a replica that has missed ENTRIES entries (1,000,000), or has lost its disk,
+# returns while clients write at full speed. Measures its time to catch up, the write rate meanwhile, and the leader's
+# memory. Runs once from the log (log_keep_mib = 256, the default) and once from a snapshot (16). Part of `make bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -17,7 +16,7 @@ ENTRIES=${1:-1000000}
 ensemble_setup
 trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 
-# memory FIELD I: MiB of replica I.
+# memory FIELD I: prints a memory figure of replica I, in MiB.
 memory()
 {
     awk -v field="$1:" '$1 == field { printf "%d", $2 / 1024 }' "/proc/${PIDS[$2]}/status"
@@ -32,7 +31,7 @@ start_writers()
     WRITERS=$!
 }
 
-# At most 1,000 entries behind another one.
+# is_near I: replica 3 is at most 1,000 entries behind replica I.
 is_near() { [ "$(applied 3)" -gt 0 ] && [ $(($(applied 3) + 1000)) -ge "$(applied "$1")" ]; }
 
 # measure NAME FAULT: one round.

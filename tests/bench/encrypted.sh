@@ -20,8 +20,8 @@ start_ensemble 3
 wait_for 20 ctl 1 key ls >/dev/null
 ctl 1 key add bench >"$T/key"
 
-# load SUM WHAT IN-FLIGHT OPTION...: adds what a second did to $SUM, and its processor time in the replicas to
-# $SUM_ticks. The nodes are those of who measures: without a key nobody's.
+# load SUM WHAT IN-FLIGHT OPTION...: runs the load for a second, and adds its operations to $SUM and the replicas'
+# processor time to $SUM_ticks. The nodes belong to the measuring client, which without a key is the user nobody.
 load()
 {
     local -n sum=$1 ticks=$1_ticks

@@ -1,10 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/failover.sh [ROUNDS]`: the longest time without an answered write when the leader is
-# killed, when it is frozen, when a follower is killed (for a client of another one), and when
-# nothing happens: what the machine itself does. The faults take turns, so that all see the same
-# machine. The median must be within the limit; status 1 if one is not. Part of `make bench`.
+# `tests/bench/failover.sh [ROUNDS]`: the longest time without an answered write when the leader is killed, when it is
+# frozen, when a follower is killed (for a client of another one), and without a fault, as a baseline. The faults take
+# turns, so that all see the same machine. The median must be within the limit; status 1 if one is not. Part of `make
+# bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -20,7 +20,7 @@ ensemble_setup
 trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 start_ensemble 3
 
-# gap FAULT: one round; the gap in ms stands behind the others in $T/FAULT.
+# gap FAULT: runs one round and appends the gap in ms to $T/FAULT.
 gap()
 {
     local leader follower i

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The smallest file system that libfuse can serve with the caching of the mount: what is faster than
- * this is not to be had from FUSE. In memory, one thread, for mount.sh only: `floor_fs MOUNTPOINT`
- * (foreground; ends with umount). Nothing that was removed is freed: programs may have it open still.
+ * The smallest file system that libfuse can serve with the caching of the mount: no FUSE file system can be faster. In
+ * memory, one thread, for mount.sh only: `floor_fs MOUNTPOINT` (foreground; ends with umount). Nothing that was removed
+ * is freed: programs may have it open still.
  */
 #define FUSE_USE_VERSION 314
 #include <errno.h>
@@ -21,7 +21,7 @@
 #define NAME_BYTES    256u
 #define CACHE_SECONDS 1e6
 
-/* Where a node is; the rest of the name is zeros. */
+/* The parent and name of a node; the rest of the name is zeros. */
 struct place {
     fuse_ino_t parent; /* 0: removed */
     char name[NAME_BYTES];

@@ -15,7 +15,7 @@ cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
 # shellcheck source=tests/lib/turns.bash
 . tests/lib/turns.bash
-# The descriptor that bats has, which the functions close in their children.
+# The test libraries close descriptor 3 of bats in their children, so it must exist.
 exec 3>/dev/null
 : "${QUORUMFS_TESTS:?}" "${ROUNDS:=7}" "${SECONDS_EACH:=2}" "${VERSIONS:=1000000}"
 

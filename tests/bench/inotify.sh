@@ -1,14 +1,14 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# What a change on one mount costs until it is an event on another, how many changes a second are
-# replayed, and what a storm of changes costs who reads beside. Part of `make bench`.
+# Measures the delay from a change on one mount to its event on another, the changes replayed per second, and the cost
+# of a storm of changes for a concurrent reader. Part of `make bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
 # shellcheck source=tests/lib/ensemble.bash
 . tests/lib/ensemble.bash
-# The descriptor that bats has, which the functions close in their children.
+# The test libraries close descriptor 3 of bats in their children, so it must exist.
 exec 3>/dev/null
 : "${QUORUMFS_TESTS:?}" "${STORM_SECONDS:=5}"
 
@@ -51,7 +51,7 @@ print('%.2f %.2f' % (times[500] * 1e3, times[990] * 1e3))
 PYTHON
 }
 
-# reader FILE SECONDS: open, read, close by one process; per second, median and 99th of 100 in us.
+# reader FILE SECONDS: open, read, close by one process; per second, median and p99 in us.
 reader()
 {
     python3 - "$1" "$2" <<'PYTHON'
@@ -102,11 +102,11 @@ sync "$T/b"
 storm=$(dirname "$(find "$T/b/storm" -type f | head -n 1)")
 echo text >"$storm/still"
 find "$T/b/storm" -ls >"$T/list"
-sleep 61 # what has not changed for a minute is cached as a whole
+sleep 61 # a file that has not changed for a minute is cached whole
 for file in "$T/b/quiet/f" "$storm/still"; do
     where=$([ "$file" = "$storm/still" ] && echo "the same directory" || echo "another directory")
     read -r calm_rate calm_p50 calm_p99 < <(reader "$file" "$STORM_SECONDS")
-    # Of the processors alone, with a storm in a tree that the mount does not hold.
+    # The storm in /elsewhere, which the mount does not cache, shows the cost of sharing the processors alone.
     for folder in /elsewhere /storm; do
         in_background "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers 1)" --folder $folder \
             --outstanding 64 --nodes 100 --seconds $((STORM_SECONDS + 2)) >"$T/load.out"

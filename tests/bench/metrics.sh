@@ -1,9 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/metrics.sh [SECONDS]`: the part of the processor time of three replicas that goes to their figures: to
-# look at the clock for them, to count, and to answer Prometheus. perf looks at the stacks; two programs of which one
-# has no figures differ less than two runs of the same one.
+# `tests/bench/metrics.sh [SECONDS]`: the share of three replicas' processor time that goes to metrics: reading the
+# clock, counting, and answering Prometheus. It samples stacks with perf, because builds with and without metrics differ
+# less than two runs of one build.
 set -eu
 
 cd "$(dirname "$0")/../.."

@@ -1,9 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# What files cost, in one run: on a tmpfs, on the smallest file system that libfuse can serve with the
-# same caching (floor_fs.c), on a mount with three replicas, and through an NFS server on the disk of these. Part of
-# `make bench`. FILES=10000: small files in the archive that is unpacked; AGE=0: seconds that files lie before they are
+# Measures file operations in one run: on a tmpfs, on the smallest file system that libfuse can serve with the same
+# caching (floor_fs.c), on a mount with three replicas, and through an NFS server on the replicas' disk. Part of `make
+# bench`. FILES=10000: small files in the archive that is unpacked; AGE=0: the age of the files in seconds when they are
 # read.
 set -eu
 
@@ -12,7 +12,7 @@ cd "$(dirname "$0")/../.."
 . tests/lib/ensemble.bash
 # shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-# The descriptor that bats has, which the functions close in their children.
+# The test libraries close descriptor 3 of bats in their children, so it must exist.
 exec 3>/dev/null
 : "${QUORUMFS_TESTS:?}" "${AGE:=0}" "${FILES:=10000}"
 
@@ -60,7 +60,7 @@ run_rsync() { rsync -a "$T/some/" "$1/rsync"; }
 
 run_clone() { git clone -q "$T/repository" "$1/clone"; }
 
-# us COMMAND...: how long it takes.
+# us COMMAND...: prints its duration in microseconds.
 us()
 {
     local begin=${EPOCHREALTIME/[.,]/}
@@ -68,7 +68,7 @@ us()
     echo $((${EPOCHREALTIME/[.,]/} - begin))
 }
 
-# How many the log has, after those that others have just made.
+# Prints the number of log entries, including those that other clients have just added.
 entries()
 {
     sync "$T/a"

@@ -1,9 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/mounts.sh [MOUNTS]`: what so many mounts cost three replicas, when the last one knows of a change to a
-# file that all have open, and when all go on after the leader's death. The mounts have a key, and so encrypt; they are
-# in one process (bench_mounts.c). Status 1 if a session or a lock is lost. Part of `make bench`.
+# `tests/bench/mounts.sh [MOUNTS]`: measures the cost of MOUNTS mounts for three replicas, the time until all know of a
+# change to a file that they have open, and the time until all continue after the leader's death. The mounts have a key,
+# and so encrypt; they are in one process (bench_mounts.c). Status 1 if a session or a lock is lost. Part of `make
+# bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -22,7 +23,7 @@ start_ensemble 3
 wait_for 20 ctl 1 key ls >/dev/null
 ctl 1 key add many >"$T/key"
 
-# of_each TOTAL: for one mount.
+# of_each TOTAL: prints the share of one mount.
 of_each() { awk -v total="$1" -v count="$COUNT_MOUNTS" 'BEGIN { printf "%.2f", total / count }'; }
 
 before=$(rss_kib "${PIDS[@]}")

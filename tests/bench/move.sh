@@ -1,10 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/move.sh [NODES...]`: import and export of so many nodes (100,000 and 1,000,000): time and peak memory of
+# `tests/bench/move.sh [NODES...]`: import and export of NODES nodes (100,000 and 1,000,000): time and peak memory of
 # quorumctl, from and to files, beside Apache ZooKeeper that loads the same snapshot; then from and to a running server,
-# which answers one request of a client after the other, so only with up to RUNNING=100000 nodes. One replica, so that the
-# processors are those of the move. Part of `make bench`; needs the package zookeeper.
+# which answers one request of a client after the other, so only with up to RUNNING=100000 nodes. One replica, so that
+# the move has the processors to itself. Part of `make bench`; needs the package zookeeper.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -44,7 +44,7 @@ PYTHON
     row "$1" $figures
 }
 
-# A server on the files in a folder, or an empty one; in ZOOKEEPER. Tells how long it took, and its memory.
+# Starts ZooKeeper on the files in a folder, or empty, and sets ZOOKEEPER. Prints its start time and memory.
 start_peer()
 {
     local begin
@@ -60,7 +60,8 @@ start_peer()
         "$(awk '/^VmHWM/ { print int($2 / 1024) }' "/proc/${ZOOKEEPER_PIDS[1]}/status")"
 }
 
-# How long clients wait that have left: --follow looks at each node once more. The one client is a session of ours.
+# Measures how long clients wait after they have left the source, while --follow checks each node once more. The only
+# client is a session that this function opens.
 last_look()
 {
     local client follow begin
@@ -75,7 +76,7 @@ zk = KazooClient(sys.argv[1]); zk.start(60); print("ready", flush=True); sys.std
         "zk://$ZOOKEEPER/" >"$T/follow" 2>&1 9>&- &
     follow=$!
     OTHERS+=("$client" "$follow")
-    # Its first import has copied what was changed since.
+    # Wait until the first pass has copied the changes so far.
     wait_for 3600 grep -q 'the source has 1 clients' "$T/follow"
     begin=$(date +%s%1N)
     exec 9>&-

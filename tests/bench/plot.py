@@ -42,7 +42,7 @@ def size(value):
 
 
 class Axis:
-    """A logarithmic one."""
+    """A logarithmic axis."""
 
     def __init__(self, values, begin, end):
         self.low, self.high = math.log10(min(values)), math.log10(max(values))
@@ -107,7 +107,7 @@ def read(path):
 
 
 def lines_of(table, names, column):
-    """Those of both systems; the second name has dashes."""
+    """Returns the lines of both systems; those of the second name are dashed."""
     return [(f'{who} {"get" if i else "set"}', f'{system} {what.removeprefix("list ")}', line)
             for at, (who, system) in enumerate((('ours', 'quorumfs'), ('theirs', 'ZooKeeper')))
             for i, what in enumerate(names)

@@ -10,14 +10,14 @@ cd "$(dirname "$0")/../.."
 . tests/lib/ensemble.bash
 # shellcheck source=tests/lib/figures.bash
 . tests/lib/figures.bash
-# The descriptor that bats has, which the functions close in their children.
+# The test libraries close descriptor 3 of bats in their children, so it must exist.
 exec 3>/dev/null
 : "${QUORUMFS_TESTS:?}"
 
 ensemble_setup
 trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
 
-# How long one fdatasync of 4 KiB takes here: the limit of one write at a time.
+# Measures one fdatasync of 4 KiB, which limits the rate of single writes.
 sync_us()
 {
     python3 - "$T" <<'PYTHON'

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The files of a ZooKeeper server with so many nodes, for move.sh: `snapshot.py FOLDER NODES`. Half of the nodes are in
+# The files of a ZooKeeper server with NODES nodes, for move.sh: `snapshot.py FOLDER NODES`. Half of the nodes are in
 # one directory, half in directories of a hundred; each has 100 bytes, and every tenth an ACL of its own.
 import os
 import struct

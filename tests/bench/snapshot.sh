@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/snapshot.sh [NODES...]`: snapshots of trees with so many nodes (100,000 and 1,000,000): how long they
-# take, what memory they need, and what a client that writes notices. Part of `make bench`.
+# `tests/bench/snapshot.sh [NODES...]`: snapshots of trees with NODES nodes (100,000 and 1,000,000): their duration,
+# their memory, and their effect on a writing client. Part of `make bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -44,7 +44,7 @@ sets()
         --nodes 1000 | tail -n 1
 }
 
-# While one snapshot after the other is saved, and without.
+# Measures writes with and without snapshots being saved in a loop.
 measure_writes()
 {
     local alone beside saver

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// CuratorClient HOSTS: recipes of Apache Curator, two clients against each other. Prints what was
-// done; an exception or a wrong value ends it with status 1.
+// CuratorClient HOSTS: recipes of Apache Curator, two clients against each other. Prints each step; an exception or a
+// wrong value ends it with status 1.
 
 import java.util.ArrayList;
 import java.util.List;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// JavaClient HOSTS: ZooKeeper's Java client as a program that uses all of it would. Prints what was
-// done; an exception or a wrong value ends it with status 1.
+// JavaClient HOSTS: uses all functions of ZooKeeper's Java client. Prints each step; an exception or a wrong value ends
+// it with status 1.
 
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -50,7 +50,7 @@ public final class JavaClient {
             }
         }
 
-        /** What the other session has changed is visible here from now on. */
+        /** Makes the changes of the other session visible in this one. */
         void sync() throws Exception {
             CountDownLatch done = new CountDownLatch(1);
             zk.sync("/", (code, path, context) -> done.countDown(), null);

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# What applications send to ZooKeeper, for the differential test: a chapter each, from their sources and documents.
-# Each ends with the sessions of its clients.
+# The requests that real applications send to ZooKeeper, for the differential test. One function per application, taken
+# from its sources and documents.
+# Each function closes the sessions of its clients.
 from urllib.parse import quote
 
 from steps import (CONTAINER, EPHEMERAL, EPHEMERAL_SEQUENTIAL, Ref, Step, ask, create, look)
@@ -14,7 +15,7 @@ def parents(path):
 
 
 def make_parents(session, path):
-    """As clients do it that know nothing: who is later gets NODEEXISTS."""
+    """Creates all parents without checking first; a later client gets NODEEXISTS."""
     yield ask(session, *(create(parent, op='create') for parent in parents(path)))
 
 
@@ -43,7 +44,7 @@ def dubbo():
     assert 256 < len(small) < 1024 < len(large) < 4096
     yield from make_parents('provider', small)
     yield ask('provider', create(small, b'10.0.0.1', flags=EPHEMERAL, op='create'))
-    # After a reconnect its own node of before may be there: it is deleted and made anew.
+    # After a reconnect the provider's old node may still exist, so it is deleted and created again.
     yield ask('provider', create(small, b'10.0.0.1', flags=EPHEMERAL, op='create'))
     yield ask('provider', ('delete', (small, -1)), create(small, b'10.0.0.1', flags=EPHEMERAL, op='create'))
     subscription = f'{service}/consumers/{quote("consumer://10.0.0.9/org.example.DemoService?side=consumer", safe="")}'
@@ -55,7 +56,7 @@ def dubbo():
     yield ask('other provider', ('getEphemerals', ('/dubbo',)), ('setData', (large, b'', 7)))
     yield from leave('other provider')
     yield ask('consumer', ('getChildren2', (f'{service}/providers', False)))
-    # Which application has a service: several write, by version.
+    # The mapping from a service to its applications: several clients write it, with a version check.
     mapping = '/dubbo/mapping/org.example.DemoService'
     yield from make_parents('provider', mapping)
     yield ask('provider', create(mapping, b'demo', op='create'), ('getData', (mapping, False)),
@@ -73,7 +74,7 @@ def hbase():
     logs = [quote(f'{servers[0]}.{i}', safe='') for i in range(3)]
     yield ask('rs1', *(create(f'{queue}/{log}', b'PBUF\x08%d' % i, op='create') for i, log in enumerate(logs)))
     for i, server in enumerate(servers[1:]):
-        # The name of a queue tells of all who have had it.
+        # The name of a queue lists all its earlier owners.
         name = queue.rsplit('/', 1)[1] + '-' + servers[i]
         claimed = f'{region}/{server}/{name}'
         claim = [create(claimed, op='create')]
@@ -97,7 +98,7 @@ def hbase():
 
 
 def kafka():
-    """Who is controller is one transaction, and each of its writes is fenced by the epoch."""
+    """One transaction elects the controller, and the epoch fences each of its writes."""
     epoch, state = '/controller_epoch', '/brokers/topics/orders/partitions/0/state'
 
     def elect(broker, number, version):
@@ -117,7 +118,7 @@ def kafka():
     yield ask('broker1', *(fenced(1, create(path, b'', op='create')) for path in parents(state)),
               fenced(1, create(state, b'{"leader":1}', op='create')), fenced(1, ('setData', (state, b'{"leader":2}', 0))))
     yield ask('broker2', ('getChildren', ('/brokers/ids', True)), ('getChildren', ('/brokers/topics', True)))
-    # The controller is slow: it deletes its node, another one is elected, and what it still writes is refused.
+    # The controller is slow: it deletes its node, another one is elected, and its later writes are refused.
     yield ask('broker1', fenced(1, ('delete', ('/controller', -1))))
     yield ask('broker2', elect(2, 2, 0), elect(2, 2, 1))
     yield ask('broker1', fenced(1, ('setData', (state, b'{"leader":1}', -1))), fenced(1, ('delete', (state, -1))))
@@ -137,7 +138,7 @@ def solr():
         path = f'{configs}/{name}'
         yield from make_parents('node1', path)
         yield ask('node1', ('exists', (path, False)), create(path, data, op='create'))
-        # A second upload replaces what is there.
+        # A second upload replaces the existing files.
         yield ask('node2', create(path, data, op='create'), ('setData', (path, data, -1)), ('getData', (path, False)))
     yield ask('node2', ('getChildren2', (configs, True)), ('getChildren2', (f'{configs}/lang', False)))
     election = '/solr/collections/shop/leader_elect/shard1/election'
@@ -156,7 +157,7 @@ def solr():
 
 
 def hadoop():
-    """ActiveStandbyElector: a lock, and a breadcrumb that tells whom to fence."""
+    """ActiveStandbyElector: a lock, and a breadcrumb that names the node to fence."""
     lock, crumb = (f'/hadoop-ha/cluster/{name}' for name in ('ActiveStandbyElectorLock', 'ActiveBreadCrumb'))
     yield from clients('nn1', 'nn2')
     yield from make_parents('nn1', lock)
@@ -168,7 +169,7 @@ def hadoop():
     yield from leave('nn1')
     yield ask('nn2', create(lock, b'nn2', flags=EPHEMERAL, op='create'), ('getData', (crumb, False)),
               ('setData', (crumb, b'nn2', 0)), ('exists', (lock, True)))
-    # And this one steps down as it should.
+    # The second one steps down cleanly.
     yield ask('nn2', ('getData', (crumb, False)), ('delete', (crumb, 0)), ('delete', (crumb, 1)), ('delete', (lock, -1)))
     yield from leave('nn2')
 
@@ -179,7 +180,7 @@ def curator():
     yield from clients('client1', 'client2')
     for session in 'client1', 'client2':
         yield ask(session, ('getData', ('/zookeeper/config', True)))
-        # It makes the parents as containers when they are missing.
+        # Curator creates missing parents as containers.
         yield ask(session, create(name, b'10.0.0.1', flags=EPHEMERAL_SEQUENTIAL))
         yield ask(session, *(create(parent, flags=CONTAINER, op='createContainer') for parent in parents(name)),
                   create(name, b'10.0.0.1', flags=EPHEMERAL_SEQUENTIAL), create('/curator/locks/stays'),

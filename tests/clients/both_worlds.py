@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# both_worlds.py HOSTS MOUNT [TEST...]: one tree, a ZooKeeper client on one side and a mount on the
-# other. What either does, the other sees and is woken by.
+# both_worlds.py HOSTS MOUNT [TEST...]: one tree, a ZooKeeper client on one side and a mount on the other. Each side
+# sees the other's changes and gets their events.
 import errno
 import os
 import queue
@@ -22,7 +22,7 @@ HOSTS, MOUNT = sys.argv[1:3]
 WAIT_S = 15
 DATA = '.znode-data'  # the data of a node that is shown as a directory
 
-# As these programs make them: data and children on the same nodes, empty nodes, binary data.
+# Trees as these programs create them: nodes with both data and children, empty nodes, binary data.
 KAFKA = {
     '/kafka/brokers/ids/1': b'{"listener_security_protocol_map":{},"endpoints":["PLAINTEXT://a:9092"],"version":5}',
     '/kafka/brokers/ids/2': b'{"endpoints":["PLAINTEXT://b:9092"],"version":5}',
@@ -142,7 +142,7 @@ class BothWorlds(unittest.TestCase):
         self.assertIn(' - ', os.getxattr(at('/written'), 'user.znode.writer').decode())
 
     def appears(self, path):
-        """The mount follows another replica than the client."""
+        """The mount may use a different replica than the client, so wait."""
         wait_until(lambda: os.path.lexists(at(path)))
 
     def inotify(self, folder):
@@ -399,7 +399,7 @@ class BothWorlds(unittest.TestCase):
         inotify = self.inotify('/lock')
         lock.release()
         inotify.until(f'DELETE {name}')
-        # And the mount can take it away.
+        # The mount can remove the lock.
         self.assertTrue(lock.acquire(timeout=WAIT_S))
         wait_until(lambda: len(os.listdir(at('/lock'))) == 1)
         shell('rm lock/*')
@@ -409,7 +409,7 @@ class BothWorlds(unittest.TestCase):
     # -- trees of other programs --
 
     def nodes(self, root):
-        """Path below the root to data, of all nodes there."""
+        """Returns the data of all nodes below the root, by relative path."""
         found, paths = {}, ['']
         while paths:
             path = paths.pop()
@@ -423,7 +423,7 @@ class BothWorlds(unittest.TestCase):
             self.zk.ensure_path(path)
             self.zk.set(path, data)
         nodes = self.nodes(root)
-        # What the mount shows of each.
+        # Check how the mount shows each node.
         last = max(tree)
         self.appears(last)
         for path, data in nodes.items():

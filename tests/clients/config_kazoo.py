@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# kazoo's reconfig and watches on /zookeeper/config. Arguments: the servers of an ensemble of three, the
-# line of a fourth that waits to be added, where it takes clients.
+# kazoo's reconfig and watches on /zookeeper/config. Arguments: the servers of an ensemble of three, the line of a
+# fourth that waits to be added, and its client address.
 import queue
 import sys
 
@@ -39,7 +39,7 @@ text, stat = client.get(CONFIG)
 three = members(text)
 assert len(three) == 3 and version(text) == stat.mzxid, (text, stat)
 
-# A watcher on each replica: kazoo sets a watch that has told something anew.
+# A watcher on each replica: kazoo renews a watch after it has fired.
 seen = [queue.Queue() for _ in servers.split(',')]
 watchers = [connect(host) for host in servers.split(',')]
 
@@ -65,13 +65,13 @@ assert members(text) == three + [observer], text
 assert version(text) == stat.mzxid > 0 and stat.dataLength == len(text), (text, stat)
 all_see(three + [observer])
 client.reconfig(fourth, None, None, from_config=version(text))
-all_see(three + [fourth])  # when it has caught up, which the answer does not wait for without end
+all_see(three + [fourth])  # after it has caught up; the answer may come earlier
 text, stat = client.get(CONFIG)
 newest = connect(fourth_clients)
 assert newest.get(CONFIG)[0] == text
 newest.stop()
 
-# Once more the same: nothing is to be done.
+# Repeating the request changes nothing.
 again, again_stat = client.reconfig(fourth, None, None)
 assert again == text and again_stat.mzxid == stat.mzxid, again
 
@@ -82,12 +82,12 @@ refused(exceptions.BadArgumentsError, None, None, 'nonsense')
 refused(exceptions.BadArgumentsError, None, '1,2,3,4', None)
 assert client.get(CONFIG)[0] == text
 
-# All of them, by their lines: the fourth is not among them.
+# A full reconfig lists all members; the fourth is not among them.
 text, stat = client.reconfig(None, None, ','.join(three))
 assert members(text) == three, text
 all_see(three)
 
-# Who may write the node may do it, and nobody else.
+# Only a client that may write the node may reconfigure.
 guest = KazooClient(servers.split(',')[2])
 guest.start(15)
 super_client, client = client, guest

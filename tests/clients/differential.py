@@ -6,11 +6,10 @@
 #   differential.py record ADDRESS[,ADDRESS...] SEED COUNT >TRANSCRIPT
 #   differential.py compare PEER OURS [DIFFERENCES]
 #
-# `record` runs the sequence and writes one line of JSON a step: what came on each session, in the
-# order in which it came. After each step the sessions that may hear of it send a barrier (a ping; with
-# more than one address a sync, since the servers are not at one point then), so that an event stands
-# where it belongs. What must differ between two runs is replaced: zxids by the place in the sequence of the
-# change that had them, session ids by names, times by what can be said of them.
+# `record` runs the sequence and writes one line of JSON per step: the messages of each session, in order of arrival.
+# After each step the sessions that may get an event send a barrier, so that each event is recorded with its step. The
+# barrier is a ping, or a sync if there are several servers, which may lag. Values that must differ between two runs are
+# replaced: zxids by the position of their change in the sequence, session ids by names, and times by descriptions.
 #
 # `compare` goes through two transcripts and prints every difference that no line of DIFFERENCES
 # allows (its form: see there); a line there that allows nothing is an error too.
@@ -26,12 +25,12 @@ import jute
 import steps
 from jute import Closed, Connection
 
-SILENT_S = 10       # an answer that takes longer is none
+SILENT_S = 10       # a later answer counts as missing
 SILENCES_MAX = 10    # then the server is given up
 SHOWN_KINDS = 150    # of differences
 SHOWN_WHOLE = 5      # steps with differences that are shown with all that came
-SESSION_MS = 40000   # the longest that there is: on a busy machine a step may take long
-IDLE_S = 5           # then a session shows that it lives
+SESSION_MS = 40000   # the maximum: on a busy machine a step may take long
+IDLE_S = 5           # after this a session sends a ping
 GONE_S = 30          # within this a container, a node with a time or a lost session has gone
 CHANGES = ('create', 'create2', 'createContainer', 'createTTL', 'delete', 'setData', 'setACL', 'multi',
            'close')
@@ -48,7 +47,7 @@ class Session:
         self.name, self.connection = name, None
         self.id, self.password, self.xid = 0, bytes(16), 0
         self.zxid = self.zxid_at_drop = 0
-        self.sent_s = 0.0  # when it said something
+        self.sent_s = 0.0  # when it last sent a request
         self.hears = False  # without being asked: events, or its end
 
 
@@ -75,7 +74,7 @@ class Run:
         self.outputs.append([session, kind, fields])
 
     def end(self, session, kind):
-        """The connection is no more; `kind` says how it ended."""
+        """Closes the connection; `kind` says how it ended."""
         if session.connection:
             session.connection.close()
             session.connection = None
@@ -194,7 +193,7 @@ class Run:
         self.collect(session, self.send(session, requests))
 
     def send(self, session, requests):
-        """Returns what is to be answered, by xid."""
+        """Returns the requests that await an answer, by xid."""
         sent = {}
         frames = b''
         session.sent_s = time.monotonic()
@@ -219,7 +218,7 @@ class Run:
         try:
             session.connection.send_raw(frames)
         except Closed:
-            pass  # what came before is still to be read
+            pass  # earlier answers must still be read
         return sent
 
     def collect(self, session, sent):
@@ -266,15 +265,15 @@ class Run:
             del self.created[8:]
 
     def may_hear(self, session, step):
-        """Reads tell others nothing. What a change tells comes to who has watches; and several servers are to know it
-        all before they are asked."""
+        """True if the session needs a barrier. Reads cause no events. A change causes events for sessions with watches,
+        and with several servers all must have applied it before the next request."""
         changes = step.kind != 'ask' or any(op not in READS for op, _ in step.args)
         if (len(self.addresses) > 1 and changes) or time.monotonic() - session.sent_s > IDLE_S:
             return True
         return session.hears and (changes or session.name == step.session)
 
     def barriers(self, step):
-        """These sessions receive what is on its way."""
+        """Sends the barriers, so that the sessions receive their pending events."""
         asked = []
         for session in self.sessions.values():
             if session.connection and session.name != steps.BREAKING and self.may_hear(session, step):
@@ -291,7 +290,7 @@ class Run:
     # -- waiting --
 
     def until_gone(self, session, path):
-        """Asks until the node is no more; the answers before are not looked at."""
+        """Polls until the node is gone; earlier answers are ignored."""
         end = time.monotonic() + GONE_S
         while session.connection and time.monotonic() < end:
             before, xid = len(self.outputs), session.xid
@@ -309,7 +308,7 @@ class Run:
         self.until_gone(self.sessions[step.session], step.args)
 
     def step_expire(self, step):
-        """The client says nothing more; another session sees its node go."""
+        """The client falls silent, and another session sees its node disappear."""
         self.step_drop(step)
         observer, path = step.args
         self.until_gone(self.sessions[observer], path)
@@ -355,7 +354,7 @@ def describe_value(value):
 
 
 class Normal:
-    """Replaces what differs between any two runs."""
+    """Replaces the values that differ between any two runs."""
 
     def __init__(self, run):
         self.names = run.names
@@ -387,8 +386,8 @@ class Normal:
         return value
 
     def change(self, name, zxid):
-        """Which change it was. The peer gives failed requests a zxid too, which only their own
-        answer shows: for the header of an answer what counts is the last change before."""
+        """Returns the change that this zxid belongs to. The peer also gives failed requests a zxid, which only their
+        own answer shows, so the header of an answer is mapped to the last change before it."""
         at = bisect.bisect_right(self.zxids, zxid)
         last = self.changes[self.zxids[at - 1]] if at else 'none'
         exact = name == 'zxid' or (at and self.zxids[at - 1] == zxid)
@@ -432,7 +431,7 @@ def by_session(step):
 def field_differences(name, a, b):
     """(name of the field, one side, other side) of every leaf that differs."""
     if isinstance(a, dict) and isinstance(b, dict):
-        # Where the outcome differs the rest is no second difference.
+        # If the error codes differ, the other fields are not reported too.
         if 'err' in a and 'err' in b and a['err'] != b['err']:
             yield (f'{name}err', a['err'], b['err'])
             return
@@ -453,7 +452,7 @@ def step_differences(peer, ours):
         for (kind_a, fields_a), (kind_b, fields_b) in zip(a, b):
             if kind_a != kind_b:
                 yield f'{session} order: {brief(kind_a, fields_a)} | {brief(kind_b, fields_b)}'
-                break  # what follows is shifted
+                break  # the later outputs are shifted
             for field, x, y in field_differences('', fields_a, fields_b):
                 yield f'{session} {kind_a} {field}: {x!r} | {y!r}'
         else:

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# fifo.py HOSTS COUNT: a session on each host sends COUNT requests of all kinds on a node of its own,
-# many at a time, and reads the answers more slowly than they could come. Each read must show what was
-# sent before it and nothing that was sent behind it; an event comes between the answer to the read that
-# set its watch and the answer to the write that it tells of; zxids never go back, and none is that of a
-# later write.
+# fifo.py HOSTS COUNT: a session on each host sends COUNT requests of all kinds on a node of its own, many at a time,
+# and reads the answers more slowly than they could come. Each read must show the writes sent before it and none sent
+# after it. An event must come between the answer to the read that set its watch and the answer to the write that fired
+# it. Zxids never decrease, and none belongs to a later write.
 import random
 import socket
 import sys
@@ -17,13 +16,13 @@ HOSTS, COUNT = sys.argv[1].split(','), int(sys.argv[2])
 WINDOW = 100     # requests without an answer
 CHILDREN = 2500  # more than are listed in one turn of a replica
 WRITES = {'create', 'delete', 'setData', 'multi'}
-CONNECTION_BYTES = 65536  # what the kernel keeps for a session that does not read
+CONNECTION_BYTES = 65536  # the kernel's buffer for a session that does not read
 ANY = -1
 failures = []
 
 
 class Model:
-    """What the session must see: it alone changes its node."""
+    """The state that the session must see; no other session changes its node."""
 
     def __init__(self, top, seed):
         self.top, self.random, self.data = top, random.Random(seed), b''
@@ -83,7 +82,7 @@ class Model:
 
 
 def changing(children):
-    """The names that come and go; the others must be there."""
+    """Returns the temporary names; all permanent ones must exist."""
     names = {name for name in children if name.startswith('x')}
     if len(children) != CHILDREN + len(names):
         raise ValueError(f'{len(children)} children, {len(names)} of them new')
@@ -91,7 +90,7 @@ def changing(children):
 
 
 def seen(op, err, body):
-    """What an answer shows, as Model tells it."""
+    """Returns the content of an answer in the form that Model uses."""
     if op == 'exists':
         return err == 0
     if err != 0:

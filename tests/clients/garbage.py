@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# garbage.py ADDRESS SEED SECONDS: sends what no client of ZooKeeper would send, on many connections
-# at once, while real clients work on the same server and must not notice: every operation of theirs
-# succeeds, within time, in the session that they opened. Prints what was sent.
+# garbage.py ADDRESS SEED SECONDS: sends bytes that no ZooKeeper client would send, on many connections at once, while
+# real clients work on the same server and must not notice: every operation of theirs succeeds, within time, in the
+# session that they opened. Prints a summary of the garbage.
 import os
 import random
 import socket
@@ -43,7 +43,7 @@ REQUESTS = [
 
 
 class Sender(threading.Thread):
-    """Sends garbage until the end; what it sends depends on the seed alone."""
+    """Sends garbage until the end; the bytes depend only on the seed."""
 
     def __init__(self, number):
         super().__init__()
@@ -117,7 +117,7 @@ class Sender(threading.Thread):
 
 
 class SlowWriter(threading.Thread):
-    """A client that sends a right request, a byte now and then, and must get its answer."""
+    """A client that sends a valid request very slowly, and must get its answer."""
 
     def __init__(self):
         super().__init__()

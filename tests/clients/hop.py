@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# hop.py HOSTS HOPS: sessions that know some nodes by their watches go from one host to another, HOPS
-# times each, while another session changes these nodes. Nobody must be shown an older state than before,
-# nor be told of what did not happen; and when all is quiet each must know what is there: nothing that
-# happened while it was away was missed.
+# hop.py HOSTS HOPS: sessions that track some nodes by watches move from host to host, HOPS times each, while another
+# session changes these nodes. No session may see an older state than before, or get an event for a change that did not
+# happen. At the end each must know the current state, so it has missed nothing while it was away.
 import random
 import sys
 import threading
@@ -29,7 +28,7 @@ class Session:
         self.attach()
 
     def attach(self):
-        """To any host that has seen as much as the session."""
+        """Connects to any host that has seen as much as the session."""
         end = time.monotonic() + PATIENCE_S
         while True:
             try:
@@ -63,7 +62,7 @@ class Session:
 
 
 class Observer(Session):
-    """Knows of each node the zxid of its newest change, 0: there is none; of the folder that of its names."""
+    """Tracks the zxid of each node's newest change (0: no node), and that of the folder's list of children."""
 
     def __init__(self, seed):
         super().__init__(seed)
@@ -106,7 +105,7 @@ class Observer(Session):
             self.hop()
 
     def check(self):
-        """Nothing changes any more."""
+        """Checks the final state, after the last change."""
         self.ask('sync', '/')
         while self.events:
             self.look()

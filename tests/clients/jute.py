@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# ZooKeeper's client protocol (3.8) by hand: enough to send any request, right or wrong, and to take
-# every answer apart. It trusts neither side: what an answer holds beyond its fields is kept as
-# `rest`, so that a comparison sees it.
+# ZooKeeper's client protocol (3.8) by hand: enough to send any request, right or wrong, and to take every answer apart.
+# It trusts neither side: bytes after the fields of an answer are kept as `rest`, so that a comparison sees it.
 #
 # A record is described by a list of (name, type); a type is 'int', 'long', 'bool', 'buffer',
 # 'string', 'ustring', [type] for a vector, or the list of a record.
@@ -165,7 +164,7 @@ def error_name(number):
 
 
 def answer(op, body):
-    """The fields of the body behind the header of a reply that is no error."""
+    """The fields of the body after the header of a successful reply."""
     decoder = Decoder(body)
     try:
         fields = {'results': multi_answer(decoder)} if op in ('multi', 'multiRead') \

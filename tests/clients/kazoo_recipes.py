@@ -35,7 +35,7 @@ def wait_until(true):
 
 
 class Recipes(unittest.TestCase):
-    """Clients are at different servers: who reads what another one wrote says sync before."""
+    """Clients use different servers, so a client calls sync before it reads another's writes."""
 
     def setUp(self):
         self.clients, self.threads = [], []
@@ -273,7 +273,7 @@ class Recipes(unittest.TestCase):
             steps.append('comes')
             barrier.enter()
             steps.append('in')
-            inside.wait(WAIT_S)  # kazoo: who looks after the first has left waits for ever
+            inside.wait(WAIT_S)  # in kazoo a client that checks after the first has left waits for ever
             steps.append('goes')
             barrier.leave()
             steps.append('out')
@@ -369,7 +369,7 @@ class Recipes(unittest.TestCase):
     # -- sessions --
 
     def test_session_is_ended_by_another(self):
-        """Who knows its id and password may end a session: kazoo goes on with a new one."""
+        """Any client that knows the id and password may end a session; kazoo then opens a new one."""
         states, seen = [], []
         zk = self.client()
         zk.add_listener(states.append)
@@ -400,7 +400,7 @@ class Recipes(unittest.TestCase):
         self.zk.delete(f'{self.root}-watched')
 
     def test_session_expires(self):
-        """A process that stands still for longer than its session lasts."""
+        """A process is frozen for longer than its session timeout."""
         frozen = subprocess.Popen([sys.executable, __file__, HOSTS, FROZEN, self.root],
                                   stdout=subprocess.PIPE, text=True)
         try:

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# What a client with a raised jute.maxbuffer asks for, at servers of which each takes 4 MiB.
+# The requests of a client with a raised jute.maxbuffer, against servers that accept 4 MiB.
 #
 #   large.py HOSTS
 import random
@@ -38,7 +38,7 @@ hosts = sys.argv[1].split(',')
 one, other = client(hosts[0]), client(hosts[-1])
 first, second = random.Random(1).randbytes(3 * MIB + 1), random.Random(2).randbytes(3 * MIB // 2)
 
-# Sent without waiting: each is done behind the one before.
+# Sent without waiting: the server handles them in order.
 asked = [one.create_async('/config', first), one.get_async('/config'), one.set_async('/config', second, 0),
          one.create_async('/config', first), one.create_async('/config/small', b's')]
 assert asked[1].get(60)[0] == first

@@ -20,15 +20,15 @@ def nothing(connection, path):
 
 
 def answers_that_it_does_not_read(connection, path):
-    """The kernel then resets the connection instead of ending it."""
+    """Leaves answers unread, so that the kernel resets the connection instead of closing it."""
     for _ in range(5):
         send(connection, 2, 'getData', path, False)
     time.sleep(0.2)
 
 
 def writes_under_way(connection, path):
-    """Here ZooKeeper's own server may miss the end. All arrives at once: what a server has not read when the client
-    resets the connection is lost in its kernel."""
+    """Here ZooKeeper's own server may miss the close. All requests are sent at once, because the server's kernel drops
+    unread data when the client resets the connection."""
     connection.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
     for _ in range(30):
         send(connection, 2, 'setData', path, bytes(100), -1)

@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""listing.py PORT PID COUNT: makes so many children and lists them, while another session makes and
-deletes some: each answer must have the names that its own stat counts, and in the end those that are
-known to be there. Then many ask at once and read late, while the memory of the replica with that PID
-must not grow by what they asked for."""
+"""listing.py PORT PID COUNT: creates COUNT children and lists them while another session creates and deletes some. Each
+answer must have as many names as its own stat counts, and the last one exactly the known names. Then many clients ask
+at once and read late; the memory of the replica PID must not grow by the size of their answers."""
 import os
 import random
 import socket
@@ -93,7 +92,8 @@ class Session:
 
 
 def list_ephemerals(port):
-    """More than a turn reads, in a packet that leaves by pages; what is asked behind it is answered behind it."""
+    """Lists more ephemerals than one turn reads, in a packet that is sent in pages. A later request must be answered
+    after it."""
     owner, other = Session(port), Session(port)
     paths = [FOLDER + b'/mine-%05d' % i + NAME_END for i in range(4000)]
     for at in range(0, len(paths), 1000):
@@ -119,7 +119,7 @@ def memory_of(pid):
 
 
 def list_at_once(port, pid, there):
-    """What is unsent to those who do not read is bounded, and they get it all when they do."""
+    """The unsent data for clients that do not read is bounded, and they get all of it when they read."""
     readers, other = [Session(port) for _ in range(READERS)], Session(port)
     before = most = memory_of(pid)
     for reader in readers:

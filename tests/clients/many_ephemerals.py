@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# many_ephemerals.py SERVERS COUNT: one session makes so many ephemeral nodes below /many, and ends.
+# many_ephemerals.py SERVERS COUNT: one session makes COUNT ephemeral nodes below /many, and ends.
 import sys
 
 from kazoo.client import KazooClient

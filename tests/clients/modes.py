@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# modes.py HOSTS MOUNT [all|few]: what nobody may do in the mount, a ZooKeeper client may do, and no more: for modes
-# of a file, of the directory that it lies in, and of the one above. These are modes with all rights of each of
-# owner, group and others, all modes, or a few. By some processes at once, as most of the time goes by waiting for the
-# disk.
+# modes.py HOSTS MOUNT [all|few]: a ZooKeeper client may do exactly what the user nobody may do in the mount. Varies the
+# modes of a file, its directory and the directory above: all rights of each of owner, group and others (the default),
+# all modes, or a few. Runs several processes, because most of the time is spent waiting for the disk.
 import os
 import sys
 
@@ -26,7 +25,7 @@ STICKY = [0o1000 | mode for mode in (0o755, 0o757, 0o775, 0o777)]
 
 
 def may(call, *arguments):
-    """Whether nobody may do this in the mount."""
+    """True if the user nobody may do this in the mount."""
     os.setegid(NOBODY)
     os.seteuid(NOBODY)
     try:
@@ -43,7 +42,7 @@ def open_and_close(path, flags):
     os.close(os.open(path, flags, 0o666))
 
 
-# What is done: in the mount, and by a client. Both find the same before.
+# Each operation, as done in the mount and by a client. Both start from the same state.
 DEEDS = {
     'stat': (lambda at: os.stat(at + FILE), lambda zk: zk.exists_async(FILE)),
     'read': (lambda at: open_and_close(at + FILE, os.O_RDONLY), lambda zk: zk.get_async(FILE)),
@@ -59,7 +58,7 @@ DEEDS = {
 
 
 def follow():
-    """The mount has what the client has done."""
+    """Waits until the mount has the client's changes."""
     mount = os.open(MOUNT, os.O_RDONLY)
     os.fsync(mount)
     os.close(mount)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# A tree for the tests of import and export, and what a ZooKeeper client sees of it.
+# A tree for the tests of import and export, and a ZooKeeper client's view of it.
 #
 #   moved.py build ADDRESS         makes /app with all kinds of nodes and /large with 2,000, says "built"
 #                                  and holds the ephemeral ones until standard input ends
@@ -68,7 +68,7 @@ def build(address):
     zk.create('/app/empty', b'')
     zk.create('/app/ü ñ.x', 'é'.encode())
     zk.create('/app/null', None)
-    # Counters that have gone on: most of the children are gone again.
+    # Sequence counters that are ahead of the children, most of which are deleted.
     zk.create('/app/queue', b'')
     made = [zk.create_async('/app/queue/job-', b'', sequence=True) for _ in range(250)]
     for deletion in [zk.delete_async(job.get(60)) for job in made[:240]]:
@@ -149,7 +149,7 @@ def dump(*words):
 
 
 def follow(before, after):
-    """A client moves its connect string, and goes on with what it has seen."""
+    """A client changes its connect string, and continues with its last zxid."""
     zk = client(before)
     zk.create('/app/last-before', b'')
     seen_root, seen = zk.exists('/app').pzxid, zk.last_zxid
@@ -174,7 +174,7 @@ def follow(before, after):
     assert stat.czxid > seen
     seen = zk.last_zxid
     zk.stop()
-    # With what it has seen at either place it is let in, with more it is sent to another replica.
+    # A client with a zxid from either ensemble is accepted; one with a higher zxid is sent to another replica.
     assert jute.Connection(after).connect(zxid=seen)['session'] != 0
     try:
         jute.Connection(after).connect(zxid=seen + (1 << 32))
@@ -211,7 +211,7 @@ def stay(address, *command):
     after, leapt = zk.ask('getData', '/watched', True)
     assert after == before, (after, before)
     assert leapt > 1 << 40, hex(leapt)
-    # It comes back with what it has seen before the leap, and with what it has seen behind it.
+    # The client reconnects with its zxid from before the leap, and with the one from after it.
     for last in seen, leapt:
         zk.connection.close()
         zk = Asker(address, zxid=last, session=zk.session['session'],
@@ -223,7 +223,7 @@ def stay(address, *command):
     header, body = zk.connection.receive()
     assert header['xid'] == jute.XID_EVENT
     assert jute.Decoder(body).get(jute.EVENT)['type'] == 3
-    # What was missed is told by the zxids of before and of behind.
+    # A missed change fires the watch with either zxid.
     for last in seen, leapt:
         zk.connection.close()
         zk = Asker(address, zxid=last, session=zk.session['session'],

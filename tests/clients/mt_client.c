@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ZooKeeper's C client (libzookeeper_mt) as a program that uses all of it would: the synchronous and
- * the asynchronous functions, multi, watches, ACLs, and a session that outlives its replica.
+ * Uses all of ZooKeeper's C client (libzookeeper_mt): the synchronous and the asynchronous functions, multi, watches,
+ * ACLs, and a session that outlives its replica.
  *
  *   mt_client HOSTS           all but the last; prints what was done, ends with 1 at the first failure
  *   mt_client HOSTS survive   keeps an ephemeral node and a watch over the death of the replica that
@@ -31,7 +31,7 @@ enum {
     SESSION_TIMEOUT_MS = 10000,
 };
 
-/* What the threads of the client have told; guarded by the lock. */
+/* The results that the client's threads have reported; guarded by the lock. */
 struct seen {
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -51,7 +51,7 @@ static void fail(const char *what, int got, int line)
     exit(1);
 }
 
-/* A call and what it must give. */
+/* A call and its expected result. */
 #define EXPECT(expected, call)           \
     do {                                 \
         int got_ = (call);               \
@@ -166,7 +166,7 @@ static zhandle_t *open_session(const char *hosts)
     return open_session_with(hosts, 0);
 }
 
-/* What another session has changed is visible in this one from now on. */
+/* Makes the changes of other sessions visible in this one. */
 static void sync_session(zhandle_t *zh)
 {
     int answers = seen.answers;
@@ -261,7 +261,7 @@ static void test_asynchronous(zhandle_t *zh)
         snprintf(path, sizeof(path), "/async/%d", i);
         EXPECT(ZOK, zoo_acreate(zh, path, "0123456789", lengths[i], &ZOO_OPEN_ACL_UNSAFE, 0,
                                 on_string, NULL));
-        /* In order: the read finds what the write before it made. */
+        /* In order: the read finds the result of the write before it. */
         EXPECT(ZOK, zoo_aget(zh, path, 0, on_data, &lengths[i]));
     }
     WAIT_FOR(seen.answers, answers + 2 * ASYNC_COUNT);
@@ -335,7 +335,7 @@ static int port_of(zhandle_t *zh)
     return ntohs(address.sin_port);
 }
 
-/* The path of that number, of a node that is not there. */
+/* Returns a numbered path that does not exist. */
 static const char *missing(int number)
 {
     static char path[256];
@@ -350,7 +350,7 @@ static void on_stat(int rc, const struct Stat *stat, const void *context)
     (void)stat;
 }
 
-/* So many that the client asks for more than a packet when it comes back. */
+/* Sets so many watches that renewing them after a reconnect takes more than one packet. */
 static void watch_many(zhandle_t *zh)
 {
     int answers = seen.answers;

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# pipeline.py HOSTS FOLDER: creates sequential nodes, many at a time in one session, until FOLDER/stop
-# is there, and goes on in the same session when the connection breaks. In the end: the answers came
-# in order, each with a larger number; what was answered is there; nothing was made twice.
+# pipeline.py HOSTS FOLDER: creates sequential nodes, many at a time in one session, until FOLDER/stop is there, and
+# goes on in the same session when the connection breaks. Checks that the answers came in order with growing numbers,
+# that each acknowledged node exists, and that none was created twice.
 import os
 import sys
 import time
@@ -12,13 +12,13 @@ from jute import WORLD, Closed, Connection
 
 HOSTS, FOLDER = sys.argv[1].split(','), sys.argv[2]
 WINDOW = 50
-LEAST = 500     # answers without which nothing is shown
+LEAST = 500     # fewer answers would prove nothing
 PATIENCE_S = 120
 SEQUENTIAL = 2
 
 
 class Session:
-    """A session that is attached to again on whichever server takes it."""
+    """A session that reattaches to any server that accepts it."""
 
     def __init__(self):
         self.id, self.password, self.turn, self.breaks = 0, bytes(16), 0, -1

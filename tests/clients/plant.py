@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# plant.py KIND TRANSCRIPT: writes the transcript of differential.py with one thing changed, as a
-# server would show it that gets this thing wrong.
+# plant.py KIND TRANSCRIPT: writes the transcript of differential.py with one thing changed, as a server with this bug
+# would produce it.
 import json
 import sys
 
@@ -36,7 +36,7 @@ def child(transcript):
 
 
 def swap(transcript):
-    """An event behind the answer that it should stand before."""
+    """An event comes after the answer that it should precede."""
     outputs, at = first(transcript, lambda outputs, at, session, kind, _: kind == 'event'
                         and at + 1 < len(outputs) and outputs[at + 1][0] == session
                         and outputs[at + 1][1] != 'event')

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# A client that takes longer than its session timeout to read what it has asked for keeps its session.
+# A client that takes longer than its session timeout to read its answers keeps its session.
 #
 #   slow_reader.py HOST:PORT
 import socket

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The sequence of the differential test: first directed cases, one for each rule that we know of,
-# then operations at random from a seed. A sequence knows nothing of the answers, so that both
-# servers get the same whatever they say; what depends on an answer (the name of a sequential node,
-# a zxid) is a Ref, looked up by the driver in what that server said.
+# The sequence of the differential test: first directed cases, one for each rule that we know of, then operations at
+# random from a seed. A sequence knows nothing of the answers, so that both servers get the same whatever they say; a
+# value that depends on an answer (the name of a sequential node, a zxid) is a Ref, looked up by the driver in that
+# server's answers.
 import random
 from collections import namedtuple
 
@@ -78,9 +78,8 @@ def ask(session, *requests):
 
 
 def one_by_one(session, *requests):
-    """Each request waits for the answer of the one before. So must setACL and auth: the peer looks at the
-    ACL that is applied, so that a request pipelined behind may or may not see the new one, and it
-    answers auth out of turn."""
+    """Each request waits for the answer of the one before. So must setACL and auth: the peer looks at the ACL that is
+    applied, so that a request pipelined after it may or may not see the new one, and it answers auth out of turn."""
     for request in requests:
         yield ask(session, request)
 
@@ -94,7 +93,7 @@ def create_ttl(path, ttl, flags=TTL, data=b''):
 
 
 def look(path):
-    """Everything that can be read of a node."""
+    """Returns the requests that read everything about a node."""
     return (('getData', (path, False)), ('getChildren2', (path, False)), ('getACL', (path,)))
 
 
@@ -133,14 +132,14 @@ def opening():
     # A ping between others.
     yield ask('A', create('/ping'), ('ping', ()))
     yield ask('A', ('delete', ('/ping', -1)))
-    # Whatever follows the end of a session is not looked at.
+    # Requests after the end of a session are ignored.
     yield Step('open', 'T', {})
-    # Nothing is asked behind a close: whether the peer still answers it is a matter of its threads.
+    # Send nothing after a close: whether the peer still answers depends on the timing of its threads.
     yield ask('T', ('ping', ()), ('close', ()))
 
 
 def reading():
-    """What is there before anybody wrote, and requests that find nothing."""
+    """The initial tree, and requests that find nothing."""
     for path in ('/', '/zookeeper', '/zookeeper/quota', '/zookeeper/config'):
         yield ask('A', ('exists', (path, False)), ('getChildren', (path, False)),
                   ('getChildren2', (path, False)), ('getACL', (path,)),
@@ -179,8 +178,8 @@ def creating():
                       ('getChildren2', ('/f', False)))
             yield ask('A', ('exists', (f'/f/{op}-{flags}', False)), create(f'/f/{op}-{flags}/c'))
     for flags in (-1, 0, 1, 2, 3, 4, 5, 6, 7):
-        # A time that is none (negative for a flag without one, or longer than 2^40 - 1 ms) would end
-        # the peer for good: it cannot start from its log then.
+        # An invalid time to live (negative for a flag without one, or longer than 2^40 - 1 ms) would end the peer for
+        # good: it cannot start from its log then.
         for ttl in (HOUR_MS, 0, 1 << 39, (1 << 40) - 1) + ((-1, -1 << 40) if flags in (5, 6) else ()):
             name = f'/f/ttl-{flags}-{ttl}'
             yield ask('A', create_ttl(name, ttl, flags), ('exists', (name, False)))
@@ -263,7 +262,7 @@ def access():
     yield ask('C', create('/v6/node', acl=[(ALL, 'ip', '::1')]))
     yield ask('C', ('delete', ('/v6/node', -1)))
     yield ask('C', ('delete', ('/v6', -1)))
-    # What each single right allows.
+    # The operations that each single right allows.
     for bit in (READ, WRITE, CREATE, DELETE, ADMIN):
         node = f'/acl/bit{bit}'
         yield ask('C', create(node), create(node + '/old'),
@@ -277,7 +276,7 @@ def access():
                   ('multi', [('check', (node, -1)), ('setData', (node, b'2', -1))]))
         yield ask('C', ('setACL', (node, WORLD, -1)))
     yield ask('C', *(('removeWatches', (f'/acl/bit{READ}', kind)) for kind in (REMOVE_ANY,) * 2))
-    # Watches say nothing of what may not be read.
+    # Watches report nothing about unreadable nodes.
     yield ask('C', create('/acl/secret', acl=NOBODY), ('exists', ('/acl/secret', True)),
               ('addWatch', ('/acl', ADD_RECURSIVE)))
     yield ask('F', ('setData', ('/acl/secret', b's', -1)), create('/acl/secret/c'),
@@ -295,7 +294,7 @@ def access():
 
 
 def changes(path):
-    """All that happens to a node and below it; in the end it is as before."""
+    """Every kind of change to a node and below it; the node ends as it began."""
     yield [('setData', (path, b'1', -1))]
     yield [create(path + '/c')]
     yield [create(path + '/c/d'), ('setData', (path + '/c/d', b'2', -1))]
@@ -340,11 +339,11 @@ def watching():
                    ('delete', ('/both/c', -1)), ('delete', ('/both', -1))):
         yield ask('A', change)
     yield Step('attach', 'B', {})
-    # Who changes sees the event before the answer.
+    # The writer gets its own event before the answer.
     yield ask('B', ('getData', ('/w', True)), ('setData', ('/w', b'own', -1)),
               ('getData', ('/w', True)), ('getChildren', ('/w', True)), create('/w/own'),
               ('delete', ('/w/own', -1)), ('delete', ('/w', -1)), create('/w'))
-    # A recursive one of the root, and one below another.
+    # A recursive watch on the root, and one below another.
     yield Step('attach', 'B', {})
     yield ask('B', ('addWatch', ('/', ADD_RECURSIVE)), ('addWatch', ('/w', ADD_RECURSIVE)),
               ('getChildren', ('/w/a', True)))
@@ -360,7 +359,7 @@ def watching():
             yield ask('A', ('setData', ('/w', b'', -1)), create('/w/x'), ('delete', ('/w/x', -1)),
                       create('/x'), ('delete', ('/x', -1)))
             yield Step('attach', 'B', {})
-    # The peer says yes when anybody has one.
+    # The peer answers yes if any session has such a watch.
     yield ask('B', ('getData', ('/w', True)))
     yield ask('A', ('checkWatches', ('/w', REMOVE_DATA)))
     yield ask('B', *(('addWatch', ('/w', mode)) for mode in (2, -1, 7)))
@@ -375,7 +374,7 @@ def watching():
 
 
 def returning():
-    """setWatches after a reconnect: events for what was missed."""
+    """setWatches after a reconnect: events for missed changes."""
     names = [f'/r/{name}' for name in ('same', 'changed', 'deleted', 'created', 'grown', 'never', 'reborn')]
     yield ask('A', create('/r'), *(create(n) for n in names if n not in ('/r/created', '/r/never')))
     for operation in ('setWatches', 'setWatches2'):
@@ -423,7 +422,7 @@ def many():
         yield ask('A', ('multi', [bad]), ('multiRead', [bad]), ('exists', ('/', False)),
                   ('getChildren2', ('/m', False)))
         yield ask('A', *(('delete', (f'/m/{name}', -1)) for name in ('first', 'last', 'x')))
-    # What a part makes is told by its flags, and by its operation; so is what the answer has.
+    # The flags and the operation of a part decide the kind of node and the fields of the answer.
     for flags in (-1, 0, 1, 2, 3, 4, 5, 6, 7, 9):
         for made in (create('/m/x', flags=flags, op='create'), create('/m/x', flags=flags),
                      create('/m/x', flags=flags, op='createContainer'), create_ttl('/m/x', HOUR_MS, flags)):
@@ -437,13 +436,13 @@ def many():
 
 
 def quota(path, *names):
-    """What lies below /zookeeper/quota for a path."""
+    """The node below /zookeeper/quota for a path."""
     return '/zookeeper/quota' + path + ''.join('/' + name for name in names)
 
 
 def set_quota(path, text, op='create'):
-    """As zkCli.sh does it; what the counts are made with means nothing. The peer answers create2 with the
-    length of that, we with what is there."""
+    """Sets a quota as zkCli.sh does. The initial data of the counts is ignored: the peer answers create2 with its
+    length, quorumfs with the length of the real counts."""
     parts = path.split('/')[1:]
     for depth in range(len(parts)):
         yield create(quota('/' + '/'.join(parts[:depth + 1])))
@@ -456,8 +455,8 @@ def counts(*paths):
 
 
 def quotas():
-    """Counts. The peer judges a request by the counts that are answered, so that where limits refuse
-    each one waits for the one before."""
+    """Counts. The peer checks a request against the counts of answered requests, so where limits refuse, each request
+    waits for the one before."""
     limits = quota('/q', 'zookeeper_limits')
     yield ask('A', create('/q'), *set_quota('/q', b'count=3,bytes=20', 'create2'),
               ('exists', (quota('/q', 'zookeeper_stats'), True)),
@@ -476,7 +475,7 @@ def quotas():
               *counts('/q'))
     yield Step('close', 'E', None, True)
     yield ask('A', *counts('/q'))
-    # A path that comes later, one that goes and comes again.
+    # A path that is created after its quota, then deleted and created again.
     yield ask('A', *set_quota('/late', b'count=3,bytes=20'), *counts('/late'), create('/late', b'123'),
               create('/late/a'), *counts('/late'), ('delete', ('/late/a', -1)), ('delete', ('/late', -1)),
               *counts('/late'), create('/late'), *counts('/late'))
@@ -486,15 +485,15 @@ def quotas():
               ('delete', (quota('/q/0', 'zookeeper_limits'), -1)), create('/q/0/z', b'4444'),
               *counts('/q', '/q/0'), ('delete', (quota('/q/0', 'zookeeper_stats'), -1)),
               create(quota('/q/0', 'zookeeper_stats'), b'any', op='create'), *counts('/q/0'))
-    # Counts that a client sets are counted on.
+    # Counting continues from counts that a client has set.
     yield ask('A', ('setData', (quota('/late', 'zookeeper_stats'), b'count=100,bytes=-7', -1)),
               create('/late/b', b'12'), *counts('/late'),
               ('setData', (quota('/late', 'zookeeper_stats'), b'bytes=5', 0)),
               ('delete', ('/late/b', -1)), *counts('/late'))
-    # Without a node that counts, nothing does.
+    # Without zookeeper_stats nothing is counted.
     yield ask('A', ('delete', (quota('/late', 'zookeeper_stats'), -1)), create('/late/c'),
               ('getChildren2', (quota('/late'), False)), *counts('/late'))
-    # More at once than the digits that were there: the length of what was made.
+    # The counts have more digits than the initial data, which shows in the length of the new node.
     yield ask('A', create('/many'), *(create(f'/many/{i}', b'x' * 100) for i in range(12)),
               *set_quota('/many', b'count=-1,bytes=-1', 'create2'), *counts('/many'))
     # Hard limits.
@@ -511,20 +510,20 @@ def quotas():
         ('setData', (quota('/h', 'zookeeper_limits'), b'countHardLimit=99,bytes=3', -1)), create('/h/h', b'12345'),
         ('setData', (quota('/h', 'zookeeper_limits'), b'countHardLimit=0', -1)), create('/h/i'),
         ('delete', ('/h/h', -1)), ('delete', (quota('/h', 'zookeeper_limits'), -1)), create('/h/i'), *counts('/h'))
-    # What several parts of a multi exceed together.
+    # Several parts of a multi exceed a limit together.
     yield from one_by_one('A', create('/over'), *set_quota('/over', b'countHardLimit=2'),
                           ('multi', [create('/over/a'), create('/over/b')]),
                           *(('delete', (path, -1)) for path in ('/over/a', '/over/b', '/over')))
-    # Limits that are none.
+    # Malformed limits.
     yield from one_by_one('A', create('/bad'), *set_quota('/bad', b'countHardLimit'), ('setData', ('/bad', b'1', -1)),
                           ('delete', ('/bad', -1)))
-    # Soft ones.
+    # Soft limits.
     yield ask('A', ('setData', (limits, b'count=1,bytes=1', -1)), create('/q/soft', b'12345'), *counts('/q'))
 
 
 def breaking():
-    """Requests that are none, limits; each on a session of its own (which gets no barrier: the peer may
-    close it behind the answer, sooner or later)."""
+    """Malformed requests and size limits, each in its own session. That session gets no barrier, because the peer may
+    close it at any time after the answer."""
     def on_its_own(*requests):
         yield Step('open', BREAKING, {})
         yield from one_by_one(BREAKING, *requests)
@@ -571,7 +570,7 @@ def directed():
 # ---- at random ----
 
 class Random:
-    """Operations at random, with a guess of what is there so that most find something."""
+    """Random operations. A guess of the current tree makes most of them find a node."""
 
     SESSIONS = 'PQRS'
     FLAGS = [PERSISTENT] * 6 + [EPHEMERAL] * 2 + [SEQUENTIAL] * 2 + [EPHEMERAL_SEQUENTIAL]
@@ -616,8 +615,8 @@ class Random:
         return self.random.choice((b'', b'1', bytes([self.random.randrange(256)] * 20), b'x' * 1500))
 
     def creation(self):
-        # Containers live aside: nothing below them goes (so nothing there is sequential, which a Ref
-        # might delete), and none of them is taken away between two steps.
+        # Containers have their own paths, below which nothing is deleted, so no container disappears between two steps.
+        # Nothing there is sequential, because a Ref might delete it.
         if self.random.random() < 0.06:
             path = '/k' + self.random.choice('123')
             return self.random.choice([
@@ -668,7 +667,7 @@ class Random:
         return ('removeWatches', (self.path(), self.random.choice((1, 2, 3))))
 
     def quota(self):
-        """Soft ones: the peer judges hard ones by the counts that are answered."""
+        """Only soft limits: the peer checks hard ones against the counts of answered requests."""
         path = self.random.choice(('/g', '/h', '/h/x', '/i', '/i/x/y'))
         roll = self.random.random()
         if roll < 0.5:
@@ -740,7 +739,7 @@ class Random:
                     yield ask(session, *requests)
         for name in self.SESSIONS[1:]:
             yield Step('close', name, None, True)
-        # What a session leaves whose client says nothing any more.
+        # The session of a silent client expires.
         yield Step('open', 'X', {'timeout_ms': 4000})
         yield ask('X', create('/x', flags=EPHEMERAL))
         yield ask('P', ('exists', ('/x', True)))

@@ -28,7 +28,7 @@ def ask(address, word):
 
 
 def shape(text):
-    """Numbers, dates and paths differ; what stands around them must not."""
+    """Numbers, dates and paths differ; the text around them must not."""
     text = re.sub(r'Zookeeper version: .*', 'Zookeeper version: V', text)
     text = re.sub(r'[A-Z][a-z]{2} [A-Z][a-z]{2} \d\d \d\d:\d\d:\d\d UTC \d{4}', 'DATE', text)
     text = re.sub(r'=/\S*', '=PATH', text)
@@ -37,7 +37,7 @@ def shape(text):
 
 
 def sets(text):
-    """How many of a dump end in the same two seconds is chance."""
+    """The number of sessions that expire in the same two seconds is random."""
     return re.sub(r'(N expire at DATE:\n)+', '', re.sub(r'N expire at DATE:\n', '', shape(text)))
 
 

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# bad_bytes.py MAKE_FRAME CLIENT UNIX PEER LOG: sends what no client or replica would send; each
-# connection must be closed, with exactly one more line in the log: the first one from its address that says so.
-# Those of the unix socket have none. MAKE_FRAME gives frames a right checksum, so that what lies within is looked at.
+# bad_bytes.py MAKE_FRAME CLIENT UNIX PEER LOG: sends bytes that no client or replica would send; each connection must
+# be closed, with exactly one more line in the log: the first one from its address that says so.
+# Connections to the unix socket have no address. MAKE_FRAME gives frames a valid checksum, so that the replica parses
+# their content.
 import itertools
 import os
 import socket
@@ -37,7 +38,7 @@ def frame(message, raw=None):
 
 
 def broken(at, value):
-    """A frame that is right but for the bytes at `at`."""
+    """A frame that is valid except for the bytes at `at`."""
     whole = bytearray(frame(field(1, field(1, 1))))
     whole[at:at + len(value)] = value
     return bytes(whole)

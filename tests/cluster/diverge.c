@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `diverge STORE`: changes the digest in the store of a replica that does not run, as if some entry
- * had made another state there than elsewhere.
+ * `diverge STORE`: changes the digest in the store of a replica that does not run, as if some entry had produced a
+ * different state there.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Clients that send at full speed and never read: `flood ADDRESS read|write PATH BYTES CONNECTIONS
- * SECONDS`. Each opens a session (those answers it reads), then sends one request after the other:
- * reads of the node PATH, or writes of BYTES bytes to it. Whoever starts this looks at the memory of
- * the replicas.
+ * Clients that send at full speed and never read: `flood ADDRESS read|write PATH BYTES CONNECTIONS SECONDS`. Each opens
+ * a session (and reads only those answers), then sends one request after the other: reads of the node PATH, or writes
+ * of BYTES bytes to it. The caller checks the memory of the replicas.
  *
  * Prints one line of key=value: requests and MiB that the replica took from the sockets, and the
  * connections that it closed.

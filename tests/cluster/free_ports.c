@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * For the shell's free_ports (tests/lib/ensemble.bash): `free_ports PID COUNT [OFFSET...]` prints COUNT ports of
- * the loopback, each free together with those at the offsets from it. A process that stays behind keeps them
- * bound until PID ends, so that nobody else gets them. As it does not listen, who reuses addresses can.
+ * For the shell's free_ports (tests/lib/ensemble.bash): `free_ports PID COUNT [OFFSET...]` prints COUNT ports of the
+ * loopback, each free together with those at the offsets from it. A process that stays behind keeps them bound until
+ * PID ends, so that no other test gets them. It does not listen, so a server with SO_REUSEADDR can still bind them.
  */
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -19,7 +19,7 @@
 #include "common/parse.h"
 
 enum {
-    /* Below those that the kernel gives to connections, which could take one before the replica does. */
+    /* Below the kernel's ephemeral ports, one of which a connection could take before the replica does. */
     PORT_MIN = 10000,
     PORT_END = 32000,
     PORTS_MAX = 64,

@@ -1,19 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Clients that write and read registers while a test kills, stops or parts replicas; at the end
- * their history is checked: linearizable, every acknowledged append there once, none twice.
+ * Clients that write and read registers while a test kills, stops or partitions replicas; at the end their history is
+ * checked: linearizable, every acknowledged append present once, none twice.
  *
  *     history --server ADDR[,ADDR] [--clients N] [--registers N] [--seconds N] [--seed N]
  *             [--timeout MS]
  *
- * Says `began` when all have a session. Each client begins with another of the addresses. --timeout is
- * how long its session lives without a sign of it. SIGTERM ends the writing before its time. The clients rest as
- * tests/lib/pace.h says.
+ * Says `began` when all have a session. Each client begins with another of the addresses. --timeout is the session
+ * timeout. SIGTERM ends the writing before its time. The clients rest as tests/lib/pace.h says.
  *
- * Prints one line of key=value: failed counts the writes that were surely not done, unknown those that
- * may be, unread the reads that failed; gap_ms is the longest time in which no write of any client was
- * answered, lost the sessions that expired. Ends with status 1 and a sentence if the history is not
- * what it must be.
+ * Prints one line of key=value: failed counts the writes that were surely not done, unknown those that may be, unread
+ * the reads that failed; gap_ms is the longest time in which no write of any client was answered, lost the sessions
+ * that expired. Ends with status 1 and a message if the history is invalid.
  */
 #include <getopt.h>
 #include <inttypes.h>
@@ -103,7 +101,7 @@ static struct history history;
 
 /* ---- requests ---- */
 
-/* What a request points at until it is packed. */
+/* The data that a request points at until it is packed. */
 struct message {
     char path[64];
     char text[LINE_BYTES];
@@ -277,7 +275,7 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
 
 static uint64_t random_below(uint64_t limit)
 {
-    /* xorshift64*, by seed: which operations there are does not depend on the C library. */
+    /* xorshift64*, so that the operations depend on the seed and not on the C library. */
     history.seed ^= history.seed >> 12;
     history.seed ^= history.seed << 25;
     history.seed ^= history.seed >> 27;
@@ -396,7 +394,7 @@ static bool is_closed(const struct worker *worker)
     return worker->closed;
 }
 
-/* Turns of the loop; false: not within SETTLE_MS. */
+/* Runs the loop until `is` holds for all workers. Returns false after SETTLE_MS. */
 static bool run_until_all(bool (*is)(const struct worker *worker))
 {
     uint64_t limit_ns = uv_hrtime() + SETTLE_MS * UINT64_C(1000000);
@@ -472,8 +470,7 @@ static bool check_registers(void)
     return good;
 }
 
-/* Each line of the log counts; false: one that was acknowledged is missing, or one is there that
- * must not be. */
+/* Counts the lines of the log. Returns false if an acknowledged line is missing or a forbidden one is present. */
 static bool check_lines(const char *text, size_t len)
 {
     static unsigned seen[APPENDS_MAX];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * For bad_bytes.py: frames whose length and checksum are right, so that what is wrong lies within.
+ * For bad_bytes.py: frames whose length and checksum are right, so that only their content is wrong.
  * `make_frame MESSAGE [RAW]`, both in hex; the frame, in hex, is written to stdout.
  */
 #include <stdio.h>

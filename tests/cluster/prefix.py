@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Whether a tree is that of one moment, node by node:
+# Checks, node by node, that a tree shows a single moment:
 #   prefix.py write ADDRESS    5,000 numbered changes a second, in order, until standard input ends
-#   prefix.py check ADDRESS    what is there is what the first N of them have made, all of them and no other
+#   prefix.py check ADDRESS    the tree is the result of exactly the first N changes
 # Each change leaves its number somewhere, so the highest one that is found is N.
 import os
 import select
@@ -54,7 +54,7 @@ def change(number):
 
 
 def expected(last):
-    """What the changes up to this one have made: data, version, ACL and its version by path."""
+    """Returns the tree after the changes up to `last`: data, version, ACL and ACL version by path."""
     nodes = {f'/load/{i}': [b'', 0, WORLD, 0] for i in range(NODES)}
     for number in range(1, last + 1):
         op, fields = change(number)
@@ -86,7 +86,7 @@ def write(address):
 
 
 def found(session):
-    """The same as expected(), as it is there."""
+    """Returns the actual tree, in the form of expected()."""
     nodes = {}
     for name in session.ask('getChildren', ('/load', False))['children']:
         path = f'/load/{name}'

@@ -55,7 +55,7 @@ struct net {
 
 /* ---- interfaces ---- */
 
-/* What follows in this process happens in that namespace. */
+/* Moves this process into the namespace. */
 static void enter(const char *namespace)
 {
     char path[256];
@@ -114,7 +114,7 @@ static void take_packet(struct net *net, size_t from)
     net->queued++;
 }
 
-/* Hands over what is due on one way. What the other side does not take is lost. */
+/* Delivers the due packets of one direction. A packet that the receiver does not accept is lost. */
 static void deliver(struct net *net, struct way *way, int fd, uint64_t now_ms)
 {
     struct packet *packet = NULL;
@@ -129,7 +129,7 @@ static void deliver(struct net *net, struct way *way, int fd, uint64_t now_ms)
     }
 }
 
-/* Hands over what is due; returns the milliseconds until more is, -1: nothing is under way. */
+/* Delivers all due packets. Returns the milliseconds until the next is due, or -1 if none is queued. */
 static int deliver_all(struct net *net)
 {
     uint64_t now_ms = clock_monotonic_ms();

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A client that says what no client would, in well-formed messages:
- * `strange_client ADDRESS SEED MESSAGES`. Messages are made from the descriptors of wire.proto with
- * numbers and names at and beyond their limits, most of them writes within a session, so that they
- * are admitted, logged and applied by every replica. What is answered is not looked at; whoever
- * starts this sees whether the replicas still run and agree.
+ * A client that sends well-formed but unusual messages: `strange_client ADDRESS SEED MESSAGES`. Messages are made from
+ * the descriptors of wire.proto with numbers and names at and beyond their limits, most of them writes within a
+ * session, so that they are admitted, logged and applied by every replica. The answers are ignored; the caller checks
+ * that the replicas still run and agree.
  */
 #include <errno.h>
 #include <poll.h>
@@ -79,7 +78,7 @@ static void append_bytes(struct buffer *to, uint32_t field, const void *bytes, s
     append(to, bytes, len);
 }
 
-/* Small ones most of the time: they are inos, kinds, flags and versions that are there. */
+/* Mostly small numbers, which match existing inos, kinds, flags and versions. */
 static uint64_t strange_number(struct strange *strange)
 {
     static const uint64_t limits[] = {0x7f,
@@ -181,7 +180,7 @@ static void hang_up(struct strange *strange)
     strange->received.len = 0;
 }
 
-/* Takes what is there; waits for at most that long if nothing is. */
+/* Reads the available bytes, and waits at most `wait_ms` if there are none. */
 static void receive(struct strange *strange, int wait_ms)
 {
     static uint8_t bytes[RECEIVED_BYTES];
@@ -222,7 +221,7 @@ static void send_message(struct strange *strange, const struct buffer *message)
     buffer_done(&frame);
 }
 
-/* Whether so many whole frames have come. */
+/* True if `count` whole frames have arrived. */
 static bool has_frames(const struct strange *strange, unsigned count)
 {
     size_t at = 0;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# turns.py ADDRESS LOAD COUNT: what ZooKeeper clients can do to the event loop of a replica. The loads are the functions
-# below; turns.bats measures what they do. A load that has to prepare something says `ready`, and waits for a line.
+# turns.py ADDRESS LOAD COUNT: loads of ZooKeeper clients for the event loop of a replica. The loads are the functions
+# below; turns.bats measures their effect. A load that has to prepare something says `ready`, and waits for a line.
 import os
 import socket
 import struct
@@ -47,12 +47,12 @@ class Session:
 
 
 def transaction(address, count):
-    """As many nodes by one log entry."""
+    """Creates `count` nodes in one log entry."""
     Session(address).create_all(f'/transaction-{i}' for i in range(count))
 
 
 def changes(address, count):
-    """A transaction changes a thousand nodes, each watched by so many clients."""
+    """A transaction changes a thousand nodes, each watched by `count` clients."""
     nodes = [f'/changed-{i}' for i in range(1000)]
     writer = Session(address)
     writer.create_all(nodes)
@@ -62,7 +62,7 @@ def changes(address, count):
     ready()
     writer.ask('multi', jute.multi_request([('setData', (node, b'y', -1)) for node in nodes]))
     for watcher in watchers:
-        # The events come before anything else that is asked for then.
+        # The events arrive before the answer to any later request.
         watcher.send('exists', encode(jute.PATH_WATCH, ('/', False)))
         for _ in nodes:
             assert watcher.connection.frame()[:4] == EVENT
@@ -70,7 +70,7 @@ def changes(address, count):
 
 
 def large(address, mib):
-    """Reads a node of so many MiB, alone and as one of several, while it changes all the time."""
+    """Reads a node of `mib` MiB, alone and as one of several, while it changes all the time."""
     reader, other = Session(address), Session(address)
     other.create_all(['/large'])
     other.ask('setData', encode(jute.REQUESTS['setData'], ('/large', bytes(mib << 20), -1)))
@@ -114,7 +114,7 @@ def writes(nodes):
 
 
 def watches(address, count):
-    """A hundred changes at once, each of a node that so many clients watch."""
+    """A hundred changes at once, each of a node that `count` clients watch."""
     nodes = [f'/watched-{i}' for i in range(100)]
     writer = Session(address)
     writer.create_all(nodes)
@@ -132,7 +132,7 @@ def watches(address, count):
 
 
 def pings(address, count):
-    """So many clients send two hundred signs of life each, and all at once."""
+    """`count` clients send two hundred pings each, all at once."""
     sessions = [Session(address) for _ in range(count)]
     burst = struct.pack('>iii', 8, jute.XID_PING, jute.OPS['ping']) * 200
     ready()
@@ -144,7 +144,7 @@ def pings(address, count):
 
 
 def leave(address, count):
-    """So many clients go without a word, each with a thousand writes under way."""
+    """`count` clients disconnect without a close, each with a thousand writes in flight."""
     writer = Session(address)
     writer.create_all(['/left'])
     burst = writes(['/left'] * 1000)
@@ -159,7 +159,7 @@ def leave(address, count):
 
 
 def words(address, count):
-    """Questions about so many connections."""
+    """Sends four-letter words while `count` connections are open."""
     sessions = [Session(address) for _ in range(count)]
     ready()
     for word in b'mntr', b'cons', b'stat', b'dump', b'wchs', b'wchc':
@@ -174,7 +174,7 @@ def words(address, count):
 def main():
     address, load, count = sys.argv[1:]
     globals()[load](address, int(count))
-    # A session that nobody ends costs the test a start of quorumctl.
+    # Close the sessions: the test would need one run of quorumctl for each that remains.
     for session in Session.opened:
         session.send('close', b'')
     for session in Session.opened:

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes what passes the interfaces of its network namespace, one that a test has made: `wire_tap FILE`, until
- * it is ended. Only the contents of TCP segments, one behind the other as they come. `ready` on stdout: it
- * listens.
+ * Records the traffic of the network namespace that a test has made for it: `wire_tap FILE`, until it is ended. Only
+ * the contents of TCP segments, in order of arrival. `ready` on stdout: it listens.
  */
 #include <arpa/inet.h>
 #include <linux/if_ether.h>

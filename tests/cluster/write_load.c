@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A load that can be checked afterwards: `write_load SERVERS FOLDER NAME IN_FLIGHT`. One session
- * creates the sequential nodes FOLDER/NAME-N-, N = 1 2 3 ..., so many at a time, through whatever
- * happens to the replicas, until SIGTERM; what is in flight then is waited for. It rests as tests/lib/pace.h says.
+ * A load that can be checked afterwards: `write_load SERVERS FOLDER NAME IN_FLIGHT`. One session creates the sequential
+ * nodes FOLDER/NAME-N-, N = 1 2 3 ..., IN_FLIGHT at a time, whatever happens to the replicas. On SIGTERM it waits for
+ * the writes in flight and exits. It rests as tests/lib/pace.h says.
  *
  * One line on stdout for each answer, written at once: name of the node, milliseconds. One line on
  * stderr for each error. So each name on stdout is a node that must be there, and no two nodes may
@@ -27,7 +27,7 @@
 
 struct load;
 
-/* One write in flight; its place in the struct is its argument. */
+/* One write in flight; the slot is the argument of its callback. */
 struct slot {
     struct load *load;
     uint64_t number;

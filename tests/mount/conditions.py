@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""conditions.py MOUNT OTHER: writers with and without user.znode.if-version at the same file, most of them on
-one host. Who has set a version is the one whose change is judged, and nobody's change slips into another's.
+"""conditions.py MOUNT OTHER: writers with and without user.znode.if-version at the same file, most of them on one host.
+The condition applies only to the program that set it, and no program's change becomes part of another's.
 """
 import errno
 import os
@@ -36,7 +36,7 @@ def version():
 
 
 def look():
-    """As a program that will write only if nobody else does before."""
+    """Sets if-version to the current version, so that the next write fails if another program writes first."""
     os.setxattr(FILE, IF_VERSION, version())
 
 
@@ -70,7 +70,7 @@ def in_process(script):
 
 
 def overtaken():
-    """By others, with whatever they change the file."""
+    """The condition fails after any kind of change by another program."""
     def replace(path):
         put('other', path + '.new')
         os.rename(path + '.new', path)
@@ -107,7 +107,7 @@ def overtaken_while_open():
 
 
 def heard_by_its_writer_alone():
-    """Who only looks at the file, or syncs it, hears nothing of changes that fail."""
+    """A program that only opens or syncs the file gets no error for the failed changes of others."""
     done = []
 
     def watch():
@@ -131,7 +131,7 @@ def heard_by_its_writer_alone():
 
 
 def too_late():
-    """Others have begun to write, and their change will come."""
+    """The condition fails if another program has unpublished changes."""
     file = os.open(FILE, os.O_WRONLY | os.O_TRUNC)
     os.write(file, b'other')
     look()
@@ -184,7 +184,7 @@ def writers_that_die():
 
 
 def race(count, writer):
-    """Of some writers that have seen the same version one wins."""
+    """Exactly one of several writers that have seen the same version wins."""
     for _ in range(20):
         put('0')
         seen, gate, winners = version(), threading.Barrier(count), []

@@ -10,16 +10,15 @@
  *     ctl            the file `lock`, by $QUORUMCTL through $SERVERS, which runs `counter add DIR`;
  *                    either of the two is killed
  *
- * One publish of the file holds the number and the fence of the holder who counted. The number is exact
- * if it is the count of publishes, which the tree keeps as the version of the data: it would be too small
- * if an increment was lost or two had the lock at once. A killed holder has counted or not, both are
- * right. Each holder checks this, that its fence is larger than all that were seen before, and that the
- * holder before it has given back or was killed.
+ * One publish of the file holds the number and the fence of the holder who counted. The number is exact if it is the
+ * count of publishes, which the tree keeps as the version of the data: it would be too small if an increment was lost
+ * or two had the lock at once. A killed holder has counted or not, both are right. Each holder checks this, that its
+ * fence is larger than all that were seen before, and that the previous holder has released the lock or was killed.
  *
- * Prints `progress N` every EVERY rounds, at which the caller makes a fault. A file `outages` in the
- * working directory has a line `FROM TO` for each time without a leader, in seconds of /proc/uptime:
- * who waits for a killed holder is not asked to get the lock then. One line of figures in the end;
- * status 1 if anything was wrong, or a killed holder was waited for longer than WAIT_MS.
+ * Prints `progress N` every EVERY rounds, at which the caller makes a fault. A file `outages` in the working directory
+ * has a line `FROM TO` for each time without a leader, in seconds of /proc/uptime: these times do not count towards the
+ * wait for a killed holder. One line of figures in the end; status 1 if anything was wrong, or a killed holder was
+ * waited for longer than WAIT_MS.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -59,7 +58,7 @@ struct orphan {
     uint64_t taken_ns;
 };
 
-/* Mapped by all of them, from the file `shared` of the working directory of the first. */
+/* All processes map this from the file `shared` in the first one's working directory. */
 struct shared {
     uint64_t rounds;
     uint64_t version;            /* of the file when its number was 0 */
@@ -136,7 +135,7 @@ static void wrong(struct shared *shared, const char *what, uint64_t found, uint6
     (void)atomic_fetch_add(&shared->wrong, 1);
 }
 
-/* `life` has the lock and this fence. */
+/* Records that `life` has the lock with this fence. */
 static void note_holder(struct shared *shared, uint64_t life, uint64_t fence)
 {
     uint64_t now = now_ns();
@@ -157,7 +156,7 @@ static void note_holder(struct shared *shared, uint64_t life, uint64_t fence)
     }
 }
 
-/* Adds one, if there are rounds left; the lock is held. True: none are. */
+/* Adds one under the held lock, if rounds are left. Returns true if none are. */
 static bool add_one(struct shared *shared, uint64_t fence)
 {
     char line[LINE_BYTES + 1] = {0};
@@ -181,7 +180,7 @@ static bool add_one(struct shared *shared, uint64_t fence)
     if (fence <= fence_before) {
         wrong(shared, "a fence in the file", fence_before, fence);
     }
-    atomic_store(&shared->value, value); /* Who counted may have been killed at once. */
+    atomic_store(&shared->value, value); /* The last writer may have been killed at once. */
     if (value == shared->rounds) {
         return true;
     }
@@ -224,13 +223,13 @@ static void take_directory(void)
             break;
         }
         while (access(name, F_OK) == 0) {
-            pause_ns(RETRY_NS); /* The kernel knows: it costs nobody anything. */
+            pause_ns(RETRY_NS); /* The kernel answers this from its cache. */
         }
     }
     CHECK(posix_spawn_file_actions_destroy(&quiet) == 0);
 }
 
-/* A round of who has the lock; true: there are no more. */
+/* Runs one round as the holder of the lock. Returns true if no rounds are left. */
 static bool hold(struct shared *shared, uint64_t life, uint64_t fence)
 {
     note_holder(shared, life, fence);
@@ -259,7 +258,7 @@ static bool hold_directory(const struct counter *counter, uint64_t life)
     return is_done;
 }
 
-/* What quorumctl runs. */
+/* The command that quorumctl runs. */
 static int add(const char *dir)
 {
     uint64_t fence = 0;
@@ -307,7 +306,7 @@ static _Noreturn void work(const struct counter *counter, int number, uint64_t l
     exit(0);
 }
 
-/* ---- the one who kills ---- */
+/* ---- the killer ---- */
 
 static void start(struct counter *counter, int number)
 {
@@ -332,7 +331,7 @@ static int victim(const struct counter *counter)
     return number;
 }
 
-/* The process that quorumctl runs, if it has the lock still. */
+/* Kills the process that quorumctl runs, if it still has the lock. */
 static void kill_program(const struct counter *counter, const struct worker *worker)
 {
     struct shared *shared = counter->shared;
@@ -344,7 +343,7 @@ static void kill_program(const struct counter *counter, const struct worker *wor
     (void)close(pidfd);
 }
 
-/* How a life ended, which goes on only with rounds of quorumctl. */
+/* Checks how a worker ended. Only with quorumctl does a worker exit after each round. */
 static void end_life(struct counter *counter, int number, int status)
 {
     struct shared *shared = counter->shared;
@@ -398,7 +397,7 @@ static void kill_all(const struct counter *counter)
     }
 }
 
-/* Tells the caller how far it is. False: nothing has moved for a long time. */
+/* Prints the progress. Returns false if there was none for a long time. */
 static bool tell(struct counter *counter)
 {
     uint64_t value = atomic_load(&counter->shared->value);
@@ -430,7 +429,7 @@ static void run(struct counter *counter)
             kill_ns = now_ns() + KILL_NS;
         }
         if (!tell(counter)) {
-            wrong(shared, "no round for a long time behind", counter->seen, shared->rounds);
+            wrong(shared, "no round for a long time after", counter->seen, shared->rounds);
         }
     }
     if (atomic_load(&shared->wrong) != 0) {
@@ -439,7 +438,7 @@ static void run(struct counter *counter)
     take_ends(counter, 0);
 }
 
-/* ---- what comes of it ---- */
+/* ---- results ---- */
 
 /* The part of the orphan's time in which there was a leader, in milliseconds. */
 static double orphan_ms(const struct orphan *orphan, FILE *outages)

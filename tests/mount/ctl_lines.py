@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Writes random lines to `.quorumfs/ctl` of a mounted part of a tree, and compares what lies outside with
-what it was: nothing there may change, whatever the lines say.
+"""Writes random lines to `.quorumfs/ctl` of a mounted part of a tree, and checks that nothing outside changes, whatever
+the lines say.
 
     ctl_lines.py PART WHOLE NAME SEED COUNT     PART shows WHOLE/NAME
 """
@@ -33,7 +33,7 @@ def line():
 
 
 def seen():
-    """All names outside with what can be told of them."""
+    """Returns all names outside the subtree, with their metadata."""
     found = {whole: os.lstat(whole).st_mtime_ns}
     for folder, folders, files in os.walk(whole):
         if folder == whole and name in folders:

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * exerciser SEED SECONDS BYTES FILE [FILE]: random operations on a file against a model in memory, in
- * the manner of fsx. With two names of the same file on two mounts, one does some operations and
- * closes what it wrote through, the other passes a read barrier (fsync of the directory) and must see
- * exactly the model, then they change roles. The names may also be hard links. Environment
- * CORRUPT_AFTER=N: the model is damaged from the N-th operation on, which must be found (to test the
- * tester).
+ * exerciser SEED SECONDS BYTES FILE [FILE]: random operations on a file against a model in memory, in the manner of
+ * fsx. With two names of the same file on two mounts, one does some operations and closes the descriptors that it wrote
+ * through, the other passes a read barrier (fsync of the directory) and must see exactly the model, then they change
+ * roles. The names may also be hard links. Environment CORRUPT_AFTER=N: the model is damaged from the N-th operation
+ * on, which must be found (to test the tester).
  *
  * A difference ends it with status 1 and the last operations. One line of figures on stdout.
  */
@@ -44,7 +43,7 @@ struct state {
     bool append[HANDLES];
     uint8_t *model;
     size_t len;
-    time_t mtime; /* as it was set behind the last change; 0: unknown */
+    time_t mtime; /* as it was set after the last change; 0: unknown */
     uint8_t *buffer;
     uint64_t count;
     uint64_t corrupt_after;
@@ -138,7 +137,7 @@ static void close_all(void)
     }
 }
 
-/* One that can write (or read) at any place. */
+/* Returns a handle that can write (or read) at any offset. */
 static int any_handle(int wanted)
 {
     size_t i = below(HANDLES);
@@ -265,7 +264,7 @@ static void do_map(bool writes)
     (void)munmap(map, state.len);
 }
 
-/* Pages behind the end are there in the mapping, but must not be touched. */
+/* Pages after the end of the file are mapped, but must not be touched. */
 static void do_kept_map(void)
 {
     if (state.kept == NULL) {
@@ -328,7 +327,7 @@ static void do_times(void)
     state.mtime = time;
 }
 
-/* A program writes to what another has opened for it, and perhaps closed meanwhile. */
+/* A child writes to a file that its parent has opened for it, and has perhaps closed meanwhile. */
 static void do_program(void)
 {
     size_t len = below(PIECE_BYTES / 4);
@@ -357,7 +356,7 @@ static void do_program(void)
         stop("program", offset);
     }
     if (!closes_first && close(fd) != 0) {
-        stop("close behind a program", 0);
+        stop("close after a program", 0);
     }
     (void)close(go[0]);
     (void)close(go[1]);
@@ -379,7 +378,7 @@ static bool is_on_quorumfs(void)
     return getxattr(path(), "user.znode.version", NULL, 0) > 0;
 }
 
-/* What other open files have changed is no matter of the next operation. */
+/* Publishes the changes of other open files, so that they do not affect the next operation. */
 static void settle(void)
 {
     if (fsync(state.handle[0]) != 0) {
@@ -416,14 +415,14 @@ static void do_refused(void)
         expect_refused(pwrite(fd, "", 1, FAR_AWAY) < 0, "write that was not refused");
     }
     if (goes_on && write(fd, "more", 4) != 4) {
-        stop("write behind a refused one", 0);
+        stop("write after a refused one", 0);
     }
     expect_refused(close(fd) < 0, "close that forgot a refused write");
     state.mtime = 0;
     check_size(); /* Until it is asked, the kernel maps no more than the length that was lost. */
 }
 
-/* One of those who write at the same time. Exits with 0 if its change is in the tree. */
+/* One of the concurrent writers. Exits with 0 if its change is in the tree. */
 static _Noreturn void race(const char *name, int go, const char *version, size_t from, size_t len)
 {
     uint8_t byte = 0;
@@ -517,7 +516,7 @@ static void do_capability(void)
     }
     do_write();
     if (getxattr(path(), name, found, sizeof found) >= 0 || errno != ENODATA) {
-        stop("capability behind a write", 0);
+        stop("capability after a write", 0);
     }
 }
 
@@ -541,7 +540,7 @@ static void do_link(void)
     }
 }
 
-/* Longer, or with zeros in it. */
+/* Extends the file, or zeroes a range of it. */
 static void do_allocate(void)
 {
     static const int modes[] = {0, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, FALLOC_FL_ZERO_RANGE,
@@ -668,7 +667,7 @@ static void do_one(void)
     }
 }
 
-/* The other mount goes on, behind a read barrier. */
+/* The other mount continues, after a read barrier. */
 static void change_roles(void)
 {
     char folder[4096];
@@ -676,7 +675,7 @@ static void change_roles(void)
     close_all();
     state.now = 1 - state.now;
     (void)snprintf(folder, sizeof folder, "%s", path());
-    /* Of the directory: without the barrier the file may still have its other name here. */
+    /* Sync the directory: without the barrier the file may still have its other name here. */
     int fd = open(dirname(folder), O_RDONLY);
     if (fd < 0 || fsync(fd) != 0 || close(fd) != 0) {
         stop("barrier", 0);
@@ -685,7 +684,7 @@ static void change_roles(void)
     for (size_t i = 0; i < HANDLES; i++) {
         reopen(i);
     }
-    note("read all behind a barrier", 0, state.len);
+    note("read all after a barrier", 0, state.len);
     read_at(state.handle[0], 0, state.bytes_max);
 }
 

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# hear.py FILE: writes all that passes the network of this host, until it is ended.
+# hear.py FILE: records all network traffic of this host, until it is ended.
 import socket
 import sys
 

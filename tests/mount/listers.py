@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""listers.py SECONDS DIR DIR: a name comes and goes in one mount; behind a barrier the other one must not list it.
+"""listers.py SECONDS DIR DIR: a name comes and goes in one mount; after a barrier the other one must not list it.
 
 Beside it, programs that get little of the processors list the directory all the time: a kernel that has been told of
 a change may still take in what such a one was answered before. Prints a line of figures; status 1 after an old name.
@@ -21,7 +21,7 @@ def beside(work, prepare):
 
 
 def main(seconds, here, there):
-    """Counts listings that show what is gone."""
+    """Counts listings that show a removed name."""
     old = rounds = 0
     others = [beside(lambda: os.listdir(there), lambda: os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0)))
               for _ in range(8)]

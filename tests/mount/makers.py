@@ -64,7 +64,7 @@ def make(pair, side):
 
 
 def holder(side, pair, number):
-    """The process that made it; None: it is not there."""
+    """Returns the pid of the node's creator, or None if the node does not exist."""
     try:
         return int(os.getxattr(path(side, pair, number), 'user.znode.holder').split()[1])
     except FileNotFoundError:
@@ -105,7 +105,7 @@ for pair in range(PAIRS):
 lost = rounds = slowest = 0
 try:
     while lost < WANTED:
-        # The caller's kill follows at once; who waits then was under way.
+        # The caller kills at once, so a mkdir that still waits afterwards was in flight.
         print('kill', flush=True)
         assert sys.stdin.readline() == 'killed\n'
         waiting = under_way()

@@ -188,7 +188,7 @@ def rename_of_the_file():
 
 
 def keep_dirty():
-    """A page behind the end of a file that was truncated is SIGBUS, as on a local disk."""
+    """A page after the end of a file that was truncated is SIGBUS, as on a local disk."""
     while True:
         fd = opened()
         pages = mmap.mmap(fd, PAGES * 4096)
@@ -207,7 +207,7 @@ def change_elsewhere():
 
 
 def forever(function):
-    """A process that does this; one that a signal ended is followed by another. The group is theirs alone."""
+    """Starts a process, in its own group, that does this work and is restarted when a signal ends it."""
     pid = os.fork()
     if pid == 0:
         try:
@@ -235,7 +235,7 @@ def abort_connections():
 
 
 def run(name):
-    """Makes the calls of a row for a while; how often, or None if they stand still."""
+    """Makes the calls of a row for a while. Returns their count, or None if they hang."""
     ours, theirs = os.pipe()
     pid = os.fork()
     if pid == 0:

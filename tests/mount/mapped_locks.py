@@ -33,7 +33,7 @@ def ofd(fd, take):
 
 
 def by_close(lock):
-    """The descriptor goes instead."""
+    """Returns a lock function that unlocks by closing the descriptor."""
     return lambda fd, take: lock(fd, take) if take else os.close(fd)
 
 
@@ -71,7 +71,7 @@ def turns(name, lock, other=lockf):
             assert seen == (turn, turn, turn), f'{name}: turn {turn} sees {seen} at {place}'
             host.pages[place] = turn + 1
             os.pwrite(host.written, bytes([turn + 1]), place)
-        # Bytes beside each other, of which each host has its own.
+        # Each host also counts in its own byte; the two bytes are adjacent.
         own = 100 + turn % 2
         assert host.pages[own] == turn // 2, f'{name}: turn {turn} has lost its own byte'
         host.pages[own] = turn // 2 + 1
@@ -139,7 +139,7 @@ written_then_mapped()
 
 
 def closed_is_free():
-    """No lock of a descriptor that was closed is found by anybody behind the close."""
+    """After a close, no process finds a lock of the closed descriptor."""
     path, other = f'{A}/lock', os.open(f'{B}/lock', os.O_RDWR)
     here = os.open(path, os.O_RDWR)
     for kind in lockf, flock, ofd:

@@ -56,7 +56,7 @@ def lock_again(file, _):
     fcntl.flock(file, fcntl.LOCK_EX)
 
 
-# What is used up to the end, and by what: name, lock, use.
+# The holders, each of which keeps using its file until it fails: name, lock, use.
 HOLDERS = [
     ('flock-write', fcntl.flock, write),
     ('flock-read', fcntl.flock, read),
@@ -70,7 +70,7 @@ SLOW = 0.2 # A use that takes longer waits for the ensemble.
 
 
 def child(work, *arguments):
-    """A process that does the work; what it returns can be read from the descriptor."""
+    """Starts a process that does the work; its result can be read from the descriptor."""
     result, told = os.pipe()
     pid = os.fork()
     if pid == 0:
@@ -107,7 +107,7 @@ def hold(told, name, lock, use):
         if number_of_error == errno.EIO:
             break
         time.sleep(0.002)
-    # For good: also the close.
+    # The error is permanent, and the close gets it too.
     for last in (lambda: os.pread(file, 1, 0), lambda: os.pwrite(file, b'late', 0),
                  lambda: os.fsync(file), lambda: os.close(file)):
         try:
@@ -164,7 +164,7 @@ def is_asleep(pid):
 
 
 def begin_to_wait():
-    """A lock of this host, and a process of the other one whose request for it is in the queue."""
+    """Takes a lock on the waiters' host, and starts a process on the holders' host that queues for it."""
     taken = os.open(f'{WAITER_DIR}/taken', os.O_RDWR)
     fcntl.flock(taken, fcntl.LOCK_EX)
     pid, told = child(wait_for_lock, taken)
@@ -177,7 +177,7 @@ def begin_to_wait():
 
 
 def status_of(key, root=HOLDER_DIR):
-    """A number that this host, else the cut one, knows by itself."""
+    """Returns a number from a mount's status; by default from the host that is cut off."""
     with open(f'{root}/.quorumfs/status') as status:
         return int(dict(line.split(maxsplit=1) for line in status)[key])
 
@@ -192,8 +192,8 @@ def can_be_locked(name):
 
 
 def end_waiting(taken, pid, told, lost_sessions):
-    """The lock that the process had is nobody's; that which it waited for is its own, if the session has
-    lived on, and nobody's behind it."""
+    """The lock that the process held is free. It gets the lock that it waited for only if its session has survived, and
+    that lock is free afterwards."""
     os.close(taken)
     number = int(told.readline())
     lost = status_of('lost_sessions') != lost_sessions
@@ -209,7 +209,7 @@ def end_waiting(taken, pid, told, lost_sessions):
 
 
 def revive():
-    """Joined again as soon as it is known that the lease has ended: the session may live on."""
+    """Heals the partition as soon as the lease has ended, so the session may survive."""
     lost_locks, lost_sessions = status_of('lost_locks'), status_of('lost_sessions')
     waiting = begin_to_wait()
     shell('CUT')
@@ -220,7 +220,7 @@ def revive():
 
 
 def is_back():
-    """The host has a session again, and a lock of it is one of all."""
+    """True if the host has a session again and can take a lock."""
     try:
         with open(f'{HOLDER_DIR}/back', 'r+b') as file:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -236,9 +236,9 @@ def judge(name, told, cut, grant, fence, timeout):
     uses, rest = told[:-4], told[-4:]
     assert int(uses[-1][0]) == errno.EIO, (name, told)
     assert [int(line[0]) for line in rest] == [errno.EIO] * 4, (name, rest)
-    # Also of one that waited when the host was cut off, and success only before that.
+    # A use that was waiting at the cut must also get EIO before the grant, and may succeed only before that.
     answered = float(uses[-1][1])
-    assert answered < float(now), f'{name}: EIO {answered - float(now)} s behind the grant'
+    assert answered < float(now), f'{name}: EIO {answered - float(now)} s after the grant'
     if name == 'fcntl-fsync':
         written = [int(line[3]) for line in uses if int(line[0]) == 0]
         assert all(number <= int(content) for number in written), (uses, content)

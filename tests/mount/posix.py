@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# posix.py DIRECTORY: does what POSIX says something about, below DIRECTORY, as root and as two users,
-# and prints one line for each: `who/case: result`. The result is `ok` with what can be compared, or
-# the name of the errno. Nothing in it depends on time or on the numbers of inodes, so that the lines
-# of two file systems can be compared with diff(1).
+# posix.py DIRECTORY: makes the calls that POSIX specifies, below DIRECTORY, as root and as two users, and prints one
+# line for each: `who/case: result`. The result is `ok` with the comparable values, or the name of the errno. Nothing in
+# it depends on time or on the numbers of inodes, so that the lines of two file systems can be compared with diff(1).
 import ctypes
 import errno
 import os
@@ -37,7 +36,7 @@ def case(name, function, *arguments, **keywords):
 
 
 def look(path, *more, follow=False):
-    """Kind, mode, owner, size and links of what is there."""
+    """Kind, mode, owner, size and links of a path."""
     try:
         found = os.stat(path) if follow else os.lstat(path)
     except OSError as error:
@@ -48,7 +47,7 @@ def look(path, *more, follow=False):
 
 
 def moved(paths, function, *arguments):
-    """Which times of which paths a call changes."""
+    """Shows which times of which paths a call changes."""
     past = 1000000000 * 10**9
     for path in paths:
         if os.path.lexists(path):
@@ -329,7 +328,7 @@ def links():
     if who == 'root':
         case('links/removed file by descriptor', removed, EMPTY_PATH)
 
-    # What is done by one name shows at all.
+    # A change through one name shows at all names.
     case('links/write', with_fd, 'd/g', os.O_WRONLY | os.O_TRUNC, os.write, b'through')
     show('links/written', [open(name, 'rb').read() for name in ('f', 'd/g', 'h')])
     case('links/append', with_fd, 'h', os.O_WRONLY | os.O_APPEND, os.write, b'+')
@@ -584,7 +583,7 @@ def times():
 
 
 def privileges():
-    """As root: what takes the bits of set-user-ID and set-group-ID away."""
+    """As root: the calls that clear set-user-ID and set-group-ID."""
     for mode in 0o6755, 0o6745, 0o4711, 0o2755, 0o2745, 0o1644:
         make('f', b'12345')
         os.chown('f', ALICE, BOB)
@@ -690,7 +689,7 @@ def acls():
 
 
 def granted():
-    """As root: what an ACL lets two users do."""
+    """As root: the rights that an ACL gives two users."""
     os.chmod('.', 0o755)
     make('f', b'1')
     os.mkdir('d')
@@ -708,7 +707,7 @@ def granted():
                 show(f'granted/{call} by {NAMES[user]} {text}', as_user(user, function))
             if os.path.exists('d/new'):
                 os.unlink('d/new')
-    # Who is not of the group loses set-group-ID.
+    # An owner who is not in the file's group clears set-group-ID by setting an ACL.
     os.chown('f', ALICE, BOB)
     os.chmod('f', 0o2755)
     show('granted/setgid', (as_user(ALICE, lambda: os.setxattr('f', ACCESS, acl('u::rwx u:1:r-- g::r-x m::r-x o::r-x'))), look('f')))
@@ -737,7 +736,7 @@ CAPABILITY = struct.pack('<IIIII', 0x02000001, 1 << 10, 0, 0, 0)
 
 
 def capabilities():
-    """As root: what takes the capabilities of a program away."""
+    """As root: the calls that remove the capabilities of a program."""
     make('f', b'12345')
     case('capabilities/invalid', os.setxattr, 'f', 'security.capability', b'x')
     for call, function in {
@@ -776,7 +775,7 @@ def whiteouts():
 
 
 def as_user(uid, function):
-    """The result of a call by this user. The saved numbers are root's and lead back."""
+    """The result of a call by this user. The saved ids stay root's, so that it can switch back."""
     groups = os.getgroups()
     os.setgroups([])
     os.setresgid(uid, uid, ROOT)
@@ -790,7 +789,7 @@ def as_user(uid, function):
 
 
 def access():
-    """As root: what two users may do with what is theirs, each other's and in a sticky directory."""
+    """As root: the rights of two users on their own files, on each other's, and in a sticky directory."""
     os.chmod('.', 0o755)
     os.mkdir('sticky')
     os.chmod('sticky', 0o1777)

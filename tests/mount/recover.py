@@ -27,7 +27,7 @@ def read(path):
 
 
 def kill():
-    """Ends when another process serves the mount."""
+    """Kills the serving process, and returns when another one serves the mount."""
     global server
     os.kill(server, signal.SIGKILL)
     old = server
@@ -85,7 +85,7 @@ unnamed = os.open('.', os.O_TMPFILE | os.O_RDWR | os.O_APPEND, 0o600)
 os.write(unnamed, b'never named')
 kill()
 
-# Where nothing was lost all goes on, by path and by descriptor.
+# Files that lost nothing keep working, by path and by descriptor.
 assert os.getcwd() == f'{here}/d' and 'read' in os.listdir('.')
 assert os.read(reader, 4) == b'two'
 assert os.fstat(reader).st_size == 7
@@ -108,7 +108,7 @@ assert read(f'{there}/d/written') == 'saved and more'
 assert read(f'{there}/d/log2') == '1\n2\n'
 assert read(f'{there}/d/mapped') == 'a' * 4999 + 'b'
 
-# What was lost is said.
+# Lost state is reported as an error.
 fails(errno.EIO, os.write, half, b'the rest')
 fails(errno.EIO, os.close, half)
 assert read('half') == ''
@@ -125,7 +125,7 @@ fails(errno.EIO, os.read, status, 10)
 os.close(status)
 fails(errno.EIO, os.close, locked)
 
-# And what was changed elsewhere meanwhile, or is now, is seen.
+# Remote changes are visible, whether made during the restart or after it.
 write(f'{there}/d/read', 'three')
 subprocess.check_call(['sync', here])
 assert read('read') == 'three'

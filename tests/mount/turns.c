@@ -5,10 +5,10 @@
  * the file `lock`. MODE is how the file is replaced: `rename` (a new file in the same directory takes its
  * name) or `rewrite` (in place).
  *
- * Whoever holds the lock must read the number that was written last, which both know by shared
- * memory: anything else is a stale read, and another host's update would be lost. So that the kernels
- * have the file cached, each also reads it without the lock, where an old number is allowed, but none
- * that was never written. One line of figures on stdout; status 1 after a wrong read.
+ * The holder of the lock must read the number that was written last, which both know by shared memory: anything else is
+ * a stale read, and another host's update would be lost. So that the kernels have the file cached, each also reads it
+ * without the lock, where an old number is allowed, but none that was never written. One line of figures on stdout;
+ * status 1 after a wrong read.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -92,7 +92,7 @@ enum lock_kind {
 static enum lock_kind lock_kind;
 static int lock_fd = -1;
 
-/* Of the file; type: F_WRLCK or F_UNLCK. */
+/* Locks or unlocks the file; `type` is F_WRLCK or F_UNLCK. */
 static void lock_file(short type)
 {
     struct flock whole = {.l_type = type, .l_whence = SEEK_SET};

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# watched.py LOCAL A B: what is watched below B gets the same events when A changes it as below LOCAL, a local
-# directory, after the same operations there. Before each of them B's kernel forgets all names that nobody uses: an
-# inotify watch holds only what is watched, and none of the directories above.
+# watched.py LOCAL A B: watches below B get the same events for changes through A as watches in the local directory
+# LOCAL get for the same operations. Before each operation B's kernel forgets all names that nobody uses: an inotify
+# watch holds only the watched inode, and none of the directories above.
 #
 # Cases in which a file is watched run twice more, with the operations on A and on B, while programs read all files.
 # Then the name of a changed file leads to another kernel inode than the watched one.
@@ -21,7 +21,7 @@ NAMES = {0x2: 'MODIFY', 0x4: 'ATTRIB', 0x8: 'CLOSE_WRITE', 0x40: 'MOVED_FROM', 0
          0x200: 'DELETE', 0x400: 'DELETE_SELF', 0x800: 'MOVE_SELF'}
 MASK = sum(NAMES)
 
-# What is watched, and the operations: each as (name, arguments of a function below).
+# The watched paths and the operations, each as (name, arguments of a function below).
 DIR = 'a/b/c'
 FILE = 'a/b/c/f'
 CASES = {
@@ -115,7 +115,7 @@ def sync():
     os.close(fd)
 
 
-# A mount with other options drops all names that are not in use.
+# A remount with other options drops all names that are not in use.
 def forget():
     assert libc.mount(None, B.encode(), None, 32 | 2 | 4, None) == 0, os.strerror(ctypes.get_errno())
 

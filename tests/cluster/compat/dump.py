@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# dump.py MOUNT [extended]: all that users have stored, a block for each node, in the order of the names.
+# dump.py MOUNT [extended]: prints all user data, a block for each node, in the order of the names.
 # `extended` adds links, devices, POSIX ACLs and the attributes of root.
 import hashlib
 import os
