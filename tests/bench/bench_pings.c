@@ -46,7 +46,7 @@ static int session_open(uint16_t port)
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
     put_be32(packet, sizeof packet - 4);
-    put_be32(packet + 16, TIMEOUT_MS); /* behind protocol and zxid */
+    put_be32(packet + 16, TIMEOUT_MS); /* after protocol and zxid */
     put_be32(packet + 28, PASSWORD_BYTES);
     if (fd < 0 || connect(fd, (const struct sockaddr *)&address, sizeof address) != 0 ||
         setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one) != 0 ||

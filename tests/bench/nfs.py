@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """nfs.py PORT COUNT
 
-Writes and removes so many new files of 1 KiB over NFS 4, as the client of a kernel does: create, write, commit, close.
-The server exports /q. Prints lines of key=value, in microseconds an operation.
+Writes and removes COUNT new files of 1 KiB over NFS 4, as the client of a kernel does: create, write, commit, close.
+The server exports /q. Prints lines of key=value, in microseconds per operation.
 """
 import ctypes
 import os

@@ -40,7 +40,7 @@ public final class CuratorClient {
     private static void waitFor(Callable<Boolean> condition, String what) throws Exception {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(WAIT_S);
         while (!condition.call()) {
-            check(System.nanoTime() < end, "waited in vain: " + what);
+            check(System.nanoTime() < end, "timed out waiting for: " + what);
             Thread.onSpinWait();
         }
     }

@@ -372,7 +372,7 @@ class Normal:
             return sorted(value)
         if name == 'ids':  # the peer keeps them in a hash table
             return sorted(value, key=lambda i: (i['scheme'], i['id']))
-        if name == 'acl' and value is not None:  # so what `auth` stands for is in its order
+        if name == 'acl' and value is not None:  # so the ids that `auth` expands to are in hash order
             runs = itertools.groupby(value, key=lambda i: (i['perms'], i['scheme']))
             return [line for _, run in runs for line in sorted(run, key=lambda i: i['id'])]
         if isinstance(value, list):

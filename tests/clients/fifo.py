@@ -142,7 +142,7 @@ def session(host, top):
 def run(host, top):
     try:
         session(host, top)
-    except Exception as e:  # pylint: disable=broad-except # told by the main thread
+    except Exception as e:  # pylint: disable=broad-except # the main thread reports it
         failures.append(f'{host}: {e!r}')
 
 

@@ -8,7 +8,7 @@ load ../lib/zookeeper
 
 : "${SEED:=$RANDOM}"
 : "${SECONDS_OF_GARBAGE:=8}"
-MEMORY_KIB=400000 # far less than what the reader that never reads has asked for
+MEMORY_KIB=400000 # far less than the answers to the client that never reads
 
 setup() { ensemble_setup; }
 

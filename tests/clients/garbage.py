@@ -136,7 +136,7 @@ class SlowWriter(threading.Thread):
                 if header['err']:
                     raise AssertionError(header)
                 self.answers += 1
-        except Exception as e:  # of a thread: told by the main one
+        except Exception as e:  # the main thread reports it
             self.failure = repr(e)
 
 

@@ -134,7 +134,7 @@ def write(session):
 def run(function, *args):
     try:
         function(*args)
-    except Exception as e:  # pylint: disable=broad-except # told by the main thread
+    except Exception as e:  # pylint: disable=broad-except # the main thread reports it
         failures.append(repr(e))
 
 

@@ -24,7 +24,7 @@ setup_file()
     wait_for 120 grep -q built "$T/built"
     ln -s "$T/zookeeper1" "$BATS_FILE_TMPDIR/zookeeper"
     export ZOOKEEPER ZOOKEEPER_PID=${ZOOKEEPER_PIDS[1]}
-    disown "$ZOOKEEPER_PID" # else bash tells of its end
+    disown "$ZOOKEEPER_PID" # else bash reports its exit
 }
 
 teardown_file() { ensemble_teardown; }

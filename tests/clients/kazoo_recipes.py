@@ -30,7 +30,7 @@ def wait_until(true):
     end = time.monotonic() + WAIT_S
     while not true():
         if time.monotonic() > end:
-            raise AssertionError('waited in vain')
+            raise AssertionError('timed out')
         time.sleep(0.01)
 
 

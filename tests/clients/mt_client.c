@@ -129,7 +129,7 @@ static void wait_for(const int *counter, int count, int line)
     pthread_mutex_lock(&seen.lock);
     while (*counter < count) {
         if (pthread_cond_timedwait(&seen.changed, &seen.lock, &end) != 0) {
-            fail("waited in vain", *counter, line);
+            fail("timed out", *counter, line);
         }
     }
     pthread_mutex_unlock(&seen.lock);

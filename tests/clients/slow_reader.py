@@ -12,7 +12,7 @@ from jute import WORLD, Connection, ask, send
 
 TIMEOUT_MS = 4000
 READ_S = 14
-READS = 8  # behind a write, so that all are answered at once
+READS = 8  # after a write, so that all are answered at once
 BYTES = 1000000
 STEP_S = 0.02
 PERSISTENT, EPHEMERAL = 0, 1

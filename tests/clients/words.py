@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Four-letter words of a server, and of two side by side.
 
-    words.py compare OURS PEER           every word to both, behind the same requests: the same shape
+    words.py compare OURS PEER           every word to both, after the same requests; compares the format
     words.py keys ADDRESS                keys of mntr, one a line
     words.py silent ADDRESS N            N connections that say nothing, until stdin ends
     words.py hold ADDRESS N              N connections with a session, until stdin ends; how many
@@ -47,7 +47,7 @@ def lines(word, text):
 
 
 def busy(address):
-    client = KazooClient(address, timeout=40)  # without a ping: `cons` shows what was last
+    client = KazooClient(address, timeout=40)  # without a ping: `cons` shows the last operation
     client.start()
     client.create('/words', b'x')
     client.create('/words/e', b'y', ephemeral=True)

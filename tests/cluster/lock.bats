@@ -437,7 +437,7 @@ check_next()
     done
     is_gone "$(cat "$T/in")"
     [ -s "$T/term" ]
-    is_within 8000 "$begun" "$(cat "$T/term")" # 6,000, a look at the lease, and what a shell needs
+    is_within 8000 "$begun" "$(cat "$T/term")" # 6,000, plus one lease check and the delay of the shell
     is_within 8000 "$begun" "$(date -r "$T/alive" +%s%N)"
 }
 

@@ -139,19 +139,19 @@ short_fault()
         start_replica "$ONE"
         ;;
     3)
-        say "$ONE stands still"
+        say "$ONE is frozen"
         kill -STOP "${PIDS[ONE]}"
         pause
         kill -CONT "${PIDS[ONE]}"
         ;;
     4)
-        say "$ONE and $TWO stand still"
+        say "$ONE and $TWO are frozen"
         kill -STOP "${PIDS[ONE]}" "${PIDS[TWO]}"
         pause
         kill -CONT "${PIDS[ONE]}" "${PIDS[TWO]}"
         ;;
     5)
-        say "$TWO is to lead"
+        say "transfer of the leadership to $TWO"
         ctl_any --timeout 3 members transfer --wait 3 "$TWO" >/dev/null 2>&1 || true
         ;;
     esac
@@ -185,11 +185,11 @@ long_fault()
         done
         ;;
     4)
-        say "nothing between $ONE and $TWO"
+        say "link cut between $ONE and $TWO"
         cut_between "$ONE" "$TWO"
         ;;
     5)
-        say "a tenth is lost between $ONE and $TWO"
+        say "10% packet loss between $ONE and $TWO"
         lose_from "$ONE" "$TWO" 10
         lose_from "$TWO" "$ONE" 10
         ;;

@@ -103,7 +103,7 @@ wait_for()
     shift
     until "$@" >/dev/null 2>&1; do
         if [ $SECONDS -ge "$end" ]; then
-            echo "waited in vain for: $*" >&2
+            echo "timed out waiting for: $*" >&2
             return 1
         fi
         tries=$((tries + 1))

@@ -21,7 +21,7 @@ share_ensemble()
     start_ensemble "$1"
     export SHARED=$T
     keep_replicas
-    disown "${PIDS[@]}" # else bash tells of their end
+    disown "${PIDS[@]}" # else bash reports their exit
 }
 
 # Saves the pids and ports for the next test, which runs in another process.

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """listers.py SECONDS DIR DIR: a name comes and goes in one mount; after a barrier the other one must not list it.
 
-Beside it, programs that get little of the processors list the directory all the time: a kernel that has been told of
-a change may still take in what such a one was answered before. Prints a line of figures; status 1 after an old name.
+Meanwhile low-priority programs list the directory all the time: after an invalidation the kernel may still cache an
+older answer to one of them. Prints a line of figures; exits with 1 if a removed name was listed.
 """
 import os
 import signal

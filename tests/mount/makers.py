@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """
 makers.py WANTED DIR DIR: processes of two hosts make directories, each name wanted by one process of
-each host, while the caller kills replicas. WANTED is how many mkdirs must have been under way at a kill:
-those whose answers are lost.
+each host, while the caller kills replicas. WANTED is the number of mkdirs that must be in flight at a kill,
+so that their answers are lost.
 
-Prints `kill` when the caller is to kill a replica, which writes a line to standard input when that is
-done and all are well again. A mkdir that answered 0 is its caller's, as user.znode.holder says; EEXIST is
-told only to those whose name another one has; of a name for which both got an error there is nothing.
+Prints `kill` when the caller must kill a replica. The caller writes a line to standard input after the kill, and
+another when all replicas serve again. After a successful mkdir, user.znode.holder names its caller. EEXIST means
+that the other process has created the name. If both got an error, the name does not exist.
 """
 import errno
 import mmap

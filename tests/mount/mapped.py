@@ -4,8 +4,8 @@ mapped.py SECONDS DIR OTHER_DIR: each request of the table in fs/mount/kernel/or
 host has to invalidate the very file that the request is about, and the file is mapped and written.
 
 One process keeps the pages of DIR/f dirty, one changes the same file through the other mount all the
-time, and for each row a process makes its calls again and again. Every row must go on to the end. If one
-stands still, the connections are aborted, so that no process stays in state D, and the row is told.
+time, and for each row a process makes its calls again and again. Every row must finish. If one hangs,
+the connections are aborted, so that no process stays in state D, and the row is reported.
 """
 import errno
 import fcntl
@@ -269,7 +269,7 @@ def main():
     failed = False
     for name in ROWS:
         told = run(name)
-        print(name, told or 'stands still', flush=True)
+        print(name, told or 'hangs', flush=True)
         if not (told or '').isdigit() or told == '0':
             failed = True
         if told is None:

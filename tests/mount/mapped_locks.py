@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """
-mapped_locks.py DIR DIR: who gets a lock on another host sees all that was done before it was given back: by
-write(2) and through mappings, in every file, by every kind of lock and every way to give it back. Of a mapped
-page that both hosts write, each keeps what the other one has written.
+mapped_locks.py DIR DIR: the next holder of a lock, on another host, sees all changes made before the release: by
+write(2) and through mappings, in every file, with every kind of lock and every way to release it. If both hosts
+write to one mapped page, each keeps the other's bytes.
 """
 import errno
 import fcntl

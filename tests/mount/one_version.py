@@ -50,7 +50,7 @@ def as_cat(fd, meanwhile):
 
 
 def as_shell(fd, meanwhile):
-    data = os.read(fd, 128)[:7]  # `read` goes back behind the line.
+    data = os.read(fd, 128)[:7]  # `read` seeks back to the end of the line.
     os.lseek(fd, len(data), os.SEEK_SET)
     meanwhile()
     return data + b''.join(iter(lambda: os.read(fd, 4096), b''))
@@ -123,7 +123,7 @@ def case_bind_mount():
             write(f'{A}/f', b'o' * old)
             sync()
             assert read_by(way, bound, lambda: (write(f'{A}/f', b'n' * new), sync())) == b'o' * old, (way, old, new)
-            sync()  # The kernel tells of a close a moment later.
+            sync()  # The kernel reports a close a moment later.
             assert read(bound) == b'n' * new
     kept = open(bound, 'rb')
     for content in b'second', b'the third', b'last':  # A daemon opens the file again before it closes it.

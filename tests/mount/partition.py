@@ -3,15 +3,16 @@
 partition.py ROUNDS TIMEOUT HOLDER_DIR WAITER_DIR: a host that is cut off loses its locks before others
 get them, and knows it.
 
-In each round processes of the host of HOLDER_DIR have a lock of each kind, and go on to use it all the
-time; one process of another host waits for each. The shell commands CUT and HEAL part the host from the
-ensemble and join it again. Every holder must be answered EIO before its waiter gets the lock; what it was
-told to be written before that is nowhere, and the fence has grown. Times are CLOCK_MONOTONIC, which all
-processes of the machine share. Prints the smallest and the largest distance, and the longest time from
-the cut to the grant, which is at most TIMEOUT (of the session, in seconds) and SLACK. A process of the
-cut host that waits for a lock through a descriptor that has none waits on: if the host is joined again
-before its session has ended, it gets the lock in its turn; else it is told EIO, and nobody gets that lock
-for it later.
+In each round, processes on the host of HOLDER_DIR hold a lock of each kind and keep using it. A process on another
+host waits for each lock. The shell commands CUT and HEAL cut the first host off from the ensemble and reconnect it.
+Every holder must get EIO before its waiter gets the lock, its unpublished writes must be dropped, and the fence must
+have grown. Times are CLOCK_MONOTONIC, which all processes of the machine share. Prints the shortest and longest time
+from EIO to the grant, and the longest time from the cut to the grant, which is at most TIMEOUT (of the session, in
+seconds) plus SLACK.
+
+A process on the cut host that waits for a lock, through a descriptor that holds none, keeps waiting. If the host
+reconnects before its session ends, the process gets the lock in its turn. Otherwise it gets EIO, and its request is
+never granted later.
 """
 import ctypes
 import errno
@@ -171,7 +172,7 @@ def begin_to_wait():
     assert told.readline() == 'asks\n'
     wait_until(lambda: is_asleep(pid))
     folder = os.open(HOLDER_DIR, os.O_RDONLY)
-    os.fsync(folder)  # behind the request
+    os.fsync(folder)  # a barrier after the request
     os.close(folder)
     return taken, pid, told
 

@@ -104,7 +104,7 @@ fd = begin()
 closed, close = os.pipe()
 pid = os.fork()
 if pid == 0:
-    os.read(closed, 1)  # Else the other process would be told of the refused write.
+    os.read(closed, 1)  # Else the other process would get the error of the refused write.
     os.write(fd, b'half')
     fails(os.pwrite, fd, b'xy', LIMIT - 1)
     os.kill(os.getpid(), signal.SIGKILL)

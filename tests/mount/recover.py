@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """recover.py HERE THERE SERVER HOLDER
 
-What programs have open at the mount HERE when the process SERVER that serves it is killed; HOLDER starts it anew. THERE is
-the same tree at another host.
+Checks the open files of the mount HERE after its serving process SERVER is killed and restarted by HOLDER. THERE is
+the same tree on another host.
 """
 import errno
 import fcntl

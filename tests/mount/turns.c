@@ -31,7 +31,7 @@
 #define LOOKS_OUTSIDE 3
 
 struct shared {
-    atomic_uint_fast64_t written; /* by whoever holds the lock */
+    atomic_uint_fast64_t written; /* by the holder of the lock */
     atomic_uint_fast64_t turns;
     atomic_uint_fast64_t wrong;
 };

@@ -156,7 +156,7 @@ def compare(number, case, host, with_readers):
             sync()
             wait_until_told()
             right, events = right + expected.events(), events + found.events()
-        end = time.monotonic() + 20  # The close of an empty file is told after it has returned.
+        end = time.monotonic() + 20  # The close of an empty file is reported after it has returned.
         while len(events) < len(right) and time.monotonic() < end and select.select([found.fd], [], [], 5)[0]:
             events += found.events()
         if sorted(right) != sorted(events) if with_readers else right != events:

@@ -181,7 +181,7 @@ while done < 70:
         with open(path) as file:
             text = file.read()
         if text == '' and 'QUORUMFS_KERNEL' in os.environ:
-            continue # Old kernels have one length for all who have the file open.
+            continue # Old kernels have one length for all descriptors of a file.
         number = int(text)
         os.setxattr(path, 'user.znode.if-version', version)
         fd = os.open(path, os.O_WRONLY | os.O_TRUNC)
