@@ -43,10 +43,11 @@
 #define HISTORY_KEEP_MS_DEFAULT (30ull * 24 * 3600 * 1000)
 #define HISTORY_KEEP_MS_MAX     (36500ull * 24 * 3600 * 1000) /* sums of ages do not overflow */
 #define HISTORY_BYTES_DEFAULT   (1024ull * MIB)
-#define LOG_PAGE_MAX            256u  /* changes in the answer to a LogRead */
-#define REPORT_OUTPUT_BYTES_MAX 400u  /* of a failed reload, in the report of a host */
-#define REMOVE_NODES_MAX        1000u /* nodes that one recursive RemoveOp removes */
-#define REAP_MAX                1000u /* nodes named in one ReapOp */
+#define LOG_PAGE_MAX            256u     /* changes in the answer to a LogRead */
+#define REPORT_OUTPUT_BYTES_MAX 400u     /* of a failed reload, in the report of a host */
+#define REMOVE_NODES_MAX        1000u    /* nodes that one recursive RemoveOp removes */
+#define SUBTREE_NODES_MAX       1000000u /* that quorumctl compares or copies; all in memory */
+#define REAP_MAX                1000u    /* nodes named in one ReapOp */
 
 /* Rollouts. */
 #define WATCHED_PATH_BYTES_MAX 1024u /* of a report or pin, below the directory with the history */

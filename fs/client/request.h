@@ -19,6 +19,9 @@
 #define AT_NAME(directory, text, text_len) \
     WIRE(Address, address, .ino = (directory), .name = wire_bytes(text, text_len))
 #define AT_PATH(text, text_len) WIRE(Address, address, .path = wire_bytes(text, text_len))
+/* The node that had this path after the entry `zxid_`; 0: today's. */
+#define AT_PAST(text, text_len, zxid_) \
+    WIRE(Address, address, .path = wire_bytes(text, text_len), .zxid = (zxid_))
 
 /* ---- Reads and other requests that change no node ---- */
 
@@ -41,6 +44,9 @@
     REQUEST(SESSIONS, sessions, WIRE(SessionsRead, sessions_read, .after = (after_)))
 #define REQUEST_SESSION_KILL(id) \
     REQUEST(SESSION_KILL, session_kill, WIRE(SessionKill, session_kill, .session = (id)))
+#define REQUEST_HISTORY_READ(...) \
+    REQUEST(HISTORY, history, WIRE(HistoryRead, history_read, .at = __VA_ARGS__))
+#define REQUEST_LOG(...)                REQUEST(LOG, log, WIRE(LogRead, log_read, .at = __VA_ARGS__))
 #define REQUEST_SAVE(...)               REQUEST(SAVE, save, WIRE(Save, save, .id = __VA_ARGS__))
 #define REQUEST_MEMBERS_CHANGE(message) REQUEST(MEMBERS_CHANGE, members_change, message)
 
@@ -54,8 +60,10 @@
 #define REQUEST_STAGE(...)  REQUEST_OP(STAGE, stage, WIRE(StageOp, stage_op, .stage = __VA_ARGS__))
 #define REQUEST_SETATTR(...) \
     REQUEST_OP(SETATTR, setattr, WIRE(SetattrOp, setattr_op, .at = __VA_ARGS__))
-#define REQUEST_XATTR(...)  REQUEST_OP(XATTR, xattr, WIRE(XattrOp, xattr_op, .at = __VA_ARGS__))
-#define REQUEST_QUOTA(...)  REQUEST_OP(QUOTA, quota, WIRE(QuotaOp, quota_op, .at = __VA_ARGS__))
+#define REQUEST_XATTR(...) REQUEST_OP(XATTR, xattr, WIRE(XattrOp, xattr_op, .at = __VA_ARGS__))
+#define REQUEST_QUOTA(...) REQUEST_OP(QUOTA, quota, WIRE(QuotaOp, quota_op, .at = __VA_ARGS__))
+#define REQUEST_HISTORY(...) \
+    REQUEST_OP(HISTORY, history, WIRE(HistoryOp, history_op, .at = __VA_ARGS__))
 #define REQUEST_REMOVE(...) REQUEST_OP(REMOVE, remove, WIRE(RemoveOp, remove_op, .at = __VA_ARGS__))
 #define REQUEST_RENAME(...) \
     REQUEST_OP(RENAME, rename, WIRE(RenameOp, rename_op, .from = __VA_ARGS__))

@@ -113,12 +113,12 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
 
     question->done = true;
     question->err = err;
-    if (err == ERR_OK && answer != NULL && question->out != NULL) {
-        question->err = ctl_copy(answer, question->out);
+    if (answer != NULL && question->out != NULL && ctl_copy(answer, question->out) != ERR_OK) {
+        question->err = ERR_MEMORY;
     }
 }
 
-enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
+enum err ctl_ask_details(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
 {
     struct question question = {.out = out};
     struct call_options options = {
@@ -140,6 +140,17 @@ enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
         (void)uv_run(&ctl->loop, UV_RUN_ONCE);
     }
     return question.err;
+}
+
+enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
+{
+    enum err err = ctl_ask_details(ctl, request, out);
+
+    if (err != ERR_OK && out != NULL) {
+        ctl_free(*out);
+        *out = NULL;
+    }
+    return err;
 }
 
 enum err ctl_require_level(struct ctl *ctl, uint32_t level)

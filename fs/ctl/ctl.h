@@ -165,6 +165,9 @@ void ctl_pause(struct ctl *ctl);
 /* Sends a request and waits. With ERR_OK *out is a copy of the answer, for ctl_free; else NULL. `out` may be NULL. */
 enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
 
+/* Like ctl_ask, but *out also gets the answer that came with an error, if any. */
+enum err ctl_ask_details(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
+
 /* ERR_OLD_REPLICAS if the ensemble is below this feature level; otherwise as ctl_ask. */
 enum err ctl_require_level(struct ctl *ctl, uint32_t level);
 
@@ -179,6 +182,10 @@ enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out);
  * ctl_free; it may be set even after an error. (get.c) */
 enum err ctl_read_data(struct ctl *ctl, const struct buffer *path, struct buffer *data,
                        Wire__Answer **out);
+
+/* The same for any address, also one of the past. */
+enum err ctl_read_data_at(struct ctl *ctl, Wire__Address *at, struct buffer *data,
+                          Wire__Answer **out);
 
 /* Ends the session and the loop. */
 void ctl_close(struct ctl *ctl);
@@ -197,6 +204,7 @@ enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out);
 
 /* Prints a name on one line: unprintable bytes and backslashes become \xNN, UTF-8 is kept. */
 void ctl_print_name(const void *bytes, size_t len);
+void ctl_write_name(FILE *to, const void *bytes, size_t len);
 
 /* Puts the bytes under `key` as text if they are UTF-8, else under `key`_hex. */
 void ctl_json_bytes(json_t *object, const char *key, const void *bytes, size_t len);

@@ -10,14 +10,12 @@
 #define TRIES_MAX 100u /* restarts because the node changed between two reads */
 
 /* Reads the next part. ERR_BAD_VERSION: the node has changed since the earlier parts. */
-static enum err read_part(struct ctl *ctl, const struct buffer *path, struct buffer *data,
+static enum err read_part(struct ctl *ctl, Wire__Address *at, struct buffer *data,
                           Wire__Answer **attr_answer)
 {
     Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl,
-                           REQUEST_DATA(AT_PATH(path->data, path->len), .offset = data->len,
-                                        .bytes_max = FILE_BYTES_MAX),
-                           &answer);
+    enum err err =
+        ctl_ask(ctl, REQUEST_DATA(at, .offset = data->len, .bytes_max = FILE_BYTES_MAX), &answer);
 
     if (err != ERR_OK) {
         return err;
@@ -37,11 +35,11 @@ static enum err read_part(struct ctl *ctl, const struct buffer *path, struct buf
     return err;
 }
 
-enum err ctl_read_data(struct ctl *ctl, const struct buffer *path, struct buffer *data,
-                       Wire__Answer **out)
+enum err ctl_read_data_at(struct ctl *ctl, Wire__Address *at, struct buffer *data,
+                          Wire__Answer **out)
 {
     for (unsigned tries = 0; tries < TRIES_MAX;) {
-        enum err err = read_part(ctl, path, data, out);
+        enum err err = read_part(ctl, at, data, out);
 
         if (err == ERR_BAD_VERSION) {
             ctl_free(*out);
@@ -53,6 +51,12 @@ enum err ctl_read_data(struct ctl *ctl, const struct buffer *path, struct buffer
         }
     }
     return ERR_BAD_VERSION;
+}
+
+enum err ctl_read_data(struct ctl *ctl, const struct buffer *path, struct buffer *data,
+                       Wire__Answer **out)
+{
+    return ctl_read_data_at(ctl, AT_PATH(path->data, path->len), data, out);
 }
 
 static void print(const struct ctl *ctl, const struct buffer *data, const Wire__Answer *answer)

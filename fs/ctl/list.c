@@ -54,16 +54,23 @@ static enum err add_entries(struct list *list, const Wire__Answer *page)
     return ERR_OK;
 }
 
-enum err list_read(struct ctl *ctl, const struct buffer *path, struct list *list)
+/* Returns the cookie after which the next page begins; 0: the page names none. */
+static uint64_t next_cookie(const Wire__Answer *page)
+{
+    if (page->past) {
+        return page->next_cookie;
+    }
+    return page->n_entries != 0 ? page->entries[page->n_entries - 1]->cookie : 0;
+}
+
+enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list)
 {
     uint64_t cookie = 0;
 
     for (;;) {
         Wire__Answer *page = NULL;
-        enum err err = ctl_ask(ctl,
-                               REQUEST_CHILDREN(AT_PATH(path->data, path->len), .cookie = cookie,
-                                                .bytes_max = READDIR_BYTES_MAX),
-                               &page);
+        enum err err = ctl_ask(
+            ctl, REQUEST_CHILDREN(at, .cookie = cookie, .bytes_max = READDIR_BYTES_MAX), &page);
 
         if (err != ERR_OK) {
             return err;
@@ -76,17 +83,17 @@ enum err list_read(struct ctl *ctl, const struct buffer *path, struct list *list
         if (err != ERR_OK || page->end) {
             return err;
         }
-        if (page->n_entries == 0 || page->entries[page->n_entries - 1]->cookie <= cookie) {
+        if (next_cookie(page) <= cookie) {
             return ERR_MALFORMED; /* The loop would never end. */
         }
-        cookie = page->entries[page->n_entries - 1]->cookie;
+        cookie = next_cookie(page);
     }
 }
 
-enum err list_self(struct ctl *ctl, const struct buffer *path, struct list *list)
+enum err list_self(struct ctl *ctl, Wire__Address *at, struct list *list)
 {
     Wire__Answer *answer = NULL;
-    enum err err = node_lookup(ctl, path, &answer);
+    enum err err = node_lookup_at(ctl, at, &answer);
 
     if (err != ERR_OK) {
         return err;
@@ -97,8 +104,8 @@ enum err list_self(struct ctl *ctl, const struct buffer *path, struct list *list
     }
     err = make_room(list, 1);
     if (err == ERR_OK) {
-        list->entries[list->count++] =
-            (struct list_entry){.name = path->data, .name_len = path->len, .attr = answer->attr};
+        list->entries[list->count++] = (struct list_entry){
+            .name = at->path.data, .name_len = at->path.len, .attr = answer->attr};
     }
     return err;
 }

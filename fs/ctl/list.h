@@ -21,10 +21,10 @@ struct list {
     size_t page_count;
 };
 
-/* Appends all children of the node at `path`, in the order of the replica. */
-enum err list_read(struct ctl *ctl, const struct buffer *path, struct list *list);
-/* Appends the node itself as a single entry. */
-enum err list_self(struct ctl *ctl, const struct buffer *path, struct list *list);
+/* Appends all children of a node, in the order of the replica. */
+enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list);
+/* Appends the node itself as a single entry, with the path of the address as its name. */
+enum err list_self(struct ctl *ctl, Wire__Address *at, struct list *list);
 void list_done(struct list *list);
 
 #endif

@@ -68,9 +68,9 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     if (!ctl_open(ctl, argument, /* session */ false)) {
         return ctl_failed(ctl);
     }
-    enum err err = list_read(ctl, &ctl->path, &list);
+    enum err err = list_read(ctl, AT_PATH(ctl->path.data, ctl->path.len), &list);
     if (err == ERR_NOT_DIR) {
-        err = list_self(ctl, &ctl->path, &list);
+        err = list_self(ctl, AT_PATH(ctl->path.data, ctl->path.len), &list);
     }
     if (err == ERR_OK) {
         if (list.count > 0) {

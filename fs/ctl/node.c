@@ -51,9 +51,9 @@ enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct n
     return pipeline_send(pipeline, REQUEST_MAKE(at, node, holder(text)));
 }
 
-enum err node_lookup(struct ctl *ctl, const struct buffer *path, Wire__Answer **out)
+enum err node_lookup_at(struct ctl *ctl, Wire__Address *at, Wire__Answer **out)
 {
-    enum err err = ctl_ask(ctl, REQUEST_LOOKUP(AT_PATH(path->data, path->len)), out);
+    enum err err = ctl_ask(ctl, REQUEST_LOOKUP(at), out);
 
     if (err == ERR_OK && (*out)->attr == NULL) {
         ctl_free(*out);
@@ -61,6 +61,11 @@ enum err node_lookup(struct ctl *ctl, const struct buffer *path, Wire__Answer **
         err = ERR_MALFORMED;
     }
     return err;
+}
+
+enum err node_lookup(struct ctl *ctl, const struct buffer *path, Wire__Answer **out)
+{
+    return node_lookup_at(ctl, AT_PATH(path->data, path->len), out);
 }
 
 enum err node_ensure(struct ctl *ctl, const struct buffer *path, Wire__Kind kind,

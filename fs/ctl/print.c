@@ -13,14 +13,19 @@
 
 #define NS_PER_S 1000000000
 
-void ctl_print_name(const void *bytes, size_t len)
+void ctl_write_name(FILE *to, const void *bytes, size_t len)
 {
     struct buffer text = {0};
 
     if (text_escape(&text, bytes, len, /* blanks too */ false) == ERR_OK) {
-        (void)fwrite(text.data, 1, text.len, stdout);
+        (void)fwrite(text.data, 1, text.len, to);
     }
     buffer_done(&text);
+}
+
+void ctl_print_name(const void *bytes, size_t len)
+{
+    ctl_write_name(stdout, bytes, len);
 }
 
 void ctl_json_number(json_t *object, const char *key, uint64_t value)

@@ -46,7 +46,7 @@ static enum err remove_child(struct removal *removal, struct buffer *path,
 static enum err remove_children(struct removal *removal, struct buffer *path, unsigned depth)
 {
     struct list list = {0};
-    enum err err = list_read(removal->pipeline.ctl, path, &list);
+    enum err err = list_read(removal->pipeline.ctl, AT_PATH(path->data, path->len), &list);
 
     if (err == ERR_NOT_DIR || err == ERR_NO_NODE) {
         err = ERR_OK; /* It is a file, or others have removed it: there are no children. */

@@ -67,7 +67,9 @@ static enum err remove_copied(struct migration *migration, struct buffer *path,
     struct list list = {0};
     size_t path_len = path->len;
     size_t source_len = source->len;
-    enum err err = depth < DEPTH_MAX ? list_read(migration->ctl, path, &list) : ERR_LOOP;
+    enum err err = depth < DEPTH_MAX
+                       ? list_read(migration->ctl, AT_PATH(path->data, path->len), &list)
+                       : ERR_LOOP;
 
     for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
         const struct list_entry *child = &list.entries[i];

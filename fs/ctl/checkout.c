@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes a subtree to local files. See checkout.h.
+ *
+ * Invariant: nothing is written outside the folder. Each name is created exclusively, and its parent is a directory
+ * that this copy has created.
+ */
+#include "fs/ctl/checkout.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "fs/ctl/subtree.h"
+
+#define NS_PER_S  1000000000
+#define OPEN_DIRS 16 /* descriptors for nftw */
+
+static enum err local_error(const struct ctl *ctl, const struct buffer *path)
+{
+    const char *why = strerror(errno);
+
+    (void)fprintf(stderr, "quorumctl: %s: ", ctl->command->name);
+    ctl_write_name(stderr, path->data, path->len);
+    (void)fprintf(stderr, ": %s\n", why);
+    return ERR_IO;
+}
+
+static bool write_file(const char *path, const struct buffer *data)
+{
+    FILE *file = fopen(path, "wxe");
+
+    if (file == NULL) {
+        return false;
+    }
+    bool is_written = data->len == 0 || fwrite(data->data, 1, data->len, file) == data->len;
+    return fclose(file) == 0 && is_written;
+}
+
+/* Sets owner, mode and time. The copy stays root's if the owner has no number in this user namespace. */
+static bool set_metadata(const char *path, const Wire__Attr *attr, bool is_dir)
+{
+    int64_t time_ns = is_dir ? attr->children_mtime_ns : attr->mtime_ns;
+    int64_t rest_ns = (time_ns % NS_PER_S + NS_PER_S) % NS_PER_S;
+    const struct timespec times[2] = {
+        {.tv_nsec = UTIME_OMIT},
+        {.tv_sec = time_ns / NS_PER_S - (time_ns % NS_PER_S < 0), .tv_nsec = rest_ns}};
+    mode_t mode = (attr->mode & ACCESSPERMS) | (is_dir ? S_IRWXU : S_IRUSR);
+
+    if (is_dir && attr->kind == WIRE__KIND__KIND_PLAIN) {
+        mode |= (mode & 0444) >> 2; /* as in mounts */
+    }
+    if ((attr->kind != WIRE__KIND__KIND_SYMLINK && chmod(path, mode) != 0) ||
+        utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) != 0) {
+        return false;
+    }
+    return geteuid() != 0 || lchown(path, attr->uid, attr->gid) == 0 || errno == EINVAL ||
+           errno == EPERM;
+}
+
+static bool is_copied(const struct subtree_node *node)
+{
+    return node->attr.kind <= WIRE__KIND__KIND_SYMLINK;
+}
+
+/* Creates the directory, the link or the file at `local`. Appends to `local` if a directory has data. */
+static enum err write_node(const struct ctl *ctl, const struct subtree_node *node,
+                           struct buffer *data, struct buffer *local)
+{
+    bool is_done = false;
+
+    if (node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        if (buffer_append_u8(data, '\0') != ERR_OK) {
+            return ERR_MEMORY;
+        }
+        is_done = symlink((const char *)data->data, (const char *)local->data) == 0;
+    } else if (!subtree_is_dir(node)) {
+        is_done = write_file((const char *)local->data, data);
+    } else {
+        is_done = mkdir((const char *)local->data, S_IRWXU) == 0;
+    }
+    if (is_done && subtree_is_dir(node) && data->len != 0) {
+        Wire__Attr attr = node->attr;
+        attr.mode &= 0666;
+        if (buffer_printf(local, "/%s", SUBTREE_DATA_NAME) != ERR_OK) {
+            return ERR_MEMORY;
+        }
+        is_done = write_file((const char *)local->data, data) &&
+                  set_metadata((const char *)local->data, &attr, /* is_dir */ false);
+    }
+    return is_done ? ERR_OK : local_error(ctl, local);
+}
+
+static enum err write_nodes(struct subtree *subtree, const char *top)
+{
+    struct buffer local = {0};
+    struct buffer data = {0};
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < subtree->count; i++) {
+        const struct subtree_node *node = &subtree->nodes[i];
+        if (i != 0 && !subtree_is_dir(&subtree->nodes[node->parent])) {
+            err = ERR_NOT_DIR;
+        } else if (is_copied(node)) {
+            err = subtree_data(subtree, node, &data);
+            err = err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
+            err = err == ERR_OK ? subtree_join(top, node->path, &local) : err;
+            err = err == ERR_OK ? write_node(subtree->ctl, node, &data, &local) : err;
+        }
+    }
+    /* Only now, because each new child changes the time of its directory. */
+    for (size_t i = subtree->count; err == ERR_OK && i-- > 0;) {
+        const struct subtree_node *node = &subtree->nodes[i];
+        err = subtree_join(top, node->path, &local);
+        if (err == ERR_OK && is_copied(node) &&
+            !set_metadata((const char *)local.data, &node->attr, subtree_is_dir(node))) {
+            err = local_error(subtree->ctl, &local);
+        }
+    }
+    buffer_done(&local);
+    buffer_done(&data);
+    return err;
+}
+
+static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
+{
+    const char *above = getenv("TMPDIR");
+    enum err err = buffer_printf(&checkout->folder, "%s/quorumctl-XXXXXX",
+                                 above != NULL && above[0] != '\0' ? above : "/tmp");
+
+    if (err == ERR_OK && mkdtemp((char *)checkout->folder.data) == NULL) {
+        err = local_error(ctl, &checkout->folder);
+    }
+    if (err != ERR_OK) {
+        buffer_clear(&checkout->folder);
+        return err;
+    }
+    return buffer_printf(&checkout->path, "%s/copy", (const char *)checkout->folder.data);
+}
+
+enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
+                       struct checkout *out)
+{
+    struct subtree subtree = {.ctl = ctl, .top = (const char *)path->data, .zxid = zxid};
+    enum err err = subtree_read(&subtree);
+
+    if (err == ERR_OK && subtree.count == 0) {
+        err = ERR_NO_NODE;
+    }
+    if (err == ERR_OK) {
+        out->attr = subtree.nodes[0].attr;
+        err = is_copied(&subtree.nodes[0]) ? make_folder(ctl, out) : ERR_INVALID;
+    }
+    err = err == ERR_OK ? write_nodes(&subtree, (const char *)out->path.data) : err;
+    subtree_done(&subtree);
+    return err;
+}
+
+static int remove_one(const char *path, const struct stat *status, int type, struct FTW *place)
+{
+    (void)status, (void)type, (void)place;
+    (void)remove(path);
+    return 0;
+}
+
+void checkout_done(struct checkout *checkout)
+{
+    if (checkout->folder.len != 0) {
+        (void)nftw((const char *)checkout->folder.data, remove_one, OPEN_DIRS,
+                   FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+    }
+    buffer_done(&checkout->folder);
+    buffer_done(&checkout->path);
+    *checkout = (struct checkout){0};
+}

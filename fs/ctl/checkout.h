@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Copies a file or a directory of the tree, as of one moment, into a private local folder.
+ *
+ * The copy has the data, permission bits and modification times of the nodes, and for root their owners. It has no
+ * set-user-ID and set-group-ID bits, extended attributes, devices, FIFOs or sockets. Its owner may read each file and
+ * change each directory. Symbolic links are copied and never followed. The data of a directory is a file, as in mounts.
+ */
+#ifndef QUORUMFS_CTL_CHECKOUT_H
+#define QUORUMFS_CTL_CHECKOUT_H
+
+#include "fs/ctl/ctl.h"
+
+struct checkout {
+    struct buffer folder; /* in $TMPDIR or /tmp, with mode 0700; empty: there is none */
+    struct buffer path;   /* of the copy, inside the folder; a C string */
+    Wire__Attr attr;      /* of the node that was copied */
+};
+
+/* Copies the node at `path`, a C string, as it was after the entry `zxid`. With zxid 0 it copies today's state, which
+ * may change meanwhile. *out must be zeroed, and needs checkout_done also after an error.
+ *
+ * ERR_NO_NODE: there is no such node. ERR_BAD_VERSION: today's state has changed; try again. ERR_IO: a local file could
+ * not be written; reported on stderr. ERR_INVALID: the node is a device, a FIFO or a socket. Errors of subtree_read. */
+enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
+                       struct checkout *out);
+
+/* Removes the folder with everything that it contains by now, and zeroes the struct. */
+void checkout_done(struct checkout *checkout);
+
+#endif

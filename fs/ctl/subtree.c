@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads a subtree directory by directory, then sorts it. See subtree.h.
+ *
+ * Invariant: all names are valid and all paths differ, whatever a replica answers. So a path is safe to use below a
+ * local folder.
+ */
+#include "fs/ctl/subtree.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/limits.h"
+#include "common/path.h"
+#include "fs/ctl/list.h"
+#include "fs/ctl/node.h"
+
+/* The address that the last subtree_join has built in subtree->path. */
+#define AT_JOINED(subtree) AT_PAST((subtree)->path.data, (subtree)->path.len, (subtree)->zxid)
+
+/* Takes over `path`, which is NULL if there was no memory for it. */
+static enum err add(struct subtree *subtree, char *path, const Wire__Attr *attr)
+{
+    if (path == NULL || subtree->count == SUBTREE_NODES_MAX) {
+        enum err err = path == NULL ? ERR_MEMORY : ERR_TOO_BIG;
+        free(path);
+        return err;
+    }
+    if (subtree->count == subtree->capacity) {
+        size_t capacity = 2 * subtree->capacity + 16;
+        struct subtree_node *nodes = reallocarray(subtree->nodes, capacity, sizeof *nodes);
+        if (nodes == NULL) {
+            free(path);
+            return ERR_MEMORY;
+        }
+        subtree->nodes = nodes;
+        subtree->capacity = capacity;
+    }
+    struct subtree_node *node = &subtree->nodes[subtree->count++];
+    *node = (struct subtree_node){.path = path, .parent = SUBTREE_NONE, .attr = *attr};
+    node->attr.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&wire__attr__descriptor);
+    return ERR_OK;
+}
+
+static enum err add_child(struct subtree *subtree, const char *dir, const struct list_entry *entry)
+{
+    char *path = NULL;
+
+    if (path_name_check(entry->name, entry->name_len, NAME_BYTES_MAX) != ERR_OK) {
+        return ERR_MALFORMED;
+    }
+    if (asprintf(&path, "%s/%.*s", dir, (int)entry->name_len, (const char *)entry->name) < 0) {
+        return ERR_MEMORY;
+    }
+    return add(subtree, path, entry->attr);
+}
+
+/* Sets node->is_pastless. The node's path is in subtree->path. */
+static enum err mark(struct subtree *subtree, struct subtree_node *node)
+{
+    Wire__Answer *answer = NULL;
+
+    node->is_pastless = node->attr.owner != 0;
+    if (node->is_pastless || node->path[0] == '\0' || !subtree_is_dir(node)) {
+        return ERR_OK;
+    }
+    enum err err = ctl_ask_details(subtree->ctl, REQUEST_HISTORY_READ(AT_JOINED(subtree)), &answer);
+    node->is_pastless =
+        answer != NULL && answer->history != NULL && answer->history->ino == node->attr.ino;
+    ctl_free(answer);
+    return err == ERR_NO_HISTORY ? ERR_OK : err;
+}
+
+/* The count of children may be of another moment, so each directory is listed. */
+static bool has_children(const struct subtree_node *node)
+{
+    return subtree_is_dir(node) ||
+           (node->attr.kind == WIRE__KIND__KIND_PLAIN && node->attr.children != 0);
+}
+
+static enum err read_children(struct subtree *subtree, size_t index)
+{
+    struct subtree_node *node = &subtree->nodes[index]; /* valid until a child is added */
+    const char *dir = node->path;
+    struct list list = {0};
+    enum err err = subtree_join(subtree->top, dir, &subtree->path);
+
+    if (err == ERR_OK && subtree->marks_pastless) {
+        err = mark(subtree, node);
+    }
+    if (err != ERR_OK || node->is_pastless || !has_children(node)) {
+        return err;
+    }
+    err = list_read(subtree->ctl, AT_JOINED(subtree), &list);
+    for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
+        err = add_child(subtree, dir, &list.entries[i]);
+    }
+    list_done(&list);
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
+}
+
+static int compare_nodes(const void *a, const void *b)
+{
+    return subtree_order(((const struct subtree_node *)a)->path,
+                         ((const struct subtree_node *)b)->path);
+}
+
+/* Sorts the nodes and sets their parents. */
+static enum err arrange(struct subtree *subtree)
+{
+    struct subtree_node *nodes = subtree->nodes;
+
+    qsort(nodes, subtree->count, sizeof *nodes, compare_nodes);
+    for (size_t i = 1; i < subtree->count; i++) {
+        size_t dir_len = (size_t)(strrchr(nodes[i].path, '/') - nodes[i].path);
+        size_t parent = i - 1;
+
+        if (strcmp(nodes[i].path, nodes[parent].path) == 0) {
+            return ERR_MALFORMED;
+        }
+        while (strlen(nodes[parent].path) > dir_len) {
+            parent = nodes[parent].parent;
+        }
+        nodes[i].parent = parent;
+    }
+    return ERR_OK;
+}
+
+enum err subtree_read(struct subtree *subtree)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = subtree_join(subtree->top, "", &subtree->path);
+
+    err = err == ERR_OK ? node_lookup_at(subtree->ctl, AT_JOINED(subtree), &answer) : err;
+    if (err != ERR_OK) {
+        return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
+    }
+    err = add(subtree, strdup(""), answer->attr);
+    ctl_free(answer);
+    for (size_t i = 0; err == ERR_OK && i < subtree->count; i++) {
+        err = read_children(subtree, i);
+    }
+    return err == ERR_OK ? arrange(subtree) : err;
+}
+
+void subtree_done(struct subtree *subtree)
+{
+    for (size_t i = 0; i < subtree->count; i++) {
+        free(subtree->nodes[i].path);
+    }
+    free(subtree->nodes);
+    subtree->nodes = NULL;
+    subtree->count = 0;
+    subtree->capacity = 0;
+    buffer_done(&subtree->path);
+}
+
+/* The end of a path sorts first, then a slash, then all other bytes. */
+static int rank(char letter)
+{
+    if (letter == '\0' || letter == '/') {
+        return letter == '/';
+    }
+    return (unsigned char)letter + 1;
+}
+
+int subtree_order(const char *a, const char *b)
+{
+    for (; *a != '\0' && *a == *b; a++) {
+        b++;
+    }
+    return rank(*a) - rank(*b);
+}
+
+static int compare_with_node(const void *path, const void *node)
+{
+    return subtree_order(path, ((const struct subtree_node *)node)->path);
+}
+
+size_t subtree_find(const struct subtree *subtree, const char *path)
+{
+    const struct subtree_node *node = NULL;
+
+    if (subtree->count != 0) {
+        node = bsearch(path, subtree->nodes, subtree->count, sizeof *node, compare_with_node);
+    }
+    return node != NULL ? (size_t)(node - subtree->nodes) : SUBTREE_NONE;
+}
+
+enum err subtree_join(const char *top, const char *path, struct buffer *out)
+{
+    buffer_clear(out);
+    return buffer_printf(out, "%s%s", strcmp(top, "/") == 0 && path[0] != '\0' ? "" : top, path);
+}
+
+enum err subtree_data(struct subtree *subtree, const struct subtree_node *node, struct buffer *out)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = subtree_join(subtree->top, node->path, &subtree->path);
+
+    buffer_clear(out);
+    if (err != ERR_OK || node->attr.data_bytes == 0) {
+        return err;
+    }
+    if (node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        err = node_lookup_at(subtree->ctl, AT_JOINED(subtree), &answer);
+        err = err == ERR_OK ? buffer_append(out, answer->data.data, answer->data.len) : err;
+    } else {
+        err = ctl_read_data_at(subtree->ctl, AT_JOINED(subtree), out, &answer);
+    }
+    ctl_free(answer);
+    return err;
+}
+
+enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node,
+                        Wire__Answer **out)
+{
+    enum err err = subtree_join(subtree->top, node->path, &subtree->path);
+
+    *out = NULL;
+    return err == ERR_OK ? ctl_ask(subtree->ctl, REQUEST_XATTRS(AT_JOINED(subtree)), out) : err;
+}
+
+bool subtree_is_dir(const struct subtree_node *node)
+{
+    const Wire__Attr *attr = &node->attr;
+
+    if (attr->kind == WIRE__KIND__KIND_PLAIN && attr->face == WIRE__FACE__FACE_BY_CONTENT) {
+        return attr->children != 0 || attr->data_bytes == 0;
+    }
+    return attr->kind == WIRE__KIND__KIND_DIR || attr->face == WIRE__FACE__FACE_DIR;
+}
+
+bool subtree_is_same_version(const struct subtree_node *a, const struct subtree_node *b)
+{
+    return a->attr.ino == b->attr.ino && a->attr.mzxid == b->attr.mzxid;
+}

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The names and metadata of a node and of all nodes below it, of today or of a past moment, in memory.
+ */
+#ifndef QUORUMFS_CTL_SUBTREE_H
+#define QUORUMFS_CTL_SUBTREE_H
+
+#include "fs/ctl/ctl.h"
+
+#define SUBTREE_NONE      SIZE_MAX      /* no index */
+#define SUBTREE_DATA_NAME ".znode-data" /* mounts show the data of a directory under this name */
+
+struct subtree_node {
+    char *path;    /* owned; below the top, with a slash before each name; the top has "" */
+    size_t parent; /* index; the top has SUBTREE_NONE */
+    Wire__Attr attr;
+    /* With `marks_pastless`: an ephemeral node, or a directory with a history setting of its own. The past does not
+     * show it. Its children are not read. */
+    bool is_pastless;
+};
+
+/* The caller sets the first four fields and zeroes the rest. */
+struct subtree {
+    struct ctl *ctl;
+    const char *top; /* a path of the tree; must outlive the subtree */
+    uint64_t zxid;   /* 0: today, which may change between two directories */
+    bool marks_pastless;
+    struct subtree_node *nodes; /* in the order of subtree_order; nodes[0] is the top */
+    size_t count;
+    size_t capacity;
+    struct buffer path; /* the absolute path of the last read, a C string: it locates an error */
+};
+
+/* Reads all nodes. The count is 0 if the top does not exist. ERR_BAD_VERSION: a directory has vanished meanwhile.
+ * ERR_TOO_BIG: more than SUBTREE_NODES_MAX nodes. ERR_MALFORMED: an invalid or repeated name. Errors of reads. */
+enum err subtree_read(struct subtree *subtree);
+
+/* Frees the nodes; the subtree can be read again. */
+void subtree_done(struct subtree *subtree);
+
+/* Compares two paths of nodes, so that each directory comes directly before all that it contains. */
+int subtree_order(const char *a, const char *b);
+
+/* Returns the index of the node with this path, or SUBTREE_NONE. */
+size_t subtree_find(const struct subtree *subtree, const char *path);
+
+/* Sets `out` to the absolute path, as a C string, of a node's path below `top`. */
+enum err subtree_join(const char *top, const char *path, struct buffer *out);
+
+/* Sets `out` to the node's data, or to the target of a symbolic link. */
+enum err subtree_data(struct subtree *subtree, const struct subtree_node *node, struct buffer *out);
+
+/* Reads the node's extended attributes and its ACL. *out as for ctl_ask. */
+enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node,
+                        Wire__Answer **out);
+
+/* True if mounts show the node as a directory. */
+bool subtree_is_dir(const struct subtree_node *node);
+
+/* True if both are one node with one version of its data. If not, the data may still be equal. */
+bool subtree_is_same_version(const struct subtree_node *a, const struct subtree_node *b);
+
+#endif
