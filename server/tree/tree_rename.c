@@ -147,6 +147,20 @@ static enum err check_zk_quotas(struct apply *apply, const struct place *from,
     return zk_quota_check(apply, steps, ZK_QUOTA_STEPS_MAX);
 }
 
+/* The contents of a staging directory are removed with it, so no history may get there. */
+static enum err check_staged(struct tree *tree, const struct node *node, const struct node *to)
+{
+    struct tree_history history;
+
+    for (uint64_t ino = 0; to->attr.staging && tree_history_next(tree, ino, &history);
+         ino = history.ino + 1) {
+        if (is_above(tree, node, history.ino)) {
+            return ERR_HAS_HISTORY;
+        }
+    }
+    return ERR_OK;
+}
+
 static enum err check(struct apply *apply, const Wire__RenameOp *op)
 {
     struct tree *tree = apply->tree;
@@ -172,6 +186,12 @@ static enum err check(struct apply *apply, const Wire__RenameOp *op)
     }
     if (err == ERR_OK) {
         err = history_check_move(tree, from->parent->attr.ino, to->parent->attr.ino);
+    }
+    if (err == ERR_OK) {
+        err = check_staged(tree, from->node, to->parent);
+    }
+    if (err == ERR_OK && op->exchange) {
+        err = check_staged(tree, to->node, from->parent);
     }
     if (err == ERR_OK) {
         err = check_zk_quotas(apply, from, to, op->exchange);

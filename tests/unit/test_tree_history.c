@@ -168,6 +168,20 @@ static void a_directory_stays_until_its_history_ends(void **state)
     assert_int_equal(rows_of('C') + rows_of('H') + rows_of('J'), 0);
 }
 
+static void no_history_moves_into_a_staging_directory(void **state)
+{
+    (void)state;
+    OK(fixture_create_with(
+        f, "/s",
+        CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0700, .ephemeral = true, .staging = true)));
+    OK(fixture_create(f, "/s/new", NODE_DIR, NULL));
+    assert_int_equal(fixture_rename(f, "/h", "/s/h", FIXTURE_RENAME), ERR_HAS_HISTORY);
+    OK(fixture_rename(f, "/h", "/o/h", FIXTURE_RENAME));
+    assert_int_equal(fixture_rename(f, "/s/new", "/o", FIXTURE_EXCHANGE), ERR_HAS_HISTORY);
+    OK(fixture_history(f, "/o/h", ACTION(NONE)));
+    OK(fixture_rename(f, "/s/new", "/o", FIXTURE_EXCHANGE));
+}
+
 static void locks_and_excluded_directories_use_no_room(void **state)
 {
     (void)state;
@@ -430,6 +444,7 @@ int main(void)
         TEST(an_older_level_refuses_a_history),
         TEST(no_name_crosses_a_border),
         TEST(a_directory_stays_until_its_history_ends),
+        TEST(no_history_moves_into_a_staging_directory),
         TEST(locks_and_excluded_directories_use_no_room),
         TEST(the_permissions_of_then_guard_the_past),
         TEST(the_log_of_a_path_has_its_changes_and_the_renames_above),
