@@ -170,6 +170,11 @@ void ctl_free(Wire__Answer *answer)
     wire_free(answer != NULL ? &answer->base : NULL);
 }
 
+bool ctl_is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b)
+{
+    return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
+}
+
 enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out)
 {
     out->max = bytes_max;

@@ -108,8 +108,12 @@ static enum err write_nodes(struct subtree *subtree, const char *top)
         } else if (is_copied(node)) {
             err = subtree_data(subtree, node, &data);
             err = err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
-            err = err == ERR_OK ? subtree_join(top, node->path, &local) : err;
-            err = err == ERR_OK ? write_node(subtree->ctl, node, &data, &local) : err;
+            if (err == ERR_OK) {
+                err = subtree_join(top, node->path, &local);
+            }
+            if (err == ERR_OK) {
+                err = write_node(subtree->ctl, node, &data, &local);
+            }
         }
     }
     /* Only now, because each new child changes the time of its directory. */
@@ -155,7 +159,9 @@ enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid
         out->attr = subtree.nodes[0].attr;
         err = is_copied(&subtree.nodes[0]) ? make_folder(ctl, out) : ERR_INVALID;
     }
-    err = err == ERR_OK ? write_nodes(&subtree, (const char *)out->path.data) : err;
+    if (err == ERR_OK) {
+        err = write_nodes(&subtree, (const char *)out->path.data);
+    }
     subtree_done(&subtree);
     return err;
 }

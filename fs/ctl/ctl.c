@@ -15,6 +15,7 @@
 #include "common/check.h"
 #include "common/logging.h"
 #include "common/parse.h"
+#include "common/text.h"
 #include "common/version.h"
 #include "fs/client/servers.h"
 
@@ -45,12 +46,12 @@ static const struct option global_options[GLOBAL_OPTIONS] = {
 };
 
 static const struct command *const commands[] = {
-    &command_status,   &command_members, &command_ls,     &command_stat,  &command_get,
-    &command_set,      &command_create,  &command_rm,     &command_mv,    &command_sync,
-    &command_watch,    &command_lock,    &command_run,    &command_elect, &command_session,
-    &command_snapshot, &command_restore, &command_quota,  &command_acl,   &command_key,
-    &command_ca,       &command_import,  &command_export, &command_setup, &command_locks,
-    &command_top,      &command_slow,
+    &command_status,   &command_members, &command_ls,      &command_stat,  &command_get,
+    &command_set,      &command_create,  &command_rm,      &command_mv,    &command_sync,
+    &command_watch,    &command_lock,    &command_run,     &command_elect, &command_session,
+    &command_snapshot, &command_restore, &command_history, &command_log,   &command_diff,
+    &command_quota,    &command_acl,     &command_key,     &command_ca,    &command_import,
+    &command_export,   &command_setup,   &command_locks,   &command_top,   &command_slow,
 };
 #define COMMANDS (sizeof commands / sizeof commands[0])
 
@@ -120,6 +121,28 @@ static enum err failure_text(const struct ctl *ctl, const char *path, enum err e
     return buffer_printf(out, "%s", err_text(err));
 }
 
+static enum ctl_exit print_failure(const struct ctl *ctl, const char *path, enum err err,
+                                   const char *text, json_t *object)
+{
+    if (ctl->json) {
+        object = object != NULL ? object : json_object();
+        (void)json_object_set_new(object, "error", json_string(err_name(err)));
+        (void)json_object_set_new(object, "text", json_string(text));
+        if (path != NULL) {
+            ctl_json_bytes(object, "path", path, strlen(path));
+        }
+        ctl_json_print(object);
+    }
+    struct buffer name = {0}; /* The path may come from the tree, not from the user. */
+    if (path != NULL && buffer_append_u8(&name, ' ') == ERR_OK) {
+        (void)text_escape(&name, path, strlen(path), /* blanks too */ false);
+    }
+    (void)fprintf(stderr, "quorumctl: %s%.*s: %s (%s)\n", ctl->command->name, (int)name.len,
+                  name.len != 0 ? (const char *)name.data : "", text, err_name(err));
+    buffer_done(&name);
+    return ctl_failed(ctl);
+}
+
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
 {
     return ctl_fail_with(ctl, path, err, NULL);
@@ -134,20 +157,26 @@ enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err er
         json_decref(object);
         return ctl_failed(ctl);
     }
-    if (ctl->json) {
-        object = object != NULL ? object : json_object();
-        (void)json_object_set_new(object, "error", json_string(err_name(err)));
-        (void)json_object_set_new(object, "text", json_string((const char *)text.data));
-        if (path != NULL) {
-            ctl_json_bytes(object, "path", path, strlen(path));
-        }
-        ctl_json_print(object);
-    }
-    (void)fprintf(stderr, "quorumctl: %s%s%s: %s (%s)\n", ctl->command->name,
-                  path != NULL ? " " : "", path != NULL ? path : "", (const char *)text.data,
-                  err_name(err));
+    enum ctl_exit code = print_failure(ctl, path, err, (const char *)text.data, object);
     buffer_done(&text);
-    return ctl_failed(ctl);
+    return code;
+}
+
+enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err err,
+                               const char *format, ...)
+{
+    char *text = NULL;
+    va_list arguments;
+
+    va_start(arguments, format);
+    int len = vasprintf(&text, format, arguments);
+    va_end(arguments);
+    if (len < 0) {
+        return ctl_fail(ctl, path, err);
+    }
+    enum ctl_exit code = print_failure(ctl, path, err, text, NULL);
+    free(text);
+    return code;
 }
 
 enum ctl_exit ctl_failed(const struct ctl *ctl)

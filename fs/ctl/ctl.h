@@ -108,6 +108,9 @@ extern const struct command command_elect;
 extern const struct command command_session;
 extern const struct command command_snapshot;
 extern const struct command command_restore;
+extern const struct command command_history;
+extern const struct command command_log;
+extern const struct command command_diff;
 extern const struct command command_quota;
 extern const struct command command_acl;
 extern const struct command command_key;
@@ -134,6 +137,10 @@ enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err);
 
 /* Like ctl_fail, but with --json adds the error to `object`, which is freed. NULL: a new object. */
 enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, json_t *object);
+
+/* Like ctl_fail, with a text that says more than the error's own. */
+enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err err,
+                               const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 /* The command's exit code for a failure. */
 enum ctl_exit ctl_failed(const struct ctl *ctl);
@@ -174,6 +181,9 @@ enum err ctl_require_level(struct ctl *ctl, uint32_t level);
 /* Copies an answer into *out, for ctl_free. ERR_MEMORY: *out is NULL. */
 enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out);
 void ctl_free(Wire__Answer *answer); /* NULL is fine */
+
+/* True if two fields of answers have the same bytes. */
+bool ctl_is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b);
 
 /* Reads standard input if `text` is "-", else takes the text itself. ERR_FILE_TOO_BIG above bytes_max. */
 enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out);

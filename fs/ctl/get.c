@@ -6,6 +6,7 @@
 
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
+#include "fs/ctl/moment.h"
 
 #define TRIES_MAX 100u /* restarts because the node changed between two reads */
 
@@ -78,16 +79,19 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     Wire__Answer *answer = NULL;
     (void)argc;
 
-    if (!ctl_open(ctl, argv[0], /* session */ false)) {
-        return ctl_failed(ctl);
+    uint64_t zxid = 0;
+    enum ctl_exit code = moment_open(ctl, argv[0], &zxid);
+    if (code != CTL_OK) {
+        return code;
     }
-    enum err err = ctl_read_data(ctl, &ctl->path, &data, &answer);
+    Wire__Address *at = AT_PAST(ctl->path.data, ctl->path.len, zxid);
+    enum err err = ctl_read_data_at(ctl, at, &data, &answer);
     if (err == ERR_OK) {
         print(ctl, &data, answer);
     }
     ctl_free(answer);
     buffer_done(&data);
-    return ctl_end(ctl, argv[0], err);
+    return moment_end(ctl, argv[0], zxid, err);
 }
 
 const struct command command_get = {
@@ -95,7 +99,9 @@ const struct command command_get = {
     .arguments = "PATH",
     .summary = "print the data of a node",
     .help = "Write the data of a node to standard output, unchanged.\n"
-            "With --json: the data as text if it is UTF-8, else in hexadecimal as data_hex.\n",
+            "With --json: the data as text if it is UTF-8, else in hexadecimal as data_hex.\n"
+            "\n" MOMENT_HELP,
+    .options = {MOMENT_OPTION},
     .arguments_min = 1,
     .arguments_max = 1,
     .run = run,

@@ -9,6 +9,7 @@
 #include "common/word.h"
 #include "fs/ctl/ctl.h"
 #include "fs/ctl/list.h"
+#include "fs/ctl/moment.h"
 
 static int compare_names(const void *a, const void *b)
 {
@@ -65,12 +66,15 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     struct list list = {0};
     const char *argument = argc > 0 ? argv[0] : "/";
 
-    if (!ctl_open(ctl, argument, /* session */ false)) {
-        return ctl_failed(ctl);
+    uint64_t zxid = 0;
+    enum ctl_exit code = moment_open(ctl, argument, &zxid);
+    if (code != CTL_OK) {
+        return code;
     }
-    enum err err = list_read(ctl, AT_PATH(ctl->path.data, ctl->path.len), &list);
+    Wire__Address *at = AT_PAST(ctl->path.data, ctl->path.len, zxid);
+    enum err err = list_read(ctl, at, &list);
     if (err == ERR_NOT_DIR) {
-        err = list_self(ctl, AT_PATH(ctl->path.data, ctl->path.len), &list);
+        err = list_self(ctl, at, &list);
     }
     if (err == ERR_OK) {
         if (list.count > 0) {
@@ -79,19 +83,20 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
         print_list(ctl, &list);
     }
     list_done(&list);
-    return ctl_end(ctl, argument, err);
+    return moment_end(ctl, argument, zxid, err);
 }
 
 const struct command command_ls = {
     .name = "ls",
     .arguments = "[PATH]",
     .summary = "list the names below a node",
-    .help = "List the names below a node (default /), one per line; for a node without\n"
-            "children, its path. Unprintable bytes are shown as \\xNN.\n"
-            "\n"
-            "  -l, --long             also show kind and mode, user, group, bytes of data,\n"
-            "                         time of the last change of the data (UTC), version\n",
-    .options = {{'l', "long", false}},
+    .help =
+        "List the names below a node (default /), one per line; for a node without\n"
+        "children, its path. Unprintable bytes are shown as \\xNN.\n"
+        "\n"
+        "  -l, --long             also show kind and mode, user, group, bytes of data,\n"
+        "                         time of the last change of the data (UTC), version\n" MOMENT_HELP,
+    .options = {{'l', "long", false}, MOMENT_OPTION},
     .arguments_max = 1,
     .run = run,
 };

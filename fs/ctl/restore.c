@@ -2,7 +2,7 @@
  *
  * quorumctl restore: atomically restores one directory or file of a snapshot into the running ensemble. The copy is
  * built in a staging directory (server/tree/tree_staging.c) and then renamed into place. A replaced node moves to the
- * staging directory, which is removed with the session, however this command ends.
+ * staging directory, which is removed with the session, however this command ends. With --at see restore_past.h.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,8 +14,10 @@
 #include "common/limits.h"
 #include "common/path.h"
 #include "common/version.h"
+#include "fs/ctl/moment.h"
 #include "fs/ctl/node.h"
 #include "fs/ctl/restore_copy.h"
+#include "fs/ctl/restore_past.h"
 
 #define NEW_NAME    "new" /* in the staging directory */
 #define PROGRESS_MS 200u
@@ -89,6 +91,19 @@ static size_t parent_len(const struct ctl *ctl)
     return len;
 }
 
+/* Finds the nearest directory with a history setting at or above the first `len` bytes of the target's path. *out is 0
+ * if there is none. */
+static enum err find_setting(struct ctl *ctl, size_t len, uint64_t *out)
+{
+    Wire__Answer *answer = NULL;
+    enum err err =
+        ctl_ask_details(ctl, REQUEST_HISTORY_READ(AT_PATH(ctl->path.data, len)), &answer);
+
+    *out = answer != NULL && answer->history != NULL ? answer->history->ino : 0;
+    ctl_free(answer);
+    return err == ERR_NO_HISTORY || err == ERR_OLD_REPLICAS ? ERR_OK : err;
+}
+
 /* Checks the target as far as possible in advance. False: reported on stderr. */
 static bool check_target(struct restore *restore)
 {
@@ -106,9 +121,20 @@ static bool check_target(struct restore *restore)
     restore->parent = answer->attr->ino;
     ctl_free(answer);
     err = node_lookup(ctl, &ctl->path, &answer);
+    uint64_t ino = err == ERR_OK ? answer->attr->ino : 0;
+    uint64_t setting = 0;
     ctl_free(answer);
     if (err == ERR_OK && !restore->replaces) {
         (void)complain(restore->to, "already exists; restore to another path, or use --replace");
+        return false;
+    }
+    if (err == ERR_OK) {
+        err = find_setting(ctl, ctl->path.len, &setting);
+    }
+    if (err == ERR_OK && setting == ino) {
+        (void)complain(restore->to,
+                       "has a history setting, which would go with it; restore what it "
+                       "contains, or remove the setting with quorumctl history --inherit");
         return false;
     }
     if (err != ERR_OK && err != ERR_NO_NODE) {
@@ -118,18 +144,46 @@ static bool check_target(struct restore *restore)
     return true;
 }
 
-/* Chooses the parent of the staging directory. A rename cannot cross quotas, so it is the directory
- * that has the target's quota, or else the root. ZooKeeper's quotas count by path: if there are
- * any, it is the target's parent. */
+/* Finds the nearest directory with a quota at or above a directory. *out is 0, the root, if there is none. */
+static enum err find_quota(struct ctl *ctl, uint64_t directory, uint64_t *out)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ctl_ask(ctl, REQUEST_STATFS(AT_INO(directory)), &answer);
+
+    *out = err == ERR_OK && answer->quota != NULL ? answer->quota->ino : 0;
+    ctl_free(answer);
+    return err;
+}
+
+/* Finds the nearest directory above the target that has a quota or a history setting, or else the root. */
+static enum err find_border(const struct restore *restore, uint64_t *out)
+{
+    uint64_t setting = 0;
+    uint64_t quota_of_setting = 0;
+    enum err err = find_quota(restore->ctl, restore->parent, out);
+
+    if (err == ERR_OK) {
+        err = find_setting(restore->ctl, parent_len(restore->ctl), &setting);
+    }
+    if (err != ERR_OK || setting == 0) {
+        return err;
+    }
+    err = find_quota(restore->ctl, setting, &quota_of_setting);
+    if (err == ERR_OK && quota_of_setting == *out) {
+        *out = setting; /* No quota lies between it and the target. */
+    }
+    return err;
+}
+
+/* Chooses the parent of the staging directory: the nearest border, because a rename cannot cross one.
+ * ZooKeeper's quotas count by path: if there are any, it is the target's parent. */
 static enum err choose_directory(const struct restore *restore, uint64_t *out)
 {
     static const char limits[] = "/zookeeper/quota";
     struct ctl *ctl = restore->ctl;
     Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl, REQUEST_STATFS(AT_INO(restore->parent)), &answer);
+    enum err err = find_border(restore, out);
 
-    *out = err == ERR_OK && answer->quota != NULL ? answer->quota->ino : 0;
-    ctl_free(answer);
     if (err == ERR_OK &&
         ctl_ask(ctl, REQUEST_LOOKUP(AT_PATH(limits, strlen(limits))), &answer) == ERR_OK) {
         *out = answer->attr != NULL && answer->attr->children != 0 ? restore->parent : *out;
@@ -226,6 +280,10 @@ static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tr
     if (err == ERR_OK) {
         print_counts(restore->ctl, &copy.counts);
     }
+    if (err == ERR_HAS_HISTORY) {
+        return complain(restore->to, "contains a directory with a history, which would go with it; "
+                                     "restore its parts, or end that history");
+    }
     return ctl_end(restore->ctl, restore->to, err);
 }
 
@@ -265,7 +323,7 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
     return code;
 }
 
-static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+static enum ctl_exit restore_snapshot(struct ctl *ctl, int argc, char **argv)
 {
     struct restore restore = {.ctl = ctl, .to = argv[argc - 1], .replaces = ctl->given['r']};
     enum err err = ctl_path(ctl, argv[1], &restore.from);
@@ -275,18 +333,38 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     return code;
 }
 
+static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+{
+    if (ctl->given[MOMENT_AT]) {
+        return argc <= 2 ? restore_past(ctl, argc, argv)
+                         : ctl_usage(ctl, "--at takes PATH [TO], and no FILE");
+    }
+    if (argc < 2) {
+        return ctl_usage(ctl, "--at WHEN PATH or FILE PATH needed");
+    }
+    if (ctl->given['n']) {
+        return ctl_usage(ctl, "--dry-run needs --at");
+    }
+    return restore_snapshot(ctl, argc, argv);
+}
+
 const struct command command_restore = {
     .name = "restore",
-    .arguments = "FILE PATH [TO]",
-    .summary = "restore a directory from a snapshot",
-    .help = "Restore PATH, a directory or a file, from the snapshot FILE into the running\n"
-            "ensemble: to the same path, or to TO. Others see nothing of it until it is\n"
-            "complete. Ephemeral nodes and locks are left out and counted. Needs root on the\n"
-            "host of a replica, or a key with --admin.\n"
+    .arguments = "{--at WHEN | FILE} PATH [TO]",
+    .summary = "restore a file or directory from its history or from a snapshot",
+    .help = "Restore PATH, a directory or a file, to the same path or to TO. Others see\n"
+            "nothing of it until it is complete.\n"
             "\n"
+            "With --at it comes from the history, as a new change. Only what differs is\n"
+            "changed, and names that came later are removed. Ephemeral nodes and directories\n"
+            "with a history setting of their own stay. Users can restore what they may write.\n"
+            "\n"
+            "Else it comes from the snapshot FILE. Ephemeral nodes and locks are left out and\n"
+            "counted. This needs root on the host of a replica, or a key with --admin.\n"
+            "\n" MOMENT_HELP "  -n, --dry-run          with --at: only show what would change\n"
             "  -r, --replace          if TO exists, replace it in the same step\n",
-    .options = {{'r', "replace", false}},
-    .arguments_min = 2,
+    .options = {MOMENT_OPTION, {'n', "dry-run", false}, {'r', "replace", false}},
+    .arguments_min = 1,
     .arguments_max = 3,
     .run = run,
 };

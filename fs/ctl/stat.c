@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/word.h"
+#include "fs/ctl/moment.h"
 #include "fs/ctl/node.h"
 
 struct row {
@@ -100,17 +101,20 @@ static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
     Wire__Answer *answer = NULL;
     (void)argc;
 
-    if (!ctl_open(ctl, argv[0], /* session */ false)) {
-        return ctl_failed(ctl);
+    uint64_t zxid = 0;
+    enum ctl_exit code = moment_open(ctl, argv[0], &zxid);
+    if (code != CTL_OK) {
+        return code;
     }
-    enum err err = node_lookup(ctl, &ctl->path, &answer);
+    Wire__Address *at = AT_PAST(ctl->path.data, ctl->path.len, zxid);
+    enum err err = node_lookup_at(ctl, at, &answer);
     if (err == ERR_OK && ctl->json) {
         print_json(&ctl->path, answer);
     } else if (err == ERR_OK) {
         print_text(&ctl->path, answer);
     }
     ctl_free(answer);
-    return ctl_end(ctl, argv[0], err);
+    return moment_end(ctl, argv[0], zxid, err);
 }
 
 const struct command command_stat = {
@@ -119,7 +123,9 @@ const struct command command_stat = {
     .summary = "show everything about a node except its data",
     .help = "Show everything about a node except its data: kind, mode, versions, zxids,\n"
             "times, and what removes it: the session that owns it, whether it is a container,\n"
-            "its time to live, its lifetime.\n",
+            "its time to live, its lifetime.\n"
+            "\n" MOMENT_HELP,
+    .options = {MOMENT_OPTION},
     .arguments_min = 1,
     .arguments_max = 1,
     .run = run,

@@ -60,7 +60,9 @@ static enum err mark(struct subtree *subtree, struct subtree_node *node)
 {
     Wire__Answer *answer = NULL;
 
-    node->is_pastless = node->attr.owner != 0;
+    /* The ensemble itself writes /zookeeper. */
+    node->is_pastless =
+        node->attr.owner != 0 || strcmp((const char *)subtree->path.data, "/zookeeper") == 0;
     if (node->is_pastless || node->path[0] == '\0' || !subtree_is_dir(node)) {
         return ERR_OK;
     }
@@ -78,7 +80,28 @@ static bool has_children(const struct subtree_node *node)
            (node->attr.kind == WIRE__KIND__KIND_PLAIN && node->attr.children != 0);
 }
 
-static enum err read_children(struct subtree *subtree, size_t index)
+/* Sets node->target. The node's path is in subtree->path. */
+static enum err read_target(struct subtree *subtree, struct subtree_node *node)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = node_lookup_at(subtree->ctl, AT_JOINED(subtree), &answer);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (answer->attr->ino != node->attr.ino) {
+        err = ERR_BAD_VERSION;
+    } else {
+        node->target =
+            strndup(answer->data.len != 0 ? (const char *)answer->data.data : "", answer->data.len);
+        err = node->target != NULL ? ERR_OK : ERR_MEMORY;
+    }
+    ctl_free(answer);
+    return err;
+}
+
+/* Completes a node, and adds its children. */
+static enum err visit(struct subtree *subtree, size_t index)
 {
     struct subtree_node *node = &subtree->nodes[index]; /* valid until a child is added */
     const char *dir = node->path;
@@ -88,10 +111,11 @@ static enum err read_children(struct subtree *subtree, size_t index)
     if (err == ERR_OK && subtree->marks_pastless) {
         err = mark(subtree, node);
     }
-    if (err != ERR_OK || node->is_pastless || !has_children(node)) {
-        return err;
+    if (err == ERR_OK && node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        err = read_target(subtree, node);
+    } else if (err == ERR_OK && !node->is_pastless && has_children(node)) {
+        err = list_read(subtree->ctl, AT_JOINED(subtree), &list);
     }
-    err = list_read(subtree->ctl, AT_JOINED(subtree), &list);
     for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
         err = add_child(subtree, dir, &list.entries[i]);
     }
@@ -131,22 +155,35 @@ enum err subtree_read(struct subtree *subtree)
     Wire__Answer *answer = NULL;
     enum err err = subtree_join(subtree->top, "", &subtree->path);
 
-    err = err == ERR_OK ? node_lookup_at(subtree->ctl, AT_JOINED(subtree), &answer) : err;
+    if (err == ERR_OK) {
+        err = node_lookup_at(subtree->ctl, AT_JOINED(subtree), &answer);
+    }
     if (err != ERR_OK) {
         return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
     }
     err = add(subtree, strdup(""), answer->attr);
     ctl_free(answer);
     for (size_t i = 0; err == ERR_OK && i < subtree->count; i++) {
-        err = read_children(subtree, i);
+        err = visit(subtree, i);
     }
     return err == ERR_OK ? arrange(subtree) : err;
+}
+
+enum ctl_exit subtree_fail(const struct subtree *subtree, enum err err)
+{
+    if (err == ERR_TOO_BIG) {
+        return ctl_fail_because(subtree->ctl, subtree->top, err,
+                                "contains more than %u nodes: name a subdirectory",
+                                SUBTREE_NODES_MAX);
+    }
+    return ctl_fail(subtree->ctl, (const char *)subtree->path.data, err);
 }
 
 void subtree_done(struct subtree *subtree)
 {
     for (size_t i = 0; i < subtree->count; i++) {
         free(subtree->nodes[i].path);
+        free(subtree->nodes[i].target);
     }
     free(subtree->nodes);
     subtree->nodes = NULL;
@@ -202,12 +239,10 @@ enum err subtree_data(struct subtree *subtree, const struct subtree_node *node, 
     if (err != ERR_OK || node->attr.data_bytes == 0) {
         return err;
     }
-    if (node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
-        err = node_lookup_at(subtree->ctl, AT_JOINED(subtree), &answer);
-        err = err == ERR_OK ? buffer_append(out, answer->data.data, answer->data.len) : err;
-    } else {
-        err = ctl_read_data_at(subtree->ctl, AT_JOINED(subtree), out, &answer);
+    if (node->target != NULL) {
+        return buffer_append(out, node->target, strlen(node->target));
     }
+    err = ctl_read_data_at(subtree->ctl, AT_JOINED(subtree), out, &answer);
     ctl_free(answer);
     return err;
 }
@@ -234,4 +269,31 @@ bool subtree_is_dir(const struct subtree_node *node)
 bool subtree_is_same_version(const struct subtree_node *a, const struct subtree_node *b)
 {
     return a->attr.ino == b->attr.ino && a->attr.mzxid == b->attr.mzxid;
+}
+
+bool subtree_is_unchanged(const struct subtree_node *a, const struct subtree_node *b)
+{
+    return subtree_is_same_version(a, b) && a->attr.azxid == b->attr.azxid;
+}
+
+const Wire__Xattr *subtree_find_xattr(const Wire__Answer *answer, ProtobufCBinaryData name)
+{
+    for (size_t i = 0; i < answer->n_xattrs; i++) {
+        if (ctl_is_equal(answer->xattrs[i]->name, name)) {
+            return answer->xattrs[i];
+        }
+    }
+    return NULL;
+}
+
+bool subtree_has_xattr(const Wire__Answer *answer, const Wire__Xattr *xattr)
+{
+    const Wire__Xattr *found = subtree_find_xattr(answer, xattr->name);
+
+    return found != NULL && ctl_is_equal(found->value, xattr->value);
+}
+
+bool subtree_has_same_acl(const Wire__Answer *a, const Wire__Answer *b)
+{
+    return a->acl_of_mode == b->acl_of_mode && ctl_is_equal(a->acl, b->acl);
 }

@@ -14,6 +14,7 @@ struct subtree_node {
     char *path;    /* owned; below the top, with a slash before each name; the top has "" */
     size_t parent; /* index; the top has SUBTREE_NONE */
     Wire__Attr attr;
+    char *target; /* owned; of a symbolic link; else NULL */
     /* With `marks_pastless`: an ephemeral node, or a directory with a history setting of its own. The past does not
      * show it. Its children are not read. */
     bool is_pastless;
@@ -34,6 +35,9 @@ struct subtree {
 /* Reads all nodes. The count is 0 if the top does not exist. ERR_BAD_VERSION: a directory has vanished meanwhile.
  * ERR_TOO_BIG: more than SUBTREE_NODES_MAX nodes. ERR_MALFORMED: an invalid or repeated name. Errors of reads. */
 enum err subtree_read(struct subtree *subtree);
+
+/* Reports an error of subtree_read, with the path that caused it. Returns the command's exit code. */
+enum ctl_exit subtree_fail(const struct subtree *subtree, enum err err);
 
 /* Frees the nodes; the subtree can be read again. */
 void subtree_done(struct subtree *subtree);
@@ -59,5 +63,19 @@ bool subtree_is_dir(const struct subtree_node *node);
 
 /* True if both are one node with one version of its data. If not, the data may still be equal. */
 bool subtree_is_same_version(const struct subtree_node *a, const struct subtree_node *b);
+
+/* True if both are one node, and nothing about it has changed. If not, everything may still be equal. */
+bool subtree_is_unchanged(const struct subtree_node *a, const struct subtree_node *b);
+
+/* ---- answers of subtree_xattrs ---- */
+
+/* Returns the attribute with this name, or NULL. */
+const Wire__Xattr *subtree_find_xattr(const Wire__Answer *answer, ProtobufCBinaryData name);
+
+/* True if the answer has an attribute with the same name and value. */
+bool subtree_has_xattr(const Wire__Answer *answer, const Wire__Xattr *xattr);
+
+/* True if the ZooKeeper ACLs are equal. */
+bool subtree_has_same_acl(const Wire__Answer *a, const Wire__Answer *b);
 
 #endif

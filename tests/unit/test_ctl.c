@@ -21,11 +21,12 @@
 #define MAN_PAGE      "packaging/man/quorumctl.1"
 
 static const struct command *const commands[] = {
-    &command_status, &command_members, &command_ls,     &command_stat,   &command_get,
-    &command_set,    &command_create,  &command_rm,     &command_mv,     &command_sync,
-    &command_watch,  &command_lock,    &command_run,    &command_elect,  &command_session,
-    &command_quota,  &command_acl,     &command_import, &command_export, &command_setup,
-    &command_locks,  &command_top,     &command_slow,
+    &command_status, &command_members, &command_ls,     &command_stat,    &command_get,
+    &command_set,    &command_create,  &command_rm,     &command_mv,      &command_sync,
+    &command_watch,  &command_lock,    &command_run,    &command_elect,   &command_session,
+    &command_quota,  &command_acl,     &command_import, &command_export,  &command_setup,
+    &command_locks,  &command_top,     &command_slow,   &command_history, &command_log,
+    &command_diff,   &command_restore,
 };
 #define COMMANDS (sizeof commands / sizeof commands[0])
 
@@ -175,6 +176,24 @@ static const char *const wrong_lines[] = {
     "quota --nodes many /a",
     "quota --bytes 1X /a",
     "quota --none --nodes 1 /a",
+    "history",
+    "history --keep 30 /a",
+    "history --keep 0d /a",
+    "history --bytes 0 /a",
+    "history --none --keep 1d /a",
+    "history --forget --inherit /a",
+    "log",
+    "log -n 0 /a",
+    "diff /a",
+    "diff --at soon /a",
+    "diff --at 5m --to soon /a",
+    "restore /a",
+    "restore --at 5m file /a /b",
+    "restore --at 25:00 /a",
+    "restore --dry-run file /a",
+    "get --at 0 /a",
+    "ls --at 5x",
+    "stat --at 2026-02-30 /a",
     "--timeout 0 status",
     "--timeout",
     "--server a,,b status",

@@ -1,0 +1,360 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl diff: compares a file or directory at two moments, path by path. diff(1) runs once for each file whose data
+ * differs. It gets both versions as files in memory, so no other user can read them and nothing is left behind.
+ */
+#include <errno.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/disk.h"
+#include "common/text.h"
+#include "common/word.h"
+#include "fs/ctl/moment.h"
+#include "fs/ctl/subtree.h"
+
+#define TO           3 /* the option --to, which has no letter */
+#define EXIT_DIFFERS CTL_FAILED
+#define EXIT_TROUBLE CTL_USAGE /* as diff(1) */
+
+struct side {
+    struct moment moment;
+    struct subtree subtree;
+    const struct subtree_node *node; /* at the current path; NULL: there was none */
+    struct buffer data;
+};
+
+struct comparison {
+    struct ctl *ctl;
+    struct side sides[2];
+    struct buffer path; /* the current one, absolute; a C string */
+    json_t *paths;      /* with --json: the differences so far */
+    bool differs;
+    bool is_reported; /* the error that ends the comparison */
+};
+
+/* ---- diff(1) ---- */
+
+static enum err trouble(struct comparison *comparison, const char *what, const char *why)
+{
+    (void)fprintf(stderr, "quorumctl: diff: %s: %s\n", what, why);
+    comparison->is_reported = true;
+    return ERR_IO;
+}
+
+/* Returns a descriptor that diff(1) inherits, or -1 with errno. */
+static int private_copy(const struct buffer *data)
+{
+    int file = memfd_create("quorumctl-diff", 0);
+
+    if (file >= 0 && disk_write_all(file, data->data, data->len) != 0) {
+        int cause = errno;
+        (void)close(file);
+        errno = cause;
+        return -1;
+    }
+    return file;
+}
+
+/* Builds "--label=PATH<tab>MOMENT". As in the patches of git, a missing file is /dev/null. */
+static enum err make_label(const struct comparison *comparison, const struct side *side,
+                           struct buffer *out)
+{
+    const struct buffer *path = &comparison->path;
+    enum err err = buffer_printf(out, "--label=%s", side->node == NULL ? "/dev/null" : "");
+
+    if (err == ERR_OK && side->node != NULL) {
+        err = text_escape(out, path->data, path->len, /* blanks too */ false);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    return buffer_printf(out, "\t%s",
+                         moment_format(side->moment.when.time_ns, side->moment.zxid).text);
+}
+
+static enum err spawn_diff(struct comparison *comparison, const struct buffer labels[2],
+                           const int files[2])
+{
+    char program[] = "diff";
+    char unified[] = "-u";
+    char names[2][32];
+    char *arguments[] = {
+        program, unified, (char *)labels[0].data, (char *)labels[1].data, names[0], names[1], NULL};
+    pid_t pid = 0;
+    int status = 0;
+
+    for (size_t i = 0; i < 2; i++) {
+        (void)snprintf(names[i], sizeof names[i], "/proc/self/fd/%d", files[i]);
+    }
+    (void)fflush(stdout);
+    int cause = posix_spawnp(&pid, program, NULL, NULL, arguments, environ);
+    if (cause != 0) {
+        return trouble(comparison, "cannot run diff (package diffutils)", strerror(cause));
+    }
+    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    if (WIFSIGNALED(status) && WTERMSIG(status) != SIGPIPE) {
+        return trouble(comparison, "diff was killed", strsignal(WTERMSIG(status)));
+    }
+    /* diff(1) has explained its own failure, and a closed pipe needs no message. */
+    comparison->is_reported = !WIFEXITED(status) || WEXITSTATUS(status) > EXIT_DIFFERS;
+    return comparison->is_reported ? ERR_IO : ERR_OK;
+}
+
+static enum err run_diff(struct comparison *comparison)
+{
+    struct buffer labels[2] = {0};
+    int files[2] = {-1, -1};
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < 2; i++) {
+        files[i] = private_copy(&comparison->sides[i].data);
+        err = files[i] >= 0 ? make_label(comparison, &comparison->sides[i], &labels[i])
+                            : trouble(comparison, "cannot copy the file", strerror(errno));
+    }
+    if (err == ERR_OK) {
+        err = spawn_diff(comparison, labels, files);
+    }
+    for (size_t i = 0; i < 2; i++) {
+        if (files[i] >= 0) {
+            (void)close(files[i]);
+        }
+        buffer_done(&labels[i]);
+    }
+    return err;
+}
+
+/* ---- one path ---- */
+
+/* Reports a difference: as the start of a line, or in JSON. True: the caller completes the line. */
+static bool report(struct comparison *comparison, const char *what)
+{
+    comparison->differs = true;
+    if (comparison->paths != NULL) {
+        json_t *object = json_object();
+        ctl_json_bytes(object, "path", comparison->path.data, comparison->path.len);
+        (void)json_object_set_new(object, "what", json_string(what));
+        (void)json_array_append_new(comparison->paths, object);
+        return false;
+    }
+    ctl_print_name(comparison->path.data, comparison->path.len);
+    (void)printf(": %s", what);
+    return true;
+}
+
+static const char *kind_of(const struct subtree_node *node)
+{
+    if (node->attr.kind != WIRE__KIND__KIND_PLAIN) {
+        return word_of_kind(node->attr.kind);
+    }
+    return word_of_kind(subtree_is_dir(node) ? WIRE__KIND__KIND_DIR : WIRE__KIND__KIND_FILE);
+}
+
+static void compare_attrs(struct comparison *comparison, const struct subtree_node *old,
+                          const struct subtree_node *new)
+{
+    const Wire__Attr *a = &old->attr;
+    const Wire__Attr *b = &new->attr;
+
+    if (strcmp(kind_of(old), kind_of(new)) != 0 && report(comparison, "kind")) {
+        (void)printf(" %s -> %s\n", kind_of(old), kind_of(new));
+    }
+    if (a->mode != b->mode && report(comparison, "mode")) {
+        (void)printf(" %04o -> %04o\n", a->mode, b->mode);
+    }
+    if ((a->uid != b->uid || a->gid != b->gid) && report(comparison, "owner")) {
+        (void)printf(" %u:%u -> %u:%u\n", a->uid, a->gid, b->uid, b->gid);
+    }
+    if (a->rdev != b->rdev && report(comparison, "device number")) {
+        (void)printf(" %u -> %u\n", a->rdev, b->rdev);
+    }
+}
+
+static enum err read_failed(struct comparison *comparison, enum err err)
+{
+    (void)ctl_fail(comparison->ctl, (const char *)comparison->path.data, err);
+    comparison->is_reported = true;
+    return err;
+}
+
+static bool are_xattrs_equal(const Wire__Answer *a, const Wire__Answer *b)
+{
+    bool are_equal = a->n_xattrs == b->n_xattrs && subtree_has_same_acl(a, b);
+
+    for (size_t i = 0; are_equal && i < a->n_xattrs; i++) {
+        are_equal = subtree_has_xattr(b, a->xattrs[i]);
+    }
+    return are_equal;
+}
+
+static enum err compare_xattrs(struct comparison *comparison)
+{
+    Wire__Answer *answers[2] = {NULL, NULL};
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < 2; i++) {
+        struct side *side = &comparison->sides[i];
+        err = subtree_xattrs(&side->subtree, side->node, &answers[i]);
+    }
+    if (err == ERR_OK && !are_xattrs_equal(answers[0], answers[1]) &&
+        report(comparison, "ACL or extended attributes")) {
+        (void)printf(" differ\n");
+    }
+    ctl_free(answers[0]);
+    ctl_free(answers[1]);
+    return err == ERR_OK ? ERR_OK : read_failed(comparison, err);
+}
+
+static enum err compare_data(struct comparison *comparison)
+{
+    struct side *sides = comparison->sides;
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < 2; i++) {
+        struct side *side = &sides[i];
+        buffer_clear(&side->data);
+        err = side->node != NULL ? subtree_data(&side->subtree, side->node, &side->data) : ERR_OK;
+        if (err == ERR_OK && side->node != NULL &&
+            side->node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+            err = buffer_append_u8(&side->data, '\n');
+        }
+    }
+    if (err != ERR_OK) {
+        return read_failed(comparison, err);
+    }
+    if (sides[0].data.len == sides[1].data.len &&
+        (sides[0].data.len == 0 ||
+         memcmp(sides[0].data.data, sides[1].data.data, sides[0].data.len) == 0)) {
+        return ERR_OK;
+    }
+    comparison->differs = true;
+    if (comparison->paths == NULL && !comparison->ctl->given['q']) {
+        return run_diff(comparison);
+    }
+    if (report(comparison, "data")) {
+        (void)printf(" %zu -> %zu bytes\n", sides[0].data.len, sides[1].data.len);
+    }
+    return ERR_OK;
+}
+
+static enum err compare_path(struct comparison *comparison)
+{
+    const struct subtree_node *old = comparison->sides[0].node;
+    const struct subtree_node *new = comparison->sides[1].node;
+    const struct subtree_node *either = old != NULL ? old : new;
+    enum err err = subtree_join(comparison->sides[0].subtree.top, either->path, &comparison->path);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (old == NULL || new == NULL) {
+        if (report(comparison, old == NULL ? "created" : "removed")) {
+            (void)printf(" (%s)\n", kind_of(either));
+        }
+        bool is_brief = comparison->paths != NULL || comparison->ctl->given['q'];
+        return is_brief ? ERR_OK : compare_data(comparison);
+    }
+    if (subtree_is_unchanged(old, new)) {
+        return ERR_OK;
+    }
+    compare_attrs(comparison, old, new);
+    err = compare_xattrs(comparison);
+    return err != ERR_OK || subtree_is_same_version(old, new) ? err : compare_data(comparison);
+}
+
+/* ---- the command ---- */
+
+/* Walks through both sorted subtrees. */
+static enum err compare(struct comparison *comparison)
+{
+    const struct subtree *old = &comparison->sides[0].subtree;
+    const struct subtree *new = &comparison->sides[1].subtree;
+    enum err err = ERR_OK;
+
+    for (size_t i = 0, j = 0; err == ERR_OK && (i < old->count || j < new->count);) {
+        int order = i == old->count ? 1 : -1;
+        if (i < old->count && j < new->count) {
+            order = subtree_order(old->nodes[i].path, new->nodes[j].path);
+        }
+        comparison->sides[0].node = order <= 0 ? &old->nodes[i++] : NULL;
+        comparison->sides[1].node = order >= 0 ? &new->nodes[j++] : NULL;
+        err = compare_path(comparison);
+    }
+    return err;
+}
+
+static enum ctl_exit read_and_compare(struct comparison *comparison, const char *argument)
+{
+    struct ctl *ctl = comparison->ctl;
+    struct side *sides = comparison->sides;
+
+    for (size_t i = 0; i < 2; i++) {
+        if (!moment_find(ctl, &ctl->path, argument, &sides[i].moment)) {
+            return EXIT_TROUBLE;
+        }
+        sides[i].subtree = (struct subtree){
+            .ctl = ctl, .top = (const char *)ctl->path.data, .zxid = sides[i].moment.zxid};
+        enum err err = subtree_read(&sides[i].subtree);
+        if (err != ERR_OK) {
+            return subtree_fail(&sides[i].subtree, err);
+        }
+    }
+    if (sides[0].subtree.count == 0 && sides[1].subtree.count == 0) {
+        return ctl_fail_because(ctl, argument, ERR_NO_NODE, "neither moment has such a node");
+    }
+    enum err err = compare(comparison);
+    if (err != ERR_OK) {
+        return comparison->is_reported ? EXIT_TROUBLE : ctl_fail(ctl, argument, err);
+    }
+    if (comparison->paths != NULL) {
+        ctl_json_print(json_incref(comparison->paths));
+    }
+    return comparison->differs ? EXIT_DIFFERS : CTL_OK;
+}
+
+static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+{
+    struct comparison comparison = {.ctl = ctl};
+    (void)argc;
+
+    if (!ctl->given[MOMENT_AT]) {
+        return ctl_usage(ctl, "--at WHEN is needed");
+    }
+    if (!moment_parse(ctl, MOMENT_AT, &comparison.sides[0].moment) ||
+        !moment_parse(ctl, TO, &comparison.sides[1].moment)) {
+        return CTL_USAGE;
+    }
+    if (!ctl_open(ctl, argv[0], /* session */ false)) {
+        return EXIT_TROUBLE;
+    }
+    comparison.paths = ctl->json ? json_array() : NULL;
+    enum ctl_exit code = read_and_compare(&comparison, argv[0]);
+    for (size_t i = 0; i < 2; i++) {
+        subtree_done(&comparison.sides[i].subtree);
+        buffer_done(&comparison.sides[i].data);
+    }
+    json_decref(comparison.paths);
+    buffer_done(&comparison.path);
+    return code;
+}
+
+const struct command command_diff = {
+    .name = "diff",
+    .arguments = "--at WHEN PATH",
+    .summary = "show what has changed in a file or directory since a moment",
+    .help = "Compare PATH, a file or a directory, as it was at WHEN with today's. Data is\n"
+            "compared by diff -u. A line of its own names each node that was created or\n"
+            "removed, or has another kind, mode, owner, ACL or extended attribute.\n"
+            "Exit status: 0 no difference, 1 differences, 2 trouble.\n"
+            "\n" MOMENT_HELP "      --to WHEN          compare with this moment instead of today\n"
+            "  -q, --brief            only name the files whose data differs\n",
+    .options = {MOMENT_OPTION, {TO, "to", true}, {'q', "brief", false}},
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .failed = EXIT_TROUBLE,
+    .run = run,
+};

@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl history: shows or changes the history setting of a directory.
+ */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/omap.h"
+#include "common/parse.h"
+#include "common/text.h"
+#include "fs/ctl/journal.h"
+#include "fs/ctl/moment.h"
+
+#define SAMPLE_MAX 1000u /* the newest changes, among which the busiest path is found */
+#define SAMPLE_MIN 100u  /* fewer changes fill no history */
+
+enum {
+    NONE = 1,
+    INHERIT,
+    FORGET
+}; /* options without a letter */
+
+/* The path with the most changes in a sample. */
+struct busiest {
+    ProtobufCBinaryData path;
+    size_t changes;
+    size_t sample; /* 0: there are too few changes */
+};
+
+/* ---- showing ---- */
+
+static int compare_paths(const void *a, const void *b)
+{
+    const Wire__LoggedChange *left = *(const Wire__LoggedChange *const *)a;
+    const Wire__LoggedChange *right = *(const Wire__LoggedChange *const *)b;
+
+    return omap_compare(left->path.data, left->path.len, right->path.data, right->path.len);
+}
+
+static struct busiest find_busiest(const struct journal *journal)
+{
+    const Wire__LoggedChange *sample[SAMPLE_MAX];
+    struct busiest out = {.sample = journal->count < SAMPLE_MAX ? journal->count : SAMPLE_MAX};
+    size_t run = 0;
+
+    if (out.sample < SAMPLE_MIN) {
+        return (struct busiest){.sample = 0};
+    }
+    for (size_t i = 0; i < out.sample; i++) {
+        sample[i] = journal->changes[i].logged;
+    }
+    qsort(sample, out.sample, sizeof *sample, compare_paths);
+    for (size_t i = 0; i < out.sample; i++) {
+        run = i != 0 && compare_paths(&sample[i - 1], &sample[i]) == 0 ? run + 1 : 1;
+        if (run > out.changes) {
+            out.changes = run;
+            out.path = sample[i]->path;
+        }
+    }
+    return out;
+}
+
+static void print_text(const struct ctl *ctl, const Wire__History *history,
+                       const struct busiest *busiest)
+{
+    if (history == NULL) {
+        ctl_print_name(ctl->path.data, ctl->path.len);
+        (void)printf(" has no history\n");
+        return;
+    }
+    ctl_print_name(history->path.data, history->path.len);
+    if (history->none) {
+        (void)printf(" is set to keep no history\n");
+        return;
+    }
+    (void)printf(" keeps %s, at most %s; uses %s, since %s\n",
+                 when_format_duration(history->keep_ms).text,
+                 text_of_bytes(history->bytes_max).text, text_of_bytes(history->bytes).text,
+                 moment_format(history->since_ns, history->since_zxid).text);
+    if (busiest->sample != 0 && 100 * busiest->changes >= busiest->sample) {
+        (void)printf("%zu %% of the last %zu changes: ", 100 * busiest->changes / busiest->sample,
+                     busiest->sample);
+        ctl_print_name(busiest->path.data, busiest->path.len);
+        (void)putchar('\n');
+    }
+}
+
+static void print_json(const Wire__History *history, const struct busiest *busiest)
+{
+    json_t *object = json_object();
+    bool keeps = history != NULL && !history->none;
+
+    (void)json_object_set_new(object, "keeps", json_boolean(keeps));
+    if (history != NULL) {
+        ctl_json_bytes(object, "directory", history->path.data, history->path.len);
+    }
+    if (keeps) {
+        ctl_json_number(object, "keep_ms", history->keep_ms);
+        ctl_json_number(object, "bytes_max", history->bytes_max);
+        ctl_json_number(object, "bytes", history->bytes);
+        ctl_json_number(object, "since_zxid", history->since_zxid);
+        (void)json_object_set_new(object, "since_ns", json_integer(history->since_ns));
+    }
+    if (busiest->sample != 0) {
+        ctl_json_bytes(object, "busiest", busiest->path.data, busiest->path.len);
+        ctl_json_number(object, "busiest_changes", busiest->changes);
+        ctl_json_number(object, "sampled_changes", busiest->sample);
+    }
+    ctl_json_print(object);
+}
+
+static enum err show(struct ctl *ctl)
+{
+    const struct buffer *path = &ctl->path;
+    struct journal journal = {.ctl = ctl, .scope = (const char *)path->data};
+    Wire__Answer *answer = NULL;
+    enum err err =
+        ctl_ask_details(ctl, REQUEST_HISTORY_READ(AT_PATH(path->data, path->len)), &answer);
+
+    if (err == ERR_NO_HISTORY) {
+        err = ctl_ask(ctl, REQUEST_LOOKUP(AT_PATH(path->data, path->len)), NULL); /* a typo? */
+    } else if (err == ERR_OK) {
+        err = journal_read(&journal, SAMPLE_MAX);
+    }
+    if (err == ERR_OK) {
+        const Wire__History *history = answer != NULL ? answer->history : NULL;
+        const struct busiest busiest = find_busiest(&journal);
+        if (ctl->json) {
+            print_json(history, &busiest);
+        } else {
+            print_text(ctl, history, &busiest);
+        }
+    }
+    journal_done(&journal);
+    ctl_free(answer);
+    return err;
+}
+
+/* ---- setting ---- */
+
+static enum ctl_exit take_options(const struct ctl *ctl, Wire__HistoryOp *out, bool *out_sets)
+{
+    const bool *given = ctl->given;
+    int actions = (given['k'] || given['b']) + given[NONE] + given[INHERIT] + given[FORGET];
+
+    *out_sets = actions != 0;
+    if (actions > 1) {
+        return ctl_usage(ctl, "--none, --inherit and --forget exclude all other options");
+    }
+    if (given['k'] && when_parse_duration(ctl->value['k'], &out->keep_ms) != ERR_OK) {
+        return ctl_usage(ctl, "'%s' is not a time such as 90m, 12h or 30d, up to 100 years",
+                         ctl->value['k']);
+    }
+    if (given['b'] && parse_bytes(ctl->value['b'], 1, UINT64_MAX, &out->bytes_max) != ERR_OK) {
+        return ctl_usage(ctl, "'%s' is not a number of bytes above 0", ctl->value['b']);
+    }
+    if (given[NONE]) {
+        out->action = WIRE__HISTORY_ACTION__HISTORY_NONE;
+    } else if (given[INHERIT]) {
+        out->action = WIRE__HISTORY_ACTION__HISTORY_INHERIT;
+    } else if (given[FORGET]) {
+        out->action = WIRE__HISTORY_ACTION__HISTORY_FORGET;
+    }
+    return CTL_OK;
+}
+
+static enum ctl_exit refused(const struct ctl *ctl, const char *path, enum err err)
+{
+    static const struct {
+        enum err err;
+        const char *why;
+    } reasons[] = {
+        {ERR_PERM, "only root may change the setting"},
+        {ERR_NOT_DIR, "not a directory: set the history of the directory that contains it"},
+        {ERR_INVALID, "an ephemeral directory, a container or a node with a time to live cannot "
+                      "have this setting"},
+        {ERR_NO_HISTORY, "the directory has no history of its own: quorumctl history shows which "
+                         "one applies"},
+        {ERR_CROSS_HISTORY, "a file has names inside and outside the directory: replace one of "
+                            "them with a copy"},
+    };
+
+    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
+        if (reasons[i].err == err) {
+            return ctl_fail_because(ctl, path, err, "%s", reasons[i].why);
+        }
+    }
+    if (err == ERR_LIMIT) {
+        return ctl_fail_because(ctl, path, err,
+                                "the directory contains more than %u nodes, or %u directories "
+                                "have a setting already",
+                                QUOTA_COUNT_MAX, HISTORIES_MAX);
+    }
+    return ctl_fail(ctl, path, err);
+}
+
+static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
+{
+    Wire__Request *request = REQUEST_HISTORY(NULL);
+    bool sets = false;
+    enum ctl_exit code = take_options(ctl, request->op->history, &sets);
+    (void)argc;
+
+    if (code != CTL_OK) {
+        return code;
+    }
+    if (!ctl_open(ctl, argv[0], /* session */ sets)) {
+        return ctl_failed(ctl);
+    }
+    if (!sets) {
+        return ctl_end(ctl, argv[0], show(ctl));
+    }
+    request->op->history->at = AT_PATH(ctl->path.data, ctl->path.len);
+    enum err err = ctl_ask(ctl, request, NULL);
+    return err == ERR_OK ? CTL_OK : refused(ctl, argv[0], err);
+}
+
+const struct command command_history = {
+    .name = "history",
+    .arguments = "PATH",
+    .summary = "show or set how long a directory keeps its past",
+    .help = "Show the history that applies to PATH: its limits, its size and its beginning.\n"
+            "With an option, root changes the setting of the directory PATH. It holds for all\n"
+            "below, up to a directory with a setting of its own. The oldest changes go first;\n"
+            "a full history refuses no write. See also log, diff and restore.\n"
+            "\n"
+            "  -k, --keep TIME        keep the past for TIME: 90m, 12h, 30d (the default)\n"
+            "  -b, --bytes N          keep at most N bytes (default 1G); N may end in K, M, G\n"
+            "      --none             keep no past here, and drop the directory's history\n"
+            "      --inherit          remove the directory's setting, and drop its history\n"
+            "      --forget           drop the past up to now, and go on keeping\n",
+    .options = {{'k', "keep", true},
+                {'b', "bytes", true},
+                {NONE, "none", false},
+                {INHERIT, "inherit", false},
+                {FORGET, "forget", false}},
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .run = run,
+};

@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Pages through LogRead. See journal.h.
+ *
+ * A replica lists the changes of one entry oldest first. So they are collected until the entry is whole, and reversed.
+ * If the entry renames the scope, its older changes are read again under the old path.
+ */
+#include "fs/ctl/journal.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define RENAMES_MAX 16u /* followed within one entry, which may rename back and forth */
+
+static enum err keep(struct buffer *pointers, void *pointer)
+{
+    return buffer_append(pointers, &pointer, sizeof pointer);
+}
+
+static void *kept(const struct buffer *pointers, size_t offset)
+{
+    void *pointer = NULL;
+
+    memcpy(&pointer, pointers->data + offset, sizeof pointer);
+    return pointer;
+}
+
+static enum err add(struct journal *journal, const Wire__LoggedChange *logged)
+{
+    size_t used = journal->count + journal->pending;
+
+    if (used == journal->capacity) {
+        size_t capacity = 2 * journal->capacity + LOG_PAGE_MAX;
+        struct journal_change *changes = reallocarray(journal->changes, capacity, sizeof *changes);
+        if (changes == NULL) {
+            return ERR_MEMORY;
+        }
+        journal->changes = changes;
+        journal->capacity = capacity;
+    }
+    journal->changes[used] = (struct journal_change){.logged = logged, .scope = journal->scope};
+    journal->pending++;
+    return ERR_OK;
+}
+
+/* ---- renamed directories ---- */
+
+/* Continues under the old path if the change has moved the scope to its path. Then sets journal->rename. */
+static enum err follow(struct journal *journal, const Wire__LoggedChange *logged)
+{
+    ProtobufCBinaryData scope = wire_bytes(journal->scope, strlen(journal->scope));
+    ProtobufCBinaryData from = logged->path;
+    ProtobufCBinaryData to = logged->to_path;
+    bool is_again = journal->rename != NULL && journal->rename->zxid == logged->zxid;
+    char *old = NULL;
+
+    if (logged->exchanged && journal_is_within(scope, from)) {
+        from = logged->to_path;
+        to = logged->path;
+    }
+    if (logged->kind != WIRE__EVENT_KIND__EVENT_RENAMED || !journal_is_within(scope, to) ||
+        (scope.len == to.len && logged->node_kind != WIRE__KIND__KIND_DIR) ||
+        (is_again && journal->renames == RENAMES_MAX)) {
+        return ERR_OK;
+    }
+    if (asprintf(&old, "%.*s%s", (int)from.len, (const char *)from.data, journal->scope + to.len) <
+        0) {
+        return ERR_MEMORY;
+    }
+    if (keep(&journal->scopes, old) != ERR_OK) {
+        free(old);
+        return ERR_MEMORY;
+    }
+    journal->scope = old;
+    journal->rename = logged;
+    journal->renames = is_again ? journal->renames + 1 : 1;
+    journal->next_zxid = logged->zxid;
+    journal->next_skip = 0;
+    return ERR_OK;
+}
+
+static bool is_same_rename(const Wire__LoggedChange *a, const Wire__LoggedChange *b)
+{
+    return a->zxid == b->zxid && a->ino == b->ino && ctl_is_equal(a->path, b->path) &&
+           ctl_is_equal(a->to_path, b->to_path);
+}
+
+/* Counts the pending changes, up to a rename that changes the scope. */
+static enum err end_entry(struct journal *journal)
+{
+    struct journal_change *entry = journal->changes + journal->count;
+    const Wire__LoggedChange *rename = journal->rename;
+    size_t count = journal->pending;
+    enum err err = ERR_OK;
+
+    /* The rename and the later changes of its entry were counted under the new path. */
+    for (size_t i = 0; rename != NULL && i < count; i++) {
+        count = is_same_rename(entry[i].logged, rename) ? i : count;
+    }
+    for (size_t i = 0; i < count / 2; i++) {
+        struct journal_change other = entry[count - 1 - i];
+        entry[count - 1 - i] = entry[i];
+        entry[i] = other;
+    }
+    journal->pending = 0;
+    for (size_t i = 0; err == ERR_OK && i < count && journal->rename == rename; i++) {
+        journal->count++;
+        err = follow(journal, entry[i].logged);
+    }
+    return err;
+}
+
+/* ---- pages ---- */
+
+static enum err take_page(struct journal *journal, const Wire__Answer *page)
+{
+    const char *scope = journal->scope;
+    enum err err = ERR_OK;
+
+    journal->next_zxid = page->next_zxid;
+    journal->next_skip = page->next_skip;
+    for (size_t i = 0; err == ERR_OK && i < page->n_changes; i++) {
+        if (journal->pending != 0 &&
+            journal->changes[journal->count].logged->zxid != page->changes[i]->zxid) {
+            err = end_entry(journal);
+        }
+        if (err != ERR_OK || journal->scope != scope) {
+            return err;
+        }
+        err = add(journal, page->changes[i]);
+    }
+    if (err == ERR_OK && page->end && journal->pending != 0) {
+        err = end_entry(journal);
+    }
+    journal->is_complete = page->end && journal->scope == scope;
+    return err;
+}
+
+/* True if the page ends behind the place where it began. */
+static bool advances(const struct journal *journal, const Wire__Answer *page)
+{
+    if (page->next_zxid == journal->next_zxid) {
+        return page->next_zxid != 0 && page->next_skip > journal->next_skip;
+    }
+    return page->next_zxid != 0 &&
+           (journal->next_zxid == 0 || page->next_zxid < journal->next_zxid);
+}
+
+static enum err read_page(struct journal *journal)
+{
+    Wire__Answer *page = NULL;
+    enum err err = ctl_ask(journal->ctl,
+                           REQUEST_LOG(AT_PATH(journal->scope, strlen(journal->scope)),
+                                       .zxid = journal->next_zxid, .skip = journal->next_skip),
+                           &page);
+
+    if (err == ERR_OK) {
+        err = keep(&journal->pages, page);
+    }
+    if (err != ERR_OK) {
+        ctl_free(page);
+        return err;
+    }
+    if (page->history == NULL || (!page->end && !advances(journal, page))) {
+        return ERR_MALFORMED;
+    }
+    journal->history = journal->history != NULL ? journal->history : page->history;
+    return take_page(journal, page);
+}
+
+enum err journal_read(struct journal *journal, size_t count)
+{
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK && !journal->is_complete && journal->count < count) {
+        err = read_page(journal);
+    }
+    /* The old path may lie in a directory that is closed or has no history by now. */
+    if (journal->rename != NULL && (err == ERR_ACCESS || err == ERR_NO_HISTORY)) {
+        journal->is_complete = true;
+        return ERR_OK;
+    }
+    return err;
+}
+
+void journal_done(struct journal *journal)
+{
+    for (size_t at = 0; at < journal->pages.len; at += sizeof(void *)) {
+        ctl_free(kept(&journal->pages, at));
+    }
+    for (size_t at = 0; at < journal->scopes.len; at += sizeof(void *)) {
+        free(kept(&journal->scopes, at));
+    }
+    buffer_done(&journal->pages);
+    buffer_done(&journal->scopes);
+    free(journal->changes);
+    *journal = (struct journal){0};
+}
+
+bool journal_is_within(ProtobufCBinaryData path, ProtobufCBinaryData dir)
+{
+    return dir.len != 0 && path.len >= dir.len && memcmp(path.data, dir.data, dir.len) == 0 &&
+           (dir.len == 1 || path.len == dir.len || path.data[dir.len] == '/');
+}

@@ -1,0 +1,297 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Joins changes into lines, oldest first. See log_lines.h. Programs save a file in one of these ways:
+ *
+ *   truncate, write                                  shells, cp, nano
+ *   create a temporary file, write, rename it over   sed -i, rsync, Ansible
+ *   rename to a backup, create, write                vim (which then removes the backup), emacs
+ *   remove, create, write                            git, tar, install
+ *
+ * Invariants:
+ *   1. A line has the changes of one writer, and no other writer has changed its path between them.
+ *   2. A line has at most one content that is not empty. So each version of a file that stays has a zxid in the log.
+ */
+#include "fs/ctl/log_lines.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/omap.h"
+
+#define PAUSE_MAX_NS 2000000000 /* between two steps of one save */
+#define NEIGHBOURS   64u        /* lines on each side that may explain a temporary file */
+#define NO_LINE      SIZE_MAX
+
+struct joining {
+    struct log_line *lines; /* room for a line for each change */
+    size_t count;
+    struct omap *newest; /* path to the index of its newest line */
+    bool joins;
+    const Wire__LoggedChange *change; /* the current one */
+    ProtobufCBinaryData scope;        /* of the current change */
+    size_t position;
+    enum err err;
+};
+
+/* Each run of quorumctl is a deliberate step of its own. */
+static bool is_quorumctl(ProtobufCBinaryData writer)
+{
+    static const char name[] = " quorumctl";
+    size_t len = strlen(name);
+
+    return writer.len >= len && memcmp(writer.data + writer.len - len, name, len) == 0;
+}
+
+static bool is_one_action(const Wire__LoggedChange *a, const Wire__LoggedChange *b)
+{
+    const Wire__LoggedChange *earlier = a->time_ns < b->time_ns ? a : b;
+    const Wire__LoggedChange *later = earlier == a ? b : a;
+
+    return a->zxid == b->zxid ||
+           (ctl_is_equal(a->writer, b->writer) && !is_quorumctl(a->writer) &&
+            (uint64_t)later->time_ns - (uint64_t)earlier->time_ns <= PAUSE_MAX_NS);
+}
+
+/* Returns the newest line of the path, if the current change may continue it. */
+static struct log_line *open_line(const struct joining *joining, ProtobufCBinaryData path)
+{
+    const struct omap_entry *entry = omap_get(joining->newest, path.data, path.len);
+    size_t index = 0;
+
+    if (entry == NULL) {
+        return NULL;
+    }
+    memcpy(&index, entry->value, sizeof index);
+    struct log_line *line = &joining->lines[index];
+    return !line->is_dropped && is_one_action(line->last, joining->change) ? line : NULL;
+}
+
+static void remember(struct joining *joining, ProtobufCBinaryData path, const struct log_line *line)
+{
+    size_t index = (size_t)(line - joining->lines);
+
+    if (joining->joins &&
+        omap_put(joining->newest, path.data, path.len, &index, sizeof index) != ERR_OK) {
+        joining->err = ERR_MEMORY;
+    }
+}
+
+static void extend(const struct joining *joining, struct log_line *line)
+{
+    line->last = joining->change;
+    line->position = joining->position;
+}
+
+static struct log_line *add_line(struct joining *joining, enum log_line_kind kind,
+                                 ProtobufCBinaryData path)
+{
+    struct log_line *line = &joining->lines[joining->count++];
+
+    *line = (struct log_line){
+        .kind = kind, .path = path, .first = joining->change, .previous = NO_LINE};
+    extend(joining, line);
+    remember(joining, path, line);
+    return line;
+}
+
+/* True if the line has put content at the path, and the file is still there. */
+static bool is_save_of(const struct log_line *line, ProtobufCBinaryData path)
+{
+    return line != NULL && ctl_is_equal(line->path, path) &&
+           (line->kind == LOG_LINE_CREATED || line->kind == LOG_LINE_CHANGED ||
+            line->kind == LOG_LINE_REPLACED);
+}
+
+/* True if the line has taken the name from its file. */
+static bool has_vacated(const struct log_line *line, ProtobufCBinaryData path)
+{
+    return line != NULL && ctl_is_equal(line->path, path) &&
+           (line->kind == LOG_LINE_REMOVED || line->kind == LOG_LINE_RENAMED) &&
+           line->last->node_kind != WIRE__KIND__KIND_DIR;
+}
+
+static void drop_previous(struct joining *joining, struct log_line *line)
+{
+    for (size_t i = line->previous; i != NO_LINE; i = joining->lines[i].previous) {
+        joining->lines[i].is_dropped = true;
+    }
+    line->previous = NO_LINE;
+}
+
+/* ---- the kinds of changes ---- */
+
+/* A node gets the path: it is created, or was written under another name. */
+static void arrive(struct joining *joining, ProtobufCBinaryData path, bool replaces)
+{
+    struct log_line *line = open_line(joining, path);
+
+    if (has_vacated(line, path)) {
+        line->kind = LOG_LINE_REPLACED;
+        extend(joining, line);
+    } else {
+        line = add_line(joining, replaces ? LOG_LINE_REPLACED : LOG_LINE_CREATED, path);
+        line->is_new = !replaces;
+    }
+    line->has_content = joining->change->data_bytes != 0;
+    if (line->other.len != 0 && !journal_is_within(line->other, joining->scope)) {
+        line->other.len = 0; /* The journal would not show the removal of this backup. */
+    }
+}
+
+static void take_data(struct joining *joining)
+{
+    const Wire__LoggedChange *change = joining->change;
+    struct log_line *open = open_line(joining, change->path);
+    bool is_save = is_save_of(open, change->path);
+    struct log_line *line = open;
+
+    if (is_save && (!open->has_content || open->last->zxid == change->zxid)) {
+        extend(joining, line);
+    } else {
+        line = add_line(joining, LOG_LINE_CHANGED, change->path);
+        line->is_new = is_save && open->is_new;
+        line->previous = line->is_new ? (size_t)(open - joining->lines) : NO_LINE;
+    }
+    line->has_content = change->data_bytes != 0;
+}
+
+static void take_attr(struct joining *joining)
+{
+    const Wire__LoggedChange *change = joining->change;
+    struct log_line *line = open_line(joining, change->path);
+    enum log_line_kind kind = change->rights ? LOG_LINE_RIGHTS : LOG_LINE_ATTRIBUTE;
+
+    if (is_save_of(line, change->path)) {
+        line->has_rights = line->has_rights || change->rights;
+        extend(joining, line);
+    } else if (line != NULL && line->kind == kind && line->last->zxid == change->zxid) {
+        extend(joining, line);
+    } else {
+        (void)add_line(joining, kind, change->path);
+    }
+}
+
+static void take_removal(struct joining *joining)
+{
+    ProtobufCBinaryData path = joining->change->path;
+    struct log_line *line = open_line(joining, path);
+
+    if (is_save_of(line, path) && line->is_new && !ctl_is_equal(path, joining->scope)) {
+        drop_previous(joining, line);
+        line->kind = LOG_LINE_TEMPORARY;
+        extend(joining, line);
+    } else if (line != NULL && line->kind == LOG_LINE_REPLACED && ctl_is_equal(line->other, path)) {
+        line->other.len = 0;
+    } else {
+        (void)add_line(joining, LOG_LINE_REMOVED, path);
+    }
+}
+
+static void take_rename(struct joining *joining)
+{
+    const Wire__LoggedChange *change = joining->change;
+    struct log_line *source = open_line(joining, change->path);
+    bool may_join =
+        joining->joins && !change->exchanged && change->node_kind != WIRE__KIND__KIND_DIR;
+
+    if (may_join && is_save_of(source, change->path) && source->is_new &&
+        !ctl_is_equal(change->path, joining->scope)) {
+        drop_previous(joining, source);
+        source->is_dropped = true;
+        arrive(joining, change->to_path, change->replaced);
+    } else if (may_join && !journal_is_within(change->path, joining->scope) &&
+               (change->replaced ||
+                has_vacated(open_line(joining, change->to_path), change->to_path))) {
+        arrive(joining, change->to_path, /* replaces */ true);
+    } else {
+        struct log_line *line = add_line(
+            joining, change->exchanged ? LOG_LINE_EXCHANGED : LOG_LINE_RENAMED, change->path);
+        line->other = change->to_path;
+        remember(joining, change->to_path, line);
+    }
+}
+
+static void take(struct joining *joining)
+{
+    Wire__EventKind kind = joining->change->kind;
+
+    if (kind == WIRE__EVENT_KIND__EVENT_CREATED) {
+        arrive(joining, joining->change->path, /* replaces */ false);
+    } else if (kind == WIRE__EVENT_KIND__EVENT_DATA) {
+        take_data(joining);
+    } else if (kind == WIRE__EVENT_KIND__EVENT_REMOVED) {
+        take_removal(joining);
+    } else if (kind == WIRE__EVENT_KIND__EVENT_RENAMED) {
+        take_rename(joining);
+    } else {
+        take_attr(joining);
+    }
+}
+
+/* ---- the result ---- */
+
+/* A temporary file is left out if the same action has a line of another kind. */
+static bool is_explained(const struct joining *joining, size_t index)
+{
+    const struct log_line *line = &joining->lines[index];
+
+    for (size_t i = index > NEIGHBOURS ? index - NEIGHBOURS : 0;
+         i < joining->count && i <= index + NEIGHBOURS; i++) {
+        const struct log_line *other = &joining->lines[i];
+        if (!other->is_dropped && other->kind != LOG_LINE_TEMPORARY &&
+            is_one_action(other->last, line->last)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int compare_positions(const void *a, const void *b)
+{
+    size_t left = ((const struct log_line *)a)->position;
+    size_t right = ((const struct log_line *)b)->position;
+
+    return (left > right) - (left < right);
+}
+
+/* Removes the dropped lines, and sorts the others by their last changes. */
+static void finish(struct joining *joining)
+{
+    struct log_line *lines = joining->lines;
+    size_t count = 0;
+
+    for (size_t i = 0; i < joining->count; i++) {
+        if (lines[i].kind == LOG_LINE_TEMPORARY && is_explained(joining, i)) {
+            lines[i].is_dropped = true;
+        }
+    }
+    for (size_t i = 0; i < joining->count; i++) {
+        if (!lines[i].is_dropped) {
+            lines[count++] = lines[i];
+        }
+    }
+    joining->count = count;
+    qsort(lines, count, sizeof *lines, compare_positions);
+}
+
+enum err log_lines_make(const struct journal_change *changes, size_t count, bool joins,
+                        struct log_line **out, size_t *out_count)
+{
+    struct joining joining = {
+        .lines = calloc(count + 1, sizeof(struct log_line)), .newest = omap_new(), .joins = joins};
+
+    joining.err = joining.lines != NULL && joining.newest != NULL ? ERR_OK : ERR_MEMORY;
+    for (; joining.err == ERR_OK && joining.position < count; joining.position++) {
+        const struct journal_change *change = &changes[count - 1 - joining.position];
+        joining.change = change->logged;
+        joining.scope = wire_bytes(change->scope, strlen(change->scope));
+        take(&joining);
+    }
+    if (joining.err == ERR_OK) {
+        finish(&joining);
+    }
+    omap_free(joining.newest);
+    *out = joining.lines;
+    *out_count = joining.count;
+    return joining.err;
+}

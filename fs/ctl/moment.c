@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Asks a replica for a moment, and explains why it cannot be read. See moment.h.
+ */
+#include "fs/ctl/moment.h"
+
+#include <inttypes.h>
+
+#include "common/clock.h"
+#include "common/text.h"
+
+bool moment_parse(const struct ctl *ctl, char option, struct moment *out)
+{
+    const char *text = ctl->value[(size_t)option];
+
+    *out = (struct moment){0};
+    if (text != NULL && when_parse(text, clock_realtime_ns(), &out->when) != ERR_OK) {
+        (void)ctl_usage(ctl,
+                        "'%s' is not a moment: give a zxid, 18:00, '2026-12-20 18:00', yesterday, "
+                        "5m, 2h or 3d",
+                        text);
+        return false;
+    }
+    return true;
+}
+
+/* *out is the answer, if there is one, also after an error. */
+static enum err ask(struct ctl *ctl, const struct buffer *path, struct moment *moment,
+                    Wire__Answer **out)
+{
+    const struct when *when = &moment->when;
+    enum err err = ctl_ask_details(
+        ctl, REQUEST_HISTORY_READ(AT_PATH(path->data, path->len), .time_ns = when->time_ns), out);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    const Wire__History *history = (*out)->history;
+    if (history == NULL) {
+        return ERR_MALFORMED;
+    }
+    moment->zxid = when->time_ns != 0 ? history->found_zxid : when->zxid;
+    moment->zxid = moment->zxid != 0 ? moment->zxid : (*out)->zxid;
+    if (moment->zxid < history->since_zxid) {
+        return ERR_HISTORY_EXPIRED;
+    }
+    return moment->zxid > (*out)->zxid ? ERR_HISTORY_FUTURE : ERR_OK;
+}
+
+static void explain(const struct ctl *ctl, const char *argument, enum err err,
+                    const Wire__Answer *answer)
+{
+    const Wire__History *history = answer != NULL ? answer->history : NULL;
+    struct buffer dir = {0};
+    struct buffer text = {0};
+
+    if (history != NULL && text_escape(&dir, history->path.data, history->path.len,
+                                       /* blanks too */ false) == ERR_OK) {
+        if (err == ERR_HISTORY_EXPIRED) {
+            (void)buffer_printf(&text, "the history of %.*s begins later, at %s", (int)dir.len,
+                                (const char *)dir.data,
+                                moment_format(history->since_ns, history->since_zxid).text);
+        } else if (err == ERR_NO_HISTORY && history->none) {
+            (void)buffer_printf(&text, "%.*s is set to keep no history", (int)dir.len,
+                                (const char *)dir.data);
+        }
+    }
+    if (err == ERR_HISTORY_FUTURE && answer != NULL) {
+        (void)buffer_printf(&text, "that moment has not come yet: it is now %s",
+                            moment_format(clock_realtime_ns(), answer->zxid).text);
+    }
+    if (text.len != 0) {
+        (void)ctl_fail_because(ctl, argument, err, "%s", (const char *)text.data);
+    } else {
+        (void)ctl_fail(ctl, argument, err);
+    }
+    buffer_done(&dir);
+    buffer_done(&text);
+}
+
+bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argument,
+                 struct moment *moment)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ask(ctl, path, moment, &answer);
+
+    /* This replica may be behind the one that named the moment. */
+    if (err == ERR_HISTORY_FUTURE && ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK) {
+        ctl_free(answer);
+        err = ask(ctl, path, moment, &answer);
+    }
+    if (err != ERR_OK) {
+        explain(ctl, argument, err, answer);
+    }
+    ctl_free(answer);
+    return err == ERR_OK;
+}
+
+enum ctl_exit moment_open(struct ctl *ctl, const char *argument, uint64_t *out_zxid)
+{
+    struct moment moment;
+
+    if (!moment_parse(ctl, MOMENT_AT, &moment)) {
+        return CTL_USAGE;
+    }
+    if (!ctl_open(ctl, argument, /* session */ false) ||
+        (ctl->given[MOMENT_AT] && !moment_find(ctl, &ctl->path, argument, &moment))) {
+        return ctl_failed(ctl);
+    }
+    *out_zxid = moment.zxid;
+    return CTL_OK;
+}
+
+enum ctl_exit moment_end(const struct ctl *ctl, const char *argument, uint64_t zxid, enum err err)
+{
+    if (err == ERR_NO_NODE && zxid != 0) {
+        return ctl_fail_because(ctl, argument, err,
+                                "there was no such node at zxid %" PRIu64 ": see quorumctl log",
+                                zxid);
+    }
+    return ctl_end(ctl, argument, err);
+}
+
+struct moment_text moment_format(int64_t time_ns, uint64_t zxid)
+{
+    struct moment_text out;
+
+    if (time_ns == 0) {
+        (void)snprintf(out.text, sizeof out.text, "zxid %" PRIu64, zxid);
+    } else {
+        (void)snprintf(out.text, sizeof out.text, "%s (zxid %" PRIu64 ")",
+                       when_format(time_ns).text, zxid);
+    }
+    return out;
+}

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Turns the WHEN of an option into the zxid of a moment that a path's history still has.
+ */
+#ifndef QUORUMFS_CTL_MOMENT_H
+#define QUORUMFS_CTL_MOMENT_H
+
+#include "fs/ctl/ctl.h"
+#include "fs/ctl/when.h"
+
+#define MOMENT_AT 2 /* the option --at, which has no letter */
+#define MOMENT_OPTION         \
+    {                         \
+        MOMENT_AT, "at", true \
+    }
+#define MOMENT_HELP                                                                  \
+    "      --at WHEN          as it was at WHEN, if PATH has a history: a zxid,\n"   \
+    "                         18:00, '2026-12-20 18:00', yesterday, or 5m, 2h, 3d\n" \
+    "                         ago; in local time, unless UTC or +01:00 follows\n"
+
+struct moment {
+    struct when when; /* all 0: the option was not given */
+    uint64_t zxid;    /* set by moment_find */
+};
+
+/* Parses the value of an option, if it was given. False: reported on stderr; exit with CTL_USAGE. */
+bool moment_parse(const struct ctl *ctl, char option, struct moment *out);
+
+/* Finds the moment in the history of `path`; without a WHEN, the newest state. False: reported on stderr, under the
+ * name `argument`. */
+bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argument,
+                 struct moment *moment);
+
+/* Starts a command that reads one node: ctl_open, and the option --at. *out_zxid is 0 without the option. Returns
+ * CTL_OK, or the exit code after an error that was reported. */
+enum ctl_exit moment_open(struct ctl *ctl, const char *argument, uint64_t *out_zxid);
+
+/* Like ctl_end, for reads at this zxid: says that a missing node was missing then. */
+enum ctl_exit moment_end(const struct ctl *ctl, const char *argument, uint64_t zxid, enum err err);
+
+struct moment_text {
+    char text[80];
+};
+
+/* "zxid 8101", or "2026-12-20 18:00:00 UTC (zxid 8101)" if the time is not 0. */
+struct moment_text moment_format(int64_t time_ns, uint64_t zxid);
+
+#endif

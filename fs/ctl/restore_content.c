@@ -1,0 +1,368 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Plans the parts of a restore that create one node and give it its past content. See restore_plan.h.
+ *
+ * The order is data, owner, attributes, mode: a write and a change of owner clear set-user-ID and file capabilities,
+ * and an ACL sets the mode. Times are not restored, so that make and rsync notice the change.
+ */
+#include <inttypes.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/word.h"
+#include "fs/ctl/restore_plan.h"
+
+#define SET_ID_BITS (uint32_t)(S_ISUID | S_ISGID)
+#define ACL_ACCESS  "system.posix_acl_access"
+#define ACL_DEFAULT "system.posix_acl_default"
+#define CAPABILITY  "security.capability"
+
+/* One node on its way back. */
+struct content {
+    struct plan *plan;
+    size_t index;
+    struct plan_node *node;
+    const struct subtree_node *past;
+    const struct subtree_node *today; /* NULL: the plan creates the node */
+    bool loses_privileges;            /* a part has cleared set-user-ID and capabilities */
+};
+
+static bool is_new(const struct content *content)
+{
+    return content->today == NULL;
+}
+
+static bool is_own(const struct content *content)
+{
+    return content->plan->user.is_root || content->node->uid == content->plan->user.uid;
+}
+
+/* A node of today is named by its number, so that a file that has replaced it meanwhile stays as it is. */
+static Wire__Address address_of(const struct content *content)
+{
+    return is_new(content) ? *PLAN_AT(content->plan, content->index, 0)
+                           : *AT_INO(content->today->attr.ino);
+}
+
+static void add_setattr(const struct content *content, Wire__SetattrOp *op)
+{
+    Wire__Address at = address_of(content);
+
+    op->at = &at;
+    plan_add(content->plan, content->index, PLAN_PART(SETATTR, setattr, op));
+    op->at = NULL;
+}
+
+/* ---- new nodes ---- */
+
+/* Sets owner and mode of a new node in the model, as a replica will. */
+static void predict(const struct plan *plan, const struct subtree_node *past,
+                    struct plan_node *node)
+{
+    const struct restore_user *user = &plan->user;
+    const struct plan_node *dir = node->parent != SUBTREE_NONE ? &plan->nodes[node->parent] : NULL;
+
+    node->uid = user->is_root ? past->attr.uid : user->uid;
+    node->gid = user->is_root ? past->attr.gid : user->gid;
+    node->mode = past->attr.mode & ~SET_ID_BITS;
+    if (!user->is_root && past->attr.kind <= WIRE__KIND__KIND_DIR) {
+        node->mode |= subtree_is_dir(past) ? S_IRWXU : S_IRUSR | S_IWUSR;
+    }
+    /* The directory above the top is not in the model: it may pass on anything. */
+    node->passes_acl = dir == NULL || dir->passes_acl;
+    node->is_group_off = dir == NULL || dir->is_group_off || (dir->mode & S_ISGID) != 0;
+    node->is_mode_off = node->passes_acl || node->is_group_off;
+}
+
+void plan_create(struct plan *plan, size_t index)
+{
+    struct plan_node *node = &plan->nodes[index];
+    const struct subtree_node *past = &plan->past->nodes[node->past];
+    const Wire__Attr *attr = &past->attr;
+    /* Without data a new PLAIN node would show as a directory. */
+    bool is_emptied =
+        attr->kind == WIRE__KIND__KIND_PLAIN && !subtree_is_dir(past) && attr->data_bytes == 0;
+    const char *target = past->target != NULL ? past->target : "";
+    Wire__Answer *xattrs = NULL;
+
+    if (!plan_check(plan, index, subtree_xattrs(plan->past, past, &xattrs))) {
+        ctl_free(xattrs);
+        return;
+    }
+    predict(plan, past, node);
+    node->is_mode_off = node->is_mode_off || attr->kind == WIRE__KIND__KIND_PLAIN;
+    plan_add(plan, index,
+             PLAN_PART(CREATE, create,
+                       WIRE(CreateOp, create_op, .at = PLAN_AT(plan, index, 0),
+                            .kind = is_emptied ? WIRE__KIND__KIND_FILE : attr->kind,
+                            .mode = node->mode, .uid = node->uid, .gid = node->gid,
+                            .rdev = attr->rdev, .data = wire_bytes(target, strlen(target)),
+                            .container = attr->container && !is_emptied,
+                            .ttl_ms = is_emptied ? 0 : attr->ttl_ms, .null_data = attr->null_data,
+                            .acl = xattrs->acl_of_mode ? wire_bytes(NULL, 0) : xattrs->acl)));
+    ctl_free(xattrs);
+    plan_tell(plan, index, "created");
+    if (attr->kind > WIRE__KIND__KIND_DIR) {
+        plan_tell(plan, index, "%s", word_of_kind(attr->kind));
+    } else if (!subtree_is_dir(past)) {
+        plan_tell(plan, index, "%" PRIu64 " byte%s", attr->data_bytes,
+                  attr->data_bytes == 1 ? "" : "s");
+    }
+}
+
+/* ---- data ---- */
+
+/* Reads both versions only if nothing else tells them apart. A file that the user may not read counts as different. */
+static bool has_past_data(const struct content *content)
+{
+    struct plan *plan = content->plan;
+    struct buffer old = {0};
+    struct buffer now = {0};
+    uint64_t bytes = content->past->attr.data_bytes;
+
+    if (is_new(content)) {
+        return bytes == 0;
+    }
+    if (bytes != content->today->attr.data_bytes) {
+        return false;
+    }
+    if (bytes == 0 || subtree_is_same_version(content->past, content->today)) {
+        return true;
+    }
+    enum err err = subtree_data(plan->past, content->past, &old);
+    if (err == ERR_OK) {
+        err = subtree_data(plan->today, content->today, &now);
+    }
+    bool is_equal = err == ERR_OK && old.len == now.len && memcmp(old.data, now.data, old.len) == 0;
+    (void)plan_check(plan, content->index, err == ERR_ACCESS ? ERR_OK : err);
+    buffer_done(&old);
+    buffer_done(&now);
+    return is_equal;
+}
+
+static void restore_data(struct content *content)
+{
+    struct plan *plan = content->plan;
+    const Wire__Attr *attr = &content->past->attr;
+    struct buffer path = {0};
+
+    if (attr->kind > WIRE__KIND__KIND_DIR || has_past_data(content)) {
+        return;
+    }
+    plan_unlock(plan, content->index, S_IWUSR);
+    (void)plan_check(plan, content->index,
+                     subtree_join(plan->past->top, content->past->path, &path));
+    Wire__Address at = address_of(content);
+    Wire__Address *from = AT_PAST(path.data, path.len, plan->past->zxid);
+    plan_add(plan, content->index,
+             PLAN_PART(WRITE, write,
+                       WIRE(WriteOp, write_op, .at = &at, .truncate = true,
+                            .from = attr->data_bytes != 0 ? from : NULL,
+                            .null_data = attr->null_data, .if_version = !is_new(content),
+                            .version = is_new(content) ? 0 : content->today->attr.version)));
+    buffer_done(&path);
+    content->loses_privileges = true;
+    if (!is_new(content)) {
+        plan_tell(plan, content->index, "%" PRIu64 " -> %" PRIu64 " bytes",
+                  content->today->attr.data_bytes, attr->data_bytes);
+    }
+}
+
+/* ---- owner ---- */
+
+/* Users keep what they cannot give away, as with cp -p. */
+static void restore_owner(struct content *content)
+{
+    const struct restore_user *user = &content->plan->user;
+    const Wire__Attr *attr = &content->past->attr;
+    struct plan_node *node = content->node;
+    bool may_set_gid = user->is_root || (is_own(content) &&
+                                         (attr->gid == user->gid || group_member(attr->gid) != 0));
+    bool sets_uid = node->uid != attr->uid && user->is_root;
+    bool sets_gid = (node->gid != attr->gid || node->is_group_off) && may_set_gid;
+
+    if (sets_uid || sets_gid) {
+        add_setattr(content, WIRE(SetattrOp, setattr_op, .set_uid = sets_uid, .uid = attr->uid,
+                                  .set_gid = sets_gid, .gid = attr->gid));
+        content->loses_privileges = true;
+        node->uid = sets_uid ? attr->uid : node->uid;
+        node->gid = sets_gid ? attr->gid : node->gid;
+    }
+    if ((sets_uid || sets_gid) && !is_new(content)) {
+        plan_tell(content->plan, content->index, "owner %u:%u -> %u:%u", content->today->attr.uid,
+                  content->today->attr.gid, node->uid, node->gid);
+    }
+    if (node->uid != attr->uid || (node->gid != attr->gid && !node->is_group_off)) {
+        plan_tell(content->plan, content->index, "only root can restore the owner %u:%u", attr->uid,
+                  attr->gid);
+    }
+}
+
+/* ---- attributes ---- */
+
+static bool begins_with(ProtobufCBinaryData name, const char *text)
+{
+    return name.len >= strlen(text) && memcmp(name.data, text, strlen(text)) == 0;
+}
+
+/* Sets an attribute, or removes it if `value` is NULL. Returns false if the user cannot. */
+static bool add_xattr(const struct content *content, ProtobufCBinaryData name,
+                      const ProtobufCBinaryData *value)
+{
+    struct plan *plan = content->plan;
+
+    if (!plan->user.is_root && begins_with(name, "security.")) {
+        plan_tell(plan, content->index, "only root can restore a security attribute");
+        return false;
+    }
+    if (begins_with(name, "user.")) {
+        plan_unlock(plan, content->index, S_IWUSR);
+    }
+    content->node->is_mode_off = content->node->is_mode_off || begins_with(name, ACL_ACCESS);
+    Wire__Address at = address_of(content);
+    plan_add(plan, content->index,
+             PLAN_PART(XATTR, xattr,
+                       WIRE(XattrOp, xattr_op, .at = &at, .name = name, .remove = value == NULL,
+                            .value = value != NULL ? *value : wire_bytes(NULL, 0),
+                            .beyond_user = true)));
+    return true;
+}
+
+static bool is_cleared(const struct content *content, const Wire__Xattr *xattr)
+{
+    return content->loses_privileges && xattr->name.len == strlen(CAPABILITY) &&
+           begins_with(xattr->name, CAPABILITY);
+}
+
+/* Returns true if an attribute changes. `today` is NULL for a new node. An access ACL may take the user's write
+ * permission, so it comes last: the names are sorted, and `system.` precedes `user.`. */
+static bool add_xattrs(const struct content *content, const Wire__Answer *past,
+                       const Wire__Answer *today)
+{
+    bool changes = false;
+
+    for (size_t i = 0; today != NULL && i < today->n_xattrs; i++) {
+        const Wire__Xattr *xattr = today->xattrs[i];
+        if (subtree_find_xattr(past, xattr->name) == NULL && !is_cleared(content, xattr)) {
+            changes = add_xattr(content, xattr->name, NULL) || changes;
+        }
+    }
+    for (size_t i = past->n_xattrs; i-- > 0;) {
+        const Wire__Xattr *xattr = past->xattrs[i];
+        if (today == NULL || !subtree_has_xattr(today, xattr) || is_cleared(content, xattr)) {
+            changes = add_xattr(content, xattr->name, &xattr->value) || changes;
+        }
+    }
+    return changes;
+}
+
+static void drop_inherited_acls(const struct content *content)
+{
+    if (!content->node->passes_acl || content->past->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        return;
+    }
+    (void)add_xattr(content, wire_bytes(ACL_ACCESS, strlen(ACL_ACCESS)), NULL);
+    if (subtree_is_dir(content->past)) {
+        (void)add_xattr(content, wire_bytes(ACL_DEFAULT, strlen(ACL_DEFAULT)), NULL);
+    }
+}
+
+static void restore_zookeeper_acl(const struct content *content, const Wire__Answer *past)
+{
+    add_setattr(content, WIRE(SetattrOp, setattr_op, .set_acl = true,
+                              .acl = past->acl_of_mode ? wire_bytes(NULL, 0) : past->acl));
+    content->node->is_mode_off = true;
+    plan_tell(content->plan, content->index, "ZooKeeper ACL");
+}
+
+static void restore_xattrs(const struct content *content)
+{
+    struct plan *plan = content->plan;
+    Wire__Answer *past = NULL;
+    Wire__Answer *today = NULL;
+
+    if (is_new(content)) {
+        drop_inherited_acls(content);
+    }
+    if (is_new(content) ? !content->past->attr.has_xattrs
+                        : subtree_is_unchanged(content->past, content->today)) {
+        return;
+    }
+    enum err err = subtree_xattrs(plan->past, content->past, &past);
+    if (err == ERR_OK && !is_new(content)) {
+        err = subtree_xattrs(plan->today, content->today, &today);
+    }
+    if (err == ERR_OK && add_xattrs(content, past, today) && !is_new(content)) {
+        plan_tell(plan, content->index, "ACL or attributes");
+    }
+    if (err == ERR_OK && today != NULL && !subtree_has_same_acl(past, today)) {
+        restore_zookeeper_acl(content, past);
+    }
+    /* A user may restore the mode of a node of their own that they cannot read today. */
+    if (err == ERR_ACCESS && past != NULL && is_own(content)) {
+        err = ERR_OK;
+        (void)add_xattrs(content, past, NULL);
+    }
+    (void)plan_check(plan, content->index, err);
+    ctl_free(past);
+    ctl_free(today);
+}
+
+/* ---- mode ---- */
+
+static void restore_mode(const struct content *content)
+{
+    const Wire__Attr *attr = &content->past->attr;
+    const struct plan_node *node = content->node;
+    uint32_t mode = attr->mode;
+
+    if (attr->kind == WIRE__KIND__KIND_SYMLINK) {
+        return;
+    }
+    /* A program must not run as another user or group than it did. */
+    if (!subtree_is_dir(content->past) && (node->uid != attr->uid || node->gid != attr->gid)) {
+        mode &= ~SET_ID_BITS;
+    }
+    bool is_off = node->is_mode_off || (content->loses_privileges && (mode & SET_ID_BITS) != 0);
+    if (mode != node->mode || (is_off && is_own(content))) {
+        add_setattr(content, WIRE(SetattrOp, setattr_op, .set_mode = true, .mode = mode));
+    }
+    if (!is_new(content) && mode != content->today->attr.mode) {
+        plan_tell(content->plan, content->index, "mode %04o -> %04o", content->today->attr.mode,
+                  mode);
+    }
+}
+
+/* A new directory inherits the lifetime of its parent, so it is always set. */
+static void restore_lifetime(const struct content *content)
+{
+    Wire__Lifetime lifetime = content->past->attr.lifetime;
+
+    if (!subtree_is_dir(content->past) ||
+        (!is_new(content) && lifetime == content->today->attr.lifetime)) {
+        return;
+    }
+    add_setattr(content, WIRE(SetattrOp, setattr_op, .set_lifetime = true, .lifetime = lifetime));
+    if (!is_new(content)) {
+        plan_tell(content->plan, content->index, "lifetime %s", word_of_lifetime(lifetime));
+    }
+}
+
+void plan_content(struct plan *plan, size_t index)
+{
+    struct plan_node *node = &plan->nodes[index];
+    struct content content = {
+        .plan = plan,
+        .index = index,
+        .node = node,
+        .past = &plan->past->nodes[node->past],
+        .today = index < plan->today->count ? &plan->today->nodes[index] : NULL,
+    };
+
+    restore_data(&content);
+    restore_owner(&content);
+    restore_xattrs(&content);
+    restore_lifetime(&content);
+    restore_mode(&content);
+}

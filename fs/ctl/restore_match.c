@@ -1,0 +1,280 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Matches past names with today's nodes in four passes; see restore_match.h. Directories come first, because the place
+ * of a name is its directory's node, not a path. The two tops match only each other: nothing outside them may change.
+ */
+#include "fs/ctl/restore_match.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/omap.h"
+
+struct matching {
+    const struct subtree *past;
+    const struct subtree *today;
+    const struct restore_user *user;
+    struct restore_match *matches;
+    size_t *places;         /* for each past name: today's node in its place */
+    bool *is_used;          /* for each node of today */
+    struct omap *today_ino; /* be64(ino) be64(index) of today's nodes, without the top */
+    struct omap *past_ino;  /* the same of the past */
+    struct omap *firsts;    /* be64(ino) be64(index) of the past names that stand for their nodes */
+};
+
+/* ---- indexes by inode number ---- */
+
+static enum err index_add(struct omap *map, uint64_t ino, size_t index)
+{
+    uint8_t key[16];
+
+    put_be64(key, ino);
+    put_be64(key + 8, index);
+    return omap_put(map, key, sizeof key, "", 0);
+}
+
+/* Returns the lowest index of the node that is at least `from`, or SUBTREE_NONE. */
+static size_t index_find(const struct omap *map, uint64_t ino, size_t from)
+{
+    uint8_t key[16];
+
+    put_be64(key, ino);
+    put_be64(key + 8, from);
+    const struct omap_entry *entry = omap_seek(map, key, sizeof key);
+    return entry != NULL && get_be64(entry->key) == ino ? get_be64(entry->key + 8) : SUBTREE_NONE;
+}
+
+static enum err index_all(struct omap *map, const struct subtree *subtree)
+{
+    enum err err = ERR_OK;
+
+    for (size_t i = 1; err == ERR_OK && i < subtree->count; i++) {
+        if (!subtree->nodes[i].is_pastless) {
+            err = index_add(map, subtree->nodes[i].attr.ino, i);
+        }
+    }
+    return err;
+}
+
+/* ---- candidates ---- */
+
+static bool may_have_children(const struct subtree_node *node)
+{
+    return node->attr.kind == WIRE__KIND__KIND_DIR || node->attr.kind == WIRE__KIND__KIND_PLAIN;
+}
+
+/* Finds an unused name that the past node has today. */
+static size_t find_moved(const struct matching *matching, size_t index)
+{
+    const Wire__Attr *attr = &matching->past->nodes[index].attr;
+    size_t found = index != 0 ? index_find(matching->today_ino, attr->ino, 0) : SUBTREE_NONE;
+
+    while (found != SUBTREE_NONE &&
+           (matching->is_used[found] || matching->today->nodes[found].attr.kind != attr->kind)) {
+        found = index_find(matching->today_ino, attr->ino, found + 1);
+    }
+    return found;
+}
+
+/* True if today's node can be changed into the past one. A target of a link and a device number cannot be changed. */
+static bool is_alike(const struct subtree_node *past, const struct subtree_node *today)
+{
+    Wire__Kind kind = past->attr.kind;
+
+    if (kind == today->attr.kind) {
+        return past->attr.rdev == today->attr.rdev &&
+               (kind != WIRE__KIND__KIND_SYMLINK || past->attr.ino == today->attr.ino ||
+                strcmp(past->target, today->target) == 0);
+    }
+    return kind <= WIRE__KIND__KIND_DIR && today->attr.kind <= WIRE__KIND__KIND_DIR &&
+           subtree_is_dir(past) == subtree_is_dir(today) &&
+           (may_have_children(today) || past->attr.children == 0);
+}
+
+/* True if today's node has only names that the past node had. */
+static bool has_no_other_names(const struct matching *matching, size_t index,
+                               const Wire__Attr *today)
+{
+    uint64_t ino = matching->past->nodes[index].attr.ino;
+    uint64_t shared = 0;
+
+    for (size_t i = index; today->links > 1 && i != SUBTREE_NONE;
+         i = index_find(matching->past_ino, ino, i + 1)) {
+        size_t place = matching->places[i];
+        shared += place != SUBTREE_NONE && !matching->is_used[place] &&
+                  matching->today->nodes[place].attr.ino == today->ino;
+    }
+    return today->links <= 1 || shared == today->links;
+}
+
+/* True if the node in the place of a past name can stand in for its node. */
+static bool is_substitute(const struct matching *matching, size_t index)
+{
+    const struct restore_user *user = matching->user;
+    const struct subtree_node *past = &matching->past->nodes[index];
+    size_t place = matching->places[index];
+
+    if (place == SUBTREE_NONE || matching->is_used[place]) {
+        return false;
+    }
+    const struct subtree_node *today = &matching->today->nodes[place];
+    /* Users get their own files back by creating them. */
+    bool is_foreign = !user->is_root && !subtree_is_dir(past) && past->attr.uid == user->uid &&
+                      today->attr.uid != user->uid;
+    bool is_needed_elsewhere = index != 0 && may_have_children(today) &&
+                               index_find(matching->past_ino, today->attr.ino, 0) != SUBTREE_NONE;
+    return is_alike(past, today) && !is_foreign && !is_needed_elsewhere &&
+           has_no_other_names(matching, index, &today->attr);
+}
+
+/* Gives a past name today's node, or none. */
+static enum err take(struct matching *matching, size_t index, size_t today)
+{
+    uint64_t ino = matching->past->nodes[index].attr.ino;
+    size_t first = index_find(matching->firsts, ino, 0);
+
+    matching->matches[index].today = today;
+    matching->matches[index].first = first != SUBTREE_NONE ? first : index;
+    if (today != SUBTREE_NONE) {
+        matching->is_used[today] = true;
+    }
+    return first == SUBTREE_NONE ? index_add(matching->firsts, ino, index) : ERR_OK;
+}
+
+/* ---- the passes ---- */
+
+static enum err find_place(struct matching *matching, size_t index)
+{
+    const struct subtree_node *past = &matching->past->nodes[index];
+    struct restore_match *match = &matching->matches[index];
+    size_t *place = &matching->places[index];
+    enum err err = ERR_OK;
+
+    *match = (struct restore_match){.today = SUBTREE_NONE, .first = SUBTREE_NONE};
+    *place = index == 0 && matching->today->count != 0 ? 0 : SUBTREE_NONE;
+    if (index != 0) {
+        const struct restore_match *dir = &matching->matches[past->parent];
+        match->is_skipped = dir->is_skipped;
+        err = restore_match_child(matching->today, dir->today, past, place);
+    }
+    if (*place != SUBTREE_NONE && matching->today->nodes[*place].is_pastless) {
+        match->is_skipped = true;
+    }
+    return err;
+}
+
+static enum err match_directory(struct matching *matching, size_t index)
+{
+    enum err err = find_place(matching, index);
+
+    if (err != ERR_OK || matching->matches[index].is_skipped ||
+        !may_have_children(&matching->past->nodes[index])) {
+        return err;
+    }
+    size_t today = find_moved(matching, index);
+    if (today == SUBTREE_NONE && is_substitute(matching, index)) {
+        today = matching->places[index];
+    }
+    return take(matching, index, today);
+}
+
+static enum err match_unmoved(struct matching *matching, size_t index)
+{
+    size_t place = matching->places[index];
+    bool is_unmoved =
+        place != SUBTREE_NONE && !matching->is_used[place] &&
+        matching->today->nodes[place].attr.ino == matching->past->nodes[index].attr.ino;
+
+    return is_unmoved ? take(matching, index, place) : ERR_OK;
+}
+
+static enum err match_moved(struct matching *matching, size_t index)
+{
+    size_t today = find_moved(matching, index);
+
+    return today != SUBTREE_NONE ? take(matching, index, today) : ERR_OK;
+}
+
+static enum err match_rest(struct matching *matching, size_t index)
+{
+    uint64_t ino = matching->past->nodes[index].attr.ino;
+    size_t first = index_find(matching->firsts, ino, 0);
+    size_t place = matching->places[index];
+
+    if (first == SUBTREE_NONE) {
+        return take(matching, index, is_substitute(matching, index) ? place : SUBTREE_NONE);
+    }
+    const struct subtree_node *nodes = matching->today->nodes;
+    size_t node = matching->matches[first].today;
+    bool is_linked = place != SUBTREE_NONE && node != SUBTREE_NONE && !matching->is_used[place] &&
+                     nodes[place].attr.ino == nodes[node].attr.ino;
+    return take(matching, index, is_linked ? place : SUBTREE_NONE);
+}
+
+static enum err run_passes(struct matching *matching)
+{
+    enum err (*const passes[])(struct matching *, size_t) = {match_unmoved, match_moved,
+                                                             match_rest};
+    const struct restore_match *matches = matching->matches;
+    enum err err = index_all(matching->today_ino, matching->today);
+
+    if (err == ERR_OK) {
+        err = index_all(matching->past_ino, matching->past);
+    }
+    for (size_t i = 0; err == ERR_OK && i < matching->past->count; i++) {
+        err = match_directory(matching, i);
+    }
+    for (size_t pass = 0; pass < sizeof passes / sizeof passes[0]; pass++) {
+        for (size_t i = 0; err == ERR_OK && i < matching->past->count; i++) {
+            if (matches[i].first == SUBTREE_NONE && !matches[i].is_skipped) {
+                err = passes[pass](matching, i);
+            }
+        }
+    }
+    return err;
+}
+
+enum err restore_match(const struct subtree *past, const struct subtree *today,
+                       const struct restore_user *user, struct restore_match *out)
+{
+    struct matching matching = {
+        .past = past,
+        .today = today,
+        .user = user,
+        .matches = out,
+        .places = calloc(past->count + 1, sizeof(size_t)),
+        .is_used = calloc(today->count + 1, sizeof(bool)),
+        .today_ino = omap_new(),
+        .past_ino = omap_new(),
+        .firsts = omap_new(),
+    };
+    enum err err = ERR_MEMORY;
+
+    if (matching.places != NULL && matching.is_used != NULL && matching.today_ino != NULL &&
+        matching.past_ino != NULL && matching.firsts != NULL) {
+        err = run_passes(&matching);
+    }
+    free(matching.places);
+    free(matching.is_used);
+    omap_free(matching.today_ino);
+    omap_free(matching.past_ino);
+    omap_free(matching.firsts);
+    return err;
+}
+
+enum err restore_match_child(const struct subtree *today, size_t dir,
+                             const struct subtree_node *past, size_t *out)
+{
+    char *path = NULL;
+
+    *out = SUBTREE_NONE;
+    if (dir >= today->count) {
+        return ERR_OK;
+    }
+    if (asprintf(&path, "%s%s", today->nodes[dir].path, strrchr(past->path, '/')) < 0) {
+        return ERR_MEMORY;
+    }
+    *out = subtree_find(today, path);
+    free(path);
+    return ERR_OK;
+}

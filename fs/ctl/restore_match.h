@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides for each name of a past subtree which of today's nodes becomes it. A node that still exists is used again,
+ * wherever it is now. Else the node that has the name today is used, if it is of the same kind. So a restore keeps
+ * watches, locks and open files where it can. Pure.
+ */
+#ifndef QUORUMFS_CTL_RESTORE_MATCH_H
+#define QUORUMFS_CTL_RESTORE_MATCH_H
+
+#include "fs/ctl/subtree.h"
+
+struct restore_match {
+    size_t today; /* index among today's nodes; SUBTREE_NONE: the name must be created */
+    /* Index of the past name that stands for the node: this name itself, or another hard link. That name has a node of
+     * today, or comes earlier. */
+    size_t first;
+    bool is_skipped; /* a pastless node has this name, or the name of a directory above it */
+};
+
+/* The user who restores. */
+struct restore_user {
+    bool is_root;
+    uint32_t uid;
+    uint32_t gid;
+};
+
+/* Fills `out`, which has an element for each past node. No node of today is used twice. ERR_MEMORY. */
+enum err restore_match(const struct subtree *past, const struct subtree *today,
+                       const struct restore_user *user, struct restore_match *out);
+
+/* Finds today's child of `dir` that has the name of a past node: its index, or SUBTREE_NONE. ERR_MEMORY. */
+enum err restore_match_child(const struct subtree *today, size_t dir,
+                             const struct subtree_node *past, size_t *out);
+
+#endif

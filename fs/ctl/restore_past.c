@@ -1,0 +1,316 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads the past and today, plans the transaction (restore_plan.h), sends it and reports. If somebody has changed the
+ * subtree meanwhile, the transaction fails as a whole, and today is read and compared again.
+ */
+#include "fs/ctl/restore_past.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/text.h"
+#include "fs/ctl/moment.h"
+#include "fs/ctl/node.h"
+#include "fs/ctl/restore_plan.h"
+
+#define TRIES_MAX 20u
+#define WIDTH_MAX 40 /* of the column of names; longer ones shift the rest of their line */
+
+struct restore {
+    struct ctl *ctl;
+    const char *to;     /* as it was given; ctl->path is the path in the tree */
+    struct buffer from; /* the path in the past */
+    struct moment moment;
+    struct subtree past;
+    struct subtree today;
+    struct plan plan;
+    uint64_t zxid; /* of the transaction; 0: none was applied */
+};
+
+/* ---- the report ---- */
+
+struct row {
+    const char *path;
+    bool is_dir;
+    bool is_past;
+    const char *why;
+};
+
+/* A name that is removed comes before the name that takes its place. */
+static int compare_rows(const void *a, const void *b)
+{
+    const struct row *left = a;
+    const struct row *right = b;
+    int order = subtree_order(left->path, right->path);
+
+    return order != 0 ? order : left->is_past - right->is_past;
+}
+
+/* Fills `rows`, which has room for each node of the plan. Returns their number. */
+static size_t make_rows(const struct plan *plan, struct row *rows)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct plan_node *node = &plan->nodes[i];
+        bool is_past = node->past != SUBTREE_NONE;
+        if (node->why.len != 0) {
+            rows[count++] =
+                (struct row){.path = plan_path(plan, i),
+                             .is_dir = subtree_is_dir(is_past ? &plan->past->nodes[node->past]
+                                                              : &plan->today->nodes[i]),
+                             .is_past = is_past,
+                             .why = (const char *)node->why.data};
+        }
+    }
+    qsort(rows, count, sizeof *rows, compare_rows);
+    return count;
+}
+
+/* Sets `out` to the escaped name of a row: its path below the top, or the top's own name. */
+static void name_row(const struct restore *restore, const struct row *row, struct buffer *out)
+{
+    const char *name = row->path[0] != '\0' ? row->path + 1 : strrchr(restore->today.top, '/') + 1;
+
+    name = row->path[0] == '\0' && row->is_dir ? "." : name;
+    buffer_clear(out);
+    (void)text_escape(out, name, strlen(name), /* blanks too */ false);
+    (void)buffer_printf(out, "%s", row->is_dir ? "/" : "");
+}
+
+static void print_text(const struct restore *restore, const struct row *rows, size_t count)
+{
+    const struct moment_text moment =
+        moment_format(restore->moment.when.time_ns, restore->moment.zxid);
+    struct buffer name = {0};
+    size_t width = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        name_row(restore, &rows[i], &name);
+        width = name.len > width && name.len <= WIDTH_MAX ? name.len : width;
+    }
+    for (size_t i = 0; i < count; i++) {
+        name_row(restore, &rows[i], &name);
+        (void)printf("%-*.*s  %s\n", (int)width, (int)name.len, (const char *)name.data,
+                     rows[i].why);
+    }
+    buffer_done(&name);
+    if (restore->plan.packed.len == 0) {
+        (void)printf("Nothing %sdiffers from %s.\n", count != 0 ? "else " : "", moment.text);
+    } else if (restore->zxid == 0) {
+        (void)printf("This would restore the state of %s. Nothing was changed.\n", moment.text);
+    } else {
+        (void)printf("Restored the state of %s as zxid %" PRIu64 ".\n", moment.text, restore->zxid);
+    }
+}
+
+static void print_json(const struct restore *restore, const struct row *rows, size_t count)
+{
+    json_t *object = json_object();
+    json_t *changes = json_array();
+    struct buffer path = {0};
+
+    for (size_t i = 0; i < count && subtree_join(restore->today.top, rows[i].path, &path) == ERR_OK;
+         i++) {
+        json_t *change = json_object();
+        ctl_json_bytes(change, "path", path.data, path.len);
+        ctl_json_bytes(change, "what", rows[i].why, strlen(rows[i].why));
+        (void)json_array_append_new(changes, change);
+    }
+    buffer_done(&path);
+    ctl_json_number(object, "at_zxid", restore->moment.zxid);
+    ctl_json_number(object, "zxid", restore->zxid);
+    (void)json_object_set_new(object, "changes", changes);
+    ctl_json_print(object);
+}
+
+static enum ctl_exit report(const struct restore *restore)
+{
+    struct row *rows = calloc(restore->plan.count + 1, sizeof *rows);
+
+    if (rows == NULL) {
+        return ctl_fail(restore->ctl, restore->to, ERR_MEMORY);
+    }
+    size_t count = make_rows(&restore->plan, rows);
+    if (restore->ctl->json) {
+        print_json(restore, rows, count);
+    } else {
+        print_text(restore, rows, count);
+    }
+    free(rows);
+    return CTL_OK;
+}
+
+/* ---- the transaction ---- */
+
+static enum err send_plan(struct restore *restore)
+{
+    struct plan *plan = &restore->plan;
+    ProtobufCMessage *message = NULL;
+    Wire__Answer *answer = NULL;
+    enum err err =
+        wire_unpack(&wire__multi_op__descriptor, plan->packed.data, plan->packed.len, &message);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    const Wire__MultiOp *multi = (const Wire__MultiOp *)message;
+    err = ctl_ask_details(restore->ctl, REQUEST_MULTI(multi->parts, multi->n_parts), &answer);
+    restore->zxid = err == ERR_OK && answer != NULL ? answer->zxid : 0;
+    for (size_t i = 0; answer != NULL && i < answer->n_parts && i < multi->n_parts; i++) {
+        if (err != ERR_OK && answer->parts[i]->err == (int32_t)err) {
+            plan->failed = get_be64(plan->subjects.data + 8 * i);
+        }
+    }
+    ctl_free(answer);
+    wire_free(message);
+    return err;
+}
+
+/* True for the errors that another client's change causes. */
+static bool is_conflict(enum err err)
+{
+    return err == ERR_BAD_VERSION || err == ERR_STALE || err == ERR_NO_NODE || err == ERR_EXISTS ||
+           err == ERR_NOT_EMPTY || err == ERR_NOT_DIR || err == ERR_IS_DIR || err == ERR_LOOP;
+}
+
+static struct restore_user find_user(const struct ctl *ctl)
+{
+    struct client_status status;
+
+    client_status(ctl->client, &status);
+    return (struct restore_user){
+        .is_root = status.trusted && !status.no_root, .uid = geteuid(), .gid = getegid()};
+}
+
+static enum ctl_exit plan_failed(const struct restore *restore, enum err err)
+{
+    const struct plan *plan = &restore->plan;
+    const struct ctl *ctl = restore->ctl;
+    struct buffer path = {0};
+
+    if (err == ERR_TOO_BIG) {
+        return ctl_fail_because(ctl, restore->to, err,
+                                "too many changes for one step: restore its subdirectories first");
+    }
+    if (plan->failed == SUBTREE_NONE ||
+        subtree_join(plan->today->top, plan_path(plan, plan->failed), &path) != ERR_OK) {
+        return ctl_fail(ctl, restore->to, err);
+    }
+    const char *why = err_text(err);
+    if (plan->err == ERR_NOT_EMPTY) {
+        why = "is in the way, and contains nodes that have no past: move it away";
+    } else if (is_conflict(err)) {
+        why = "keeps changing: stop the program that writes it";
+    }
+    enum ctl_exit code =
+        ctl_fail_because(ctl, (const char *)path.data, err, "%s; nothing was restored", why);
+    buffer_done(&path);
+    return code;
+}
+
+/* Checks the target against today's subtree. False: reported on stderr. */
+static bool check_target(const struct restore *restore)
+{
+    struct ctl *ctl = restore->ctl;
+    const char *top = restore->today.top;
+    size_t above_len = (size_t)(strrchr(top, '/') - top);
+    Wire__Answer *answer = NULL;
+
+    if (restore->today.count != 0) {
+        bool may_replace = ctl->given['r'] || strcmp(top, restore->past.top) == 0;
+        if (!may_replace) {
+            (void)ctl_fail_because(ctl, restore->to, ERR_EXISTS,
+                                   "already exists; restore to another path, or use --replace");
+        }
+        return may_replace;
+    }
+    enum err err = node_lookup_at(ctl, AT_PATH(top, above_len != 0 ? above_len : 1), &answer);
+    if (err == ERR_OK && answer->attr->kind != WIRE__KIND__KIND_DIR &&
+        answer->attr->kind != WIRE__KIND__KIND_PLAIN) {
+        err = ERR_NOT_DIR;
+    }
+    ctl_free(answer);
+    if (err == ERR_NO_NODE) {
+        (void)ctl_fail_because(ctl, restore->to, err,
+                               "the parent directory does not exist; restore or create it first");
+    } else if (err != ERR_OK) {
+        (void)ctl_fail(ctl, restore->to, err);
+    }
+    return err == ERR_OK;
+}
+
+static enum ctl_exit compare_and_send(struct restore *restore)
+{
+    struct plan *plan = &restore->plan;
+
+    for (unsigned tries = 1;; tries++) {
+        plan_done(plan);
+        subtree_done(&restore->today);
+        enum err err = subtree_read(&restore->today);
+        if (err == ERR_BAD_VERSION && tries < TRIES_MAX) {
+            continue;
+        }
+        if (err != ERR_OK) {
+            return subtree_fail(&restore->today, err);
+        }
+        if (!check_target(restore)) {
+            return CTL_FAILED;
+        }
+        *plan = (struct plan){
+            .past = &restore->past, .today = &restore->today, .user = find_user(restore->ctl)};
+        err = plan_make(plan);
+        if (err == ERR_OK && plan->packed.len != 0 && !restore->ctl->given['n']) {
+            err = send_plan(restore);
+        }
+        if (err == ERR_OK) {
+            return report(restore);
+        }
+        if (!is_conflict(err) || plan->err == ERR_NOT_EMPTY || tries == TRIES_MAX) {
+            return plan_failed(restore, err);
+        }
+    }
+}
+
+static enum ctl_exit run(struct restore *restore, const char *argument)
+{
+    struct ctl *ctl = restore->ctl;
+    enum err err = ctl_path(ctl, argument, &restore->from);
+
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, argument, err);
+    }
+    if (!ctl_open(ctl, restore->to, /* session */ !ctl->given['n']) ||
+        !moment_find(ctl, &restore->from, argument, &restore->moment)) {
+        return CTL_FAILED;
+    }
+    restore->past = (struct subtree){
+        .ctl = ctl, .top = (const char *)restore->from.data, .zxid = restore->moment.zxid};
+    restore->today =
+        (struct subtree){.ctl = ctl, .top = (const char *)ctl->path.data, .marks_pastless = true};
+    err = subtree_read(&restore->past);
+    if (err != ERR_OK) {
+        return subtree_fail(&restore->past, err);
+    }
+    if (restore->past.count == 0) {
+        return moment_end(ctl, argument, restore->moment.zxid, ERR_NO_NODE);
+    }
+    return compare_and_send(restore);
+}
+
+enum ctl_exit restore_past(struct ctl *ctl, int argc, char **argv)
+{
+    struct restore restore = {.ctl = ctl, .to = argv[argc - 1]};
+
+    if (!moment_parse(ctl, MOMENT_AT, &restore.moment)) {
+        return CTL_USAGE;
+    }
+    enum ctl_exit code = run(&restore, argv[0]);
+    plan_done(&restore.plan);
+    subtree_done(&restore.past);
+    subtree_done(&restore.today);
+    buffer_done(&restore.from);
+    return code;
+}

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Plans the transaction that makes today's subtree equal to a past one. The plan keeps a model of today's nodes, and
+ * applies each part to it, so that later parts use the paths and modes that the earlier ones leave.
+ *
+ * Each part that changes or removes a node of today depends on that node's number and data version. So the transaction
+ * fails if somebody has written such a node since it was read.
+ */
+#ifndef QUORUMFS_CTL_RESTORE_PLAN_H
+#define QUORUMFS_CTL_RESTORE_PLAN_H
+
+#include "fs/ctl/restore_match.h"
+
+/* One name in the model. The first ones are today's nodes, with the same indexes; the created ones follow. */
+struct plan_node {
+    size_t parent;    /* SUBTREE_NONE: the directory above the top */
+    const char *name; /* NULL: a temporary name */
+    size_t past;      /* the past name that it becomes; SUBTREE_NONE: it is to be removed */
+    uint32_t mode;
+    uint32_t uid;
+    uint32_t gid;
+    bool passes_acl;   /* new children may inherit a default ACL */
+    bool is_mode_off;  /* a part may have changed the mode as a side effect */
+    bool is_group_off; /* a new node may have got the group of its directory */
+    bool is_removed;
+    bool is_kept;      /* in the current round of removals: it, or a node below it, stays */
+    struct buffer why; /* for the user: what happens to the name; empty: nothing */
+};
+
+/* The caller sets the first three fields and zeroes the rest. */
+struct plan {
+    struct subtree *past; /* has at least the top */
+    struct subtree *today;
+    struct restore_user user;
+    struct restore_match *matches; /* for each past name */
+    size_t *node_of;               /* for each past name: its node in the model */
+    struct plan_node *nodes;
+    size_t count;
+    struct buffer packed;   /* the MultiOp */
+    struct buffer subjects; /* for each part: be64(index of its node) */
+    struct buffer paths[2]; /* for plan_at */
+    enum err err;           /* the first error; later calls do nothing */
+    size_t failed;          /* the node that caused it; SUBTREE_NONE: none */
+};
+
+#define PLAN_PART(kind, field, message) \
+    WIRE(Part, part, .body_case = WIRE__PART__BODY_##kind, .field = (message))
+
+/* Makes the plan; this reads data and attributes that may differ. ERR_TOO_BIG: too many changes for one transaction.
+ * ERR_NOT_EMPTY: a directory that contains pastless nodes is in the way. Errors of reads. */
+enum err plan_make(struct plan *plan);
+void plan_done(struct plan *plan);
+
+/* The path of a node for the user, below the top: its past path or, if it has none, today's. */
+const char *plan_path(const struct plan *plan, size_t node);
+
+/* ---- restore_model.c: for the two files that add parts ---- */
+
+/* Records the first error. Returns true if there is none so far. */
+bool plan_check(struct plan *plan, size_t node, enum err err);
+
+/* Appends a part that concerns the node. */
+void plan_add(struct plan *plan, size_t node, Wire__Part *part);
+
+/* The node's absolute path after the parts so far. Valid until the next call with this slot, 0 or 1. */
+ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot);
+#define PLAN_AT(plan, node, slot) WIRE(Address, address, .path = plan_at(plan, node, slot))
+
+/* Adds to what the user is told about the node. */
+void plan_tell(struct plan *plan, size_t node, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* Makes the transaction depend on the number and the data version of a node of today. */
+void plan_guard(struct plan *plan, size_t node);
+
+/* Gives the user permission bits on a node of their own that lacks them, until plan_content sets its mode. */
+void plan_unlock(struct plan *plan, size_t node, uint32_t bits);
+
+/* ---- restore_content.c ---- */
+
+/* Adds the part that creates the node of a past name, at its place in the model. */
+void plan_create(struct plan *plan, size_t node);
+
+/* Adds the parts that give a node its past data, owner, attributes and mode. */
+void plan_content(struct plan *plan, size_t node);
+
+#endif

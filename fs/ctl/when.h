@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Parses and formats the WHEN of --at (docs/history.md, "Naming a moment"). Times without a zone are local.
+ */
+#ifndef QUORUMFS_CTL_WHEN_H
+#define QUORUMFS_CTL_WHEN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+/* Exactly one field is above 0. */
+struct when {
+    uint64_t zxid;
+    int64_t time_ns; /* since 1970 */
+};
+
+/* Parses a zxid, `5m [ago]`, `[yesterday] [18:00]` or `2026-12-20 [18:00]`. A time of day may have seconds, their
+ * fraction and a zone (Z, UTC, +01:00). Alone, it means its latest occurrence up to now_ns. ERR_INVALID leaves *out
+ * unchanged. */
+enum err when_parse(const char *text, int64_t now_ns, struct when *out);
+
+/* Parses a number with the unit s, m, h, d or w: at least a second, at most HISTORY_KEEP_MS_MAX. ERR_INVALID. */
+enum err when_parse_duration(const char *text, uint64_t *out_ms);
+
+struct when_text {
+    char text[40];
+};
+
+#define WHEN_DATE_BYTES 19 /* of a formatted time, without its zone */
+
+/* Formats a time in a way that when_parse accepts: "2026-12-20 18:00:00 UTC", "2026-12-20 19:00:00 +0100". */
+struct when_text when_format(int64_t time_ns);
+
+/* Formats a duration exactly, in the largest unit that fits: "30 days", "90 minutes". */
+struct when_text when_format_duration(uint64_t ms);
+
+/* True if local time is UTC all year. */
+bool when_is_utc(void);
+
+#endif

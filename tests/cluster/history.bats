@@ -1,0 +1,339 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# quorumctl history, log, diff, restore --at, and --at of get, ls and stat.
+
+bats_require_minimum_version 1.5.0
+load ../lib/ensemble
+
+setup()
+{
+    ensemble_setup
+    export TZ=UTC
+}
+
+teardown() { ensemble_teardown; }
+
+q() { ctl 1 "$@"; }
+
+# One replica, and /config with a history and one file. FIRST is the zxid of that state.
+start()
+{
+    start_ensemble "${1:-1}"
+    q create --dir /config
+    q history --keep 30d /config
+    q create /config/app.conf $'port 80\nname web\n'
+    FIRST=$(applied 1)
+}
+
+user()
+{
+    chmod 755 "$T" "$T/1"
+    [ -e "$T/quorumctl" ] || cp "$QUORUMFS_BIN/quorumctl" "$T" # The user may be unable to reach the build.
+    setpriv --reuid 1234 --regid 1234 --clear-groups "$T/quorumctl" --server "unix:$T/1/sock" "$@"
+}
+
+field() { q --json stat "$1" | jq -r ".$2"; }
+
+@test "history shows, changes and removes a setting" {
+    start
+    [[ $(q history /config/app.conf) == '/config keeps 30 days, at most 1.0 GiB; uses '*', since 20'*' UTC (zxid '* ]]
+    q history --bytes 5M /config
+    q history -k 90m /config
+    [ "$(q --json history /config | jq -c '[.keeps, .keep_ms, .bytes_max]')" = '[true,5400000,5242880]' ]
+    q create --dir /config/run
+    q history --none /config/run
+    [ "$(q history /config/run)" = '/config/run is set to keep no history' ]
+    run -1 q log /config/run/pid
+    [[ $output == *'/config/run is set to keep no history (NO_HISTORY)' ]]
+    run -1 q history --forget /config/run
+    [[ $output == *'no history of its own'* ]]
+    q history --inherit /config/run
+    [[ $(q history /config/run) == '/config keeps 90 minutes'* ]]
+    run -1 user history --none /config
+    [[ $output == *'only root'* ]]
+    run -1 q history --keep 1d /config/app.conf
+    [[ $output == *'not a directory'* ]]
+    q history --inherit /config
+    [ "$(q history /config)" = '/config has no history' ]
+    run -1 q history /confgi
+    run -1 q get --at 5m /config/app.conf
+    [[ $output == *'quorumctl history --keep (NO_HISTORY)' ]]
+}
+
+@test "each replica reads a moment by zxid and by time, in any zone" {
+    start 3
+    time=$(date '+%F %T.%N')
+    east=$(TZ=EAST-2 date '+%T.%N')
+    q set /config/app.conf new
+    q create /config/later
+    last=$(applied 1)
+    for i in 1 2 3; do
+        [ "$(ctl "$i" get --at "$last" /config/app.conf)" = new ]
+        [ "$(ctl "$i" get --at "$FIRST" /config/app.conf)" = $'port 80\nname web' ]
+        [ "$(ctl "$i" ls --at "$time" /config)" = app.conf ]
+    done
+    [ "$(TZ=EAST-2 q --json stat --at "$east" /config/app.conf | jq .bytes)" = 17 ]
+    [ "$(q ls --at "$east +02:00" /config/app.conf)" = /config/app.conf ]
+    run -1 q stat --at "$FIRST" /config/later
+    [[ $output == *"no such node at zxid $FIRST"* ]]
+}
+
+@test "a moment outside the history is refused with the date at which it begins" {
+    start
+    q set /config/app.conf new
+    q history --forget /config
+    begins=$(q history /config | sed 's/.* since //')
+    for command in get ls stat restore; do
+        for when in "$FIRST" yesterday 1969-01-01; do
+            run -1 q "$command" --at "$when" /config/app.conf
+            [[ $output == *"the history of /config begins later, at $begins (HISTORY_EXPIRED)" ]]
+        done
+    done
+    run -2 q diff --at 3d /config
+    [[ $output == *"$begins"* ]]
+    for when in 999999 2200-01-01; do
+        run -1 q get --at "$when" /config/app.conf
+        [[ $output == *'has not come yet: it is now 20'* ]]
+    done
+}
+
+@test "log says who did what, oldest first" {
+    start
+    q create --dir -m 777 /config/open
+    user create /config/open/mine x
+    q set /config/app.conf new
+    q mv /config/app.conf /config/old.conf
+    q acl --set world:anyone:r /config/old.conf
+    q rm /config/old.conf
+    q log /config >"$T/log"
+    [[ $(head -n 2 "$T/log") == 'The history of /config begins at 20'*'ZXID  TIME (UTC)  '* ]]
+    diff - <(tail -n +3 "$T/log" | tr -s ' ' | cut -d ' ' -f 5-) <<'END'
+0 quorumctl app.conf created, 17 bytes
+0 quorumctl open/ created
+1234 quorumctl open/mine created, 1 byte
+0 quorumctl app.conf changed, 3 bytes
+0 quorumctl app.conf renamed to old.conf
+0 quorumctl old.conf rights set: mode 0644, owner 0:0
+0 quorumctl old.conf removed
+END
+    run -0 q log -n 1 /config/app.conf
+    [[ ${lines[1]} == 'Older lines are left out'* && ${lines[3]} == *'renamed to old.conf' && ${#lines[@]} = 4 ]]
+    [ "$(q log /config/never | tail -n 1)" = 'It has no change of this path.' ]
+    read -r zxid _ < <(grep 'app.conf *created' "$T/log")
+    [ "$(q get --at "$zxid" /config/app.conf | wc -c)" = 17 ]
+}
+
+@test "log reads many pages, and history names the busiest file" {
+    start
+    mount_tree a 1
+    for i in $(seq 300); do
+        echo "$i" >"$T/a/config/stats"
+    done
+    q --json log -n 1000 /config/stats >"$T/log"
+    [ "$(jq -c '[.complete, (.changes | length), (.changes | map(.zxid) | . == unique)]' "$T/log")" = '[true,300,true]' ]
+    [ "$(q --json log /config | jq -c '[.complete, (.changes | length)]')" = '[false,100]' ]
+    [[ $(q history /config) == *'99 % of the last '*' changes: /config/stats' ]]
+    q restore --at "$FIRST" /config
+}
+
+@test "no name moves the cursor of a terminal" {
+    start
+    name=$'\e[2J\r\n\xc2\x9b'
+    q create --dir "/config/$name"
+    q create "/config/$name/$name" one
+    before=$(applied 1)
+    q mv "/config/$name/$name" "/config/$name/x$name"
+    q history --keep 1d "/config/$name/x$name" 2>"$T/shown" || true
+    {
+        q log /config
+        q diff --at "$before" /config || true
+        q restore --at "$before" /config
+    } >>"$T/shown"
+    [ "$(grep -c -F '\x1b[2J\x0d\x0a\xc2\x9b' "$T/shown")" = 9 ]
+    run -1 env LC_ALL=C grep '[^ -~	]' "$T/shown"
+}
+
+@test "diff compares files and directories, with the exit status of diff(1)" {
+    start
+    mount_tree a 1
+    q create /config/gone $'bye\n'
+    q create /config/same x
+    before=$(applied 1)
+    run -0 q diff --at "$before" /config
+    [ -z "$output" ]
+    q set /config/app.conf $'port 81\nname web\n'
+    changed=$(applied 1)
+    q set /config/same x
+    q rm /config/gone
+    q create '/config/$(touch run); -x' $'hello\n'
+    chmod 600 "$T/a/config/app.conf"
+    setfattr -n user.color -v blue "$T/a/config/same"
+    now=$(applied 1)
+    run -1 q diff --at "$before" /config
+    diff - <(tr '\t' '|' <<<"$output") <<END
+/config/\$(touch run); -x: created (file)
+--- /dev/null|zxid $before
++++ /config/\$(touch run); -x|zxid $now
+@@ -0,0 +1 @@
++hello
+/config/app.conf: mode 0644 -> 0600
+--- /config/app.conf|zxid $before
++++ /config/app.conf|zxid $now
+@@ -1,2 +1,2 @@
+-port 80
++port 81
+ name web
+/config/gone: removed (file)
+--- /config/gone|zxid $before
++++ /dev/null|zxid $now
+@@ -1 +0,0 @@
+-bye
+/config/same: ACL or extended attributes differ
+END
+    run -1 q diff -q --at "$before" --to "$changed" /config
+    [ "$output" = '/config/app.conf: data 17 -> 17 bytes' ]
+    [ "$(q --json diff --at "$before" /config/app.conf | jq -c 'map(.what)')" = '["mode","data"]' ]
+    run -2 q diff --at "$before" /config/never
+    run -2 user diff --at "$before" /config/app.conf
+    [[ $output == *'permission denied'* ]]
+    PATH=/nowhere run -2 q diff --at "$before" /config/gone
+    [[ $output == *'cannot run diff'* ]]
+}
+
+@test "restore changes only what differs, in one entry, and can be undone" {
+    SETTINGS='file_bytes_max = 4M' start
+    head -c 2500000 /dev/urandom >"$T/large"
+    q create /config/large
+    q set /config/large - <"$T/large"
+    q create /config/same x
+    before=$(applied 1)
+    q set /config/app.conf broken
+    q set /config/same x
+    q rm /config/large
+    q create /config/later
+    broken=$(applied 1)
+    same=$(field /config/same azxid)
+    diff - <(q restore --dry-run --at "$before" /config) <<END
+app.conf  6 -> 17 bytes
+large     created, 2500000 bytes
+later     removed
+This would restore the state of zxid $before. Nothing was changed.
+END
+    [ "$(applied 1)" = "$broken" ]
+    zxid=$(q --json restore --at "$before" /config | jq .zxid)
+    [ "$(field /config/app.conf mzxid) $(field /config/large mzxid)" = "$zxid $zxid" ]
+    [ "$(field /config/same azxid)" = "$same" ]
+    q get /config/large | cmp - "$T/large"
+    [ "$(q restore --at "$before" /config)" = "Nothing differs from zxid $before." ]
+    q restore --at "$broken" /config
+    q diff --at "$broken" /config
+}
+
+@test "restore brings back a directory after rm -r, also to another path, and removes no path that it is given" {
+    start
+    q create -p /config/sub/deep/file x
+    q create --plain /config/sub/zk data
+    q create --plain /config/sub/zk/child
+    q acl --set world:anyone:r /config/sub/zk/child
+    before=$(applied 1)
+    run -1 q rm -r /config
+    [ -z "$(q ls /config)" ]
+    run -1 q restore --at "$before" /config/sub/deep/file
+    [[ $output == *'parent directory does not exist'* ]]
+    q restore --at "$before" /config
+    q diff --at "$before" /config
+    q restore --at "$before" /config/sub /copy
+    [ "$(q get /copy/deep/file) $(q get /copy/zk) $(q acl /copy/zk/child)" = 'x data world:anyone:r' ]
+    run -1 q restore --at "$before" /config/app.conf /copy
+    [[ $output == *'already exists'*--replace* ]]
+    q restore --replace --at "$before" /config/app.conf /copy
+    [ "$(q get /copy | wc -c)" = 17 ]
+    run -1 q restore --at "$FIRST" /config/sub
+    [[ $output == *'no such node at zxid'* ]]
+    q stat /config/sub
+}
+
+@test "restore leaves ephemeral nodes and directories with a setting of their own" {
+    start
+    q create /config/pid old
+    q create --dir /config/run
+    q create /config/run/state old
+    before=$(applied 1)
+    q history --none /config/run
+    q set /config/run/state new
+    q rm /config/pid
+    q create -p /config/new/other x
+    q create --dir /config/own
+    q history --keep 1d /config/own
+    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" run --register /config/pid=new \
+        --register /config/new/web=1 -- sleep 60
+    wait_for 5 q stat /config/new/web
+    diff - <(q restore --at "$before" /config | sed '$d') <<'END'
+new/       stays: it contains nodes that have no past
+new/other  removed
+pid        stays: it is ephemeral now
+END
+    [ "$(q get /config/pid) $(q get /config/run/state) $(q ls /config/new)" = 'new new web' ]
+    q stat /config/own
+}
+
+@test "users restore what they may write, and else nothing" {
+    start
+    q create --dir -m 777 /config/open
+    user create -m 444 /config/open/mine one
+    q create -m 4666 /config/open/roots one
+    before=$(applied 1)
+    q rm /config/open/roots
+    q set /config/open/mine two
+    q set /config/app.conf new
+    run -1 user restore --at "$before" /config
+    [[ $output == *'/config/app.conf: permission denied; nothing was restored'* ]]
+    [ "$(q get /config/open/mine)" = two ]
+    run -0 user restore --at "$before" /config/open
+    [[ $output == *'roots  created, 3 bytes, only root can restore the owner 0:0'* ]]
+    [ "$(q get /config/open/mine) $(field /config/open/mine mode)" = 'one 0444' ]
+    [ "$(field /config/open/roots uid) $(field /config/open/roots mode)" = '1234 0666' ]
+}
+
+@test "restore compares again if somebody was faster" {
+    start
+    q create /config/other old
+    before=$(applied 1)
+    q set /config/app.conf broken
+    q create /config/marker # Only the transaction names this path.
+    # The proxy holds back the transaction until both files have changed.
+    python3 "$BATS_TEST_DIRNAME/hold_request.py" "$T/proxy" "$T/1/sock" /config/marker \
+        "$QUORUMFS_BIN/quorumctl --server unix:$T/1/sock set /config/app.conf fast &&
+         $QUORUMFS_BIN/quorumctl --server unix:$T/1/sock set /config/other fast" \
+        "$QUORUMFS_BIN/quorumctl" --server "unix:$T/proxy" restore --at "$before" /config >"$T/said"
+    [ "$(head -n 3 "$T/said")" = $'app.conf  4 -> 17 bytes\nmarker    removed\nother     4 -> 3 bytes' ]
+    q diff --at "$before" /config
+}
+
+@test "a snapshot is restored inside a history, but not over its directory" {
+    start
+    q create -p /config/a/b/file old
+    q create -p /config/run/sub/file old
+    q snapshot save "$T/snapshot"
+    q history --none /config/run
+    q set /config/a/b/file new
+    before=$(applied 1)
+    q restore --replace "$T/snapshot" /config/a/b
+    [ "$(q get /config/a/b/file) $(q get --at "$before" /config/a/b/file)" = 'old new' ]
+    [ "$(q get --at "$(applied 1)" /config/a/b/file)" = old ]
+    q restore --replace "$T/snapshot" /config/run/sub
+    q quota --nodes 100 /config/a # a quota below a history
+    q restore --replace "$T/snapshot" /config/a/b
+    q quota --nodes 100 /config # and above a setting
+    q restore --replace "$T/snapshot" /config/run/sub
+    for directory in /config /config/run; do
+        run -1 q restore --replace "$T/snapshot" "$directory"
+        [[ $output == *"$directory: has a history setting"*'restore what it contains'* ]]
+    done
+    q create -p --dir /above/config
+    q history --keep 1d /above/config
+    run -1 q restore --replace "$T/snapshot" /config /above
+    [[ $output == *'/above: contains a directory with a history'* ]]
+    q history /above/config | grep keeps
+}

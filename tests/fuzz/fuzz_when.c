@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Any text as a moment and as a duration: it is refused, or gives a zxid or a time. A time, formatted and parsed again,
+ * is the same second. The zone has summer time.
+ */
+#include "fs/ctl/when.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/check.h"
+#include "common/limits.h"
+
+#define NS_PER_S INT64_C(1000000000)
+#define NOW_NS   (INT64_C(1797768000) * NS_PER_S)
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    char *text = strndup(size != 0 ? (const char *)data : "", size);
+    struct when when = {0};
+    struct when again;
+    uint64_t ms = 0;
+
+    CHECK(text != NULL && setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", /* overwrite */ 1) == 0);
+    enum err err = when_parse(text, NOW_NS, &when);
+    CHECK(when.time_ns >= 0 && (when.zxid != 0) + (when.time_ns != 0) == (err == ERR_OK));
+    if (when.time_ns != 0) {
+        CHECK(when_parse(when_format(when.time_ns).text, NOW_NS, &again) == ERR_OK);
+        CHECK(again.time_ns / NS_PER_S == when.time_ns / NS_PER_S);
+    }
+    if (when_parse_duration(text, &ms) == ERR_OK) {
+        CHECK(ms >= 1000 && ms <= HISTORY_KEEP_MS_MAX && when.time_ns != 0 &&
+              when.time_ns < NOW_NS);
+    }
+    free(text);
+    return 0;
+}
