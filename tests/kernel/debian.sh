@@ -14,8 +14,14 @@ set -eu
 cd "$(dirname "$0")/../.."
 
 : "${QUORUMFS_BIN:?run by make check}"
-# The tests that depend on the kernel: streams, cached names, events for watchers, shared mappings.
-selection='each line gets one answer|an event comes when the new state|before Linux 6.6|one version:|an overlay copies'
+# What depends on the kernel: streams, cached names, events for watchers, shared mappings.
+selection='one line in, one answer out|an event comes when the new state|before Linux 6.6|an overlay copies|one version:'
+case_step=1
+# A test costs ten times as much here. The tests left out still run with QUORUMFS_KERNEL=6.1.
+if [ $# -eq 0 ] && [ -z "${SOAK:-}" ]; then
+    selection="$selection (every way|no read|a locker|watchers)"
+    case_step=5 # still every way to read, every pair of lengths and every kind of change
+fi
 if [ $# -eq 0 ]; then
     set -- -f "$selection" tests/mount/{acl,ctl,inotify,kernels,reading}.bats
 fi
@@ -54,7 +60,7 @@ ip link set lo up
 insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/fuse/fuse.ko
 insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/overlayfs/overlay.ko
 mount -t fusectl fusectl /sys/fs/fuse/connections
-export READS=3 CROWD_READS=1000 EVENTS=10 REPLICAS=1 PATH=$PATH HOME=/mnt TMPDIR=/mnt QUORUMFS_BIN=$QUORUMFS_BIN QUORUMFS_TESTS=${QUORUMFS_TESTS:-}
+export CASE_STEP=$case_step READS=3 CROWD_READS=1000 EVENTS=10 REPLICAS=1 PATH=$PATH HOME=/mnt TMPDIR=/mnt QUORUMFS_BIN=$QUORUMFS_BIN QUORUMFS_TESTS=${QUORUMFS_TESTS:-}
 cd "$PWD"
 tests/bats.bash $(cat "$work/arguments")
 echo \$? >/run/out/status
