@@ -20,7 +20,7 @@ struct key {
     uint8_t secret[KEY_SECRET_BYTES];
 };
 
-/* Through one file in memory, written anew each time. */
+/* Writes the input to a file in memory, and reads the key from it. */
 static enum err read_key(const void *bytes, size_t len, struct key *out, struct buffer *error)
 {
     static int fd = -1;

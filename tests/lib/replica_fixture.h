@@ -30,7 +30,7 @@ struct client_conn {
     size_t answer_count;
     uint64_t answer_call;
     int32_t answer_err;
-    uint64_t answer_ino;  /* of its attributes, or of what was removed; 0: neither */
+    uint64_t answer_ino;  /* of its attributes, or of the removed node; 0: neither */
     size_t session_count; /* of the answer; of the first of them: */
     uint64_t first_session;
     uint64_t first_locks;

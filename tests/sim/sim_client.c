@@ -27,7 +27,7 @@
 #define WELL_US     2500000u /* after the healing all is well */
 #define WHIMS_US    2000000u
 #define AWAY_US     3000000u /* others go on meanwhile */
-#define RETURN_US   200000u  /* the leader ends a session so long after its timeout, at most */
+#define RETURN_US   200000u  /* the leader ends a session at most this long after its timeout */
 
 /* ---- connections ---- */
 

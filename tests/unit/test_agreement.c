@@ -226,7 +226,7 @@ static void digests_of_different_entries_are_not_compared(void **state)
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 2, 2u * DIGEST_EVERY, OTHER);
     tell(fixture, 3, 3u * DIGEST_EVERY, OTHER);
-    /* The same place in the ring as the own one. */
+    /* This index has the same slot in the ring as the replica's own. */
     tell(fixture, 2, (uint64_t)(DIGEST_NOTES + 1) * DIGEST_EVERY, OTHER);
     tell(fixture, 3, (uint64_t)(DIGEST_NOTES + 1) * DIGEST_EVERY, OTHER);
     assert_int_equal(fixture->fail_count, 0);

@@ -171,7 +171,7 @@ static void a_removed_node_is_gone_and_has_no_links(void **state)
     assert_int_equal(stat.st_nlink, 0);
 }
 
-static void a_rename_changes_both_names_and_removes_what_it_replaced(void **state)
+static void a_rename_changes_both_names_and_removes_the_replaced_node(void **state)
 {
     (void)state;
     Wire__Event event = event_of(WIRE__EVENT_KIND__EVENT_RENAMED, FILE_INO, "f", 10);
@@ -367,7 +367,7 @@ int main(void)
         TEST(changed_attributes_leave_the_data_alone),
         TEST(attributes_never_go_back),
         TEST(a_removed_node_is_gone_and_has_no_links),
-        TEST(a_rename_changes_both_names_and_removes_what_it_replaced),
+        TEST(a_rename_changes_both_names_and_removes_the_replaced_node),
         TEST(an_exchange_keeps_both_nodes),
         TEST(a_resync_invalidates_all_that_the_kernel_has_cached_of_the_node),
         TEST(a_restore_makes_all_cached_numbers_invalid),

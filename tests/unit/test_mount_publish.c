@@ -397,7 +397,7 @@ static void a_new_content_of_which_a_part_was_refused_is_not_sent(void **state)
     handle_close(&fixture.mount, handle);
 }
 
-static void a_refused_append_takes_back_what_the_same_program_appended(void **state)
+static void a_refused_append_undoes_the_earlier_appends_of_its_program(void **state)
 {
     (void)state;
     struct handle *handle = handle_open(&fixture.mount, file, O_WRONLY | O_APPEND, 0);
@@ -653,7 +653,7 @@ int main(void)
         TEST(a_refused_first_write_leaves_no_publish_behind),
         TEST(bytes_on_top_of_a_new_content_that_failed_do_not_end_up_in_the_old_one),
         TEST(a_new_content_of_which_a_part_was_refused_is_not_sent),
-        TEST(a_refused_append_takes_back_what_the_same_program_appended),
+        TEST(a_refused_append_undoes_the_earlier_appends_of_its_program),
         TEST(a_large_patch_goes_as_parts_and_then_as_one_entry),
         TEST(a_publish_that_finds_the_client_full_waits_its_turn),
         TEST(a_waiting_publish_is_dropped_if_its_file_was_replaced),

@@ -237,8 +237,7 @@ static void members_of_the_unapplied_log_are_the_ones_that_are_dropped(void **st
     assert_non_null(strstr((const char *)fixture->text.data, "as of entry 4\n"));
 }
 
-/* The order makes it safe: a log with the new members under the old ensemble would be a second
- * history of it. */
+/* The order of the writes makes this safe: a log with the new members under the old ensemble would fork its history. */
 static void a_failure_leaves_a_log_that_names_the_others(void **state)
 {
     struct fixture *fixture = *state;

@@ -343,7 +343,7 @@ static void a_growing_log_asks_for_a_flush(void **state)
     assert_int_not_equal(store_deadline_ms(fixture->store), UINT64_MAX);
 }
 
-static void close_flushes_what_was_never_frozen(void **state)
+static void close_flushes_rows_that_were_never_frozen(void **state)
 {
     struct store_fixture *fixture = *state;
     assert_int_equal(count_files(fixture, ".sst"), 0);
@@ -559,7 +559,7 @@ int main(int argc, char **argv)
         STORE_TEST(many_rows_leave_memory_and_no_old_one_is_seen),
         STORE_TEST(an_entry_larger_than_the_overlay_is_written_as_one),
         STORE_TEST(a_growing_log_asks_for_a_flush),
-        STORE_TEST(close_flushes_what_was_never_frozen),
+        STORE_TEST(close_flushes_rows_that_were_never_frozen),
         STORE_TEST(the_store_reports_the_space_of_its_disk),
         STORE_TEST(a_folder_in_use_is_refused),
         STORE_TEST(a_folder_that_cannot_be_written_is_refused),

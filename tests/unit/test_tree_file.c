@@ -410,7 +410,7 @@ static void copying_a_file_needs_read_permission(void **state)
     fixture_expect_data(fixture, "/to", "+");
 }
 
-/* A file as link(2) makes it of one that was opened without a name. */
+/* Creates a file as link(2) does for a file that was opened without a name. */
 static enum err create_whole(struct tree_fixture *fixture, const char *path, const char *text,
                              const char *xattr)
 {

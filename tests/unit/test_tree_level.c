@@ -120,7 +120,7 @@ static void state_rows_of_older_programs_are_read(void **state)
 
 /* ---- features that are new with a level ---- */
 
-/* Applies the operation below the level: nothing but the applied index may change. Then above. */
+/* Applies the operation below the level, where only the applied index may change, and then at the level. */
 static void expect_only_from(uint32_t level, struct tree_fixture *fixture, Wire__Op *op)
 {
     size_t rows = omap_count(fixture->rows);

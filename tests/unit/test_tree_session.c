@@ -474,7 +474,7 @@ static void session_with_many_nodes_closes_in_one_entry(void **state)
     assert_int_equal(tree_data_bytes(fixture->tree), 0);
 }
 
-/* As a replica sends it for a client that has told who it is. attach: to the session at hand. */
+/* The command as a replica sends it for a named client. `attach`: to the current session. */
 static enum err come_as(struct tree_fixture *fixture, bool attach, const char *host,
                         const char *program)
 {

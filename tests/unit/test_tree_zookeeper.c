@@ -337,7 +337,7 @@ static void mounts_have_sessions_left_when_clients_have_used_theirs(void **state
     assert_int_equal(open_session(fixture, ZK_SESSIONS_MAX + 3, true), ERR_OK);
 }
 
-/* They would go with the session of a mount, not with their own, and say that they are no ephemerals. */
+/* Such nodes would end with the mount's session instead of their own, and would not show as ephemerals. */
 static void nothing_is_made_in_the_ephemeral_directory_of_a_mount(void **state)
 {
     struct tree_fixture *fixture = *state;
