@@ -356,7 +356,9 @@ $(BUILD)/version.o: common/version.c common/version.h $(BUILD)/version $(BUILD)/
 
 # lld, if present, links tests in a fifth of the time. Installed programs always use the default linker.
 linker = $(if $(filter $(BUILD)/tests/%,$@),$(lld))
-lld := $(if $(QUORUMFS_CROSS),,$(if $(shell command -v ld.lld),-fuse-ld=lld -Wl$(comma)--threads=1))
+# A build id and merged strings would cost a third of that time.
+lld_options := -Wl,--threads=1,-O0,--build-id=none
+lld := $(if $(QUORUMFS_CROSS),,$(if $(shell command -v ld.lld),-fuse-ld=lld $(lld_options)))
 
 # link(libraries): objects and archives come from the prerequisites. A test can add linker flags with a comment line
 # in its source: ` * link: -Wl,--wrap=malloc`.
