@@ -264,8 +264,8 @@ static void only_the_maker_of_a_new_file_that_has_content_can_let_them_wait(void
     assert_false(wait_with(0644, 0, 0)); /* nothing written */
     write_text("text");
     assert_false(rights_wait(mount, file, getppid(), &rights));
-    mount->feature_level =
-        FEATURE_RIGHTS - 1; /* They would undo the changes that other hosts make meanwhile. */
+    /* Below this level, waiting rights would undo the changes that other hosts make meanwhile. */
+    mount->feature_level = FEATURE_RIGHTS - 1;
     assert_false(wait_with(0644, 0, 0));
     mount->feature_level = FEATURE_RIGHTS;
     struct handle *other = handle_open(mount, file, O_RDONLY, getpid());

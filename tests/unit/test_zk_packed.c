@@ -168,8 +168,7 @@ static void names_take_not_much_more_memory_than_an_answer(void **state)
 }
 
 /* Such names cannot be split into pages, and each insert visits all of them. An attacker must not stall the loop so.
- * The first word
- * is that of the hash's secret, and a factor becomes 0. */
+ * The first word is that of the hash's secret, and a factor becomes 0. */
 static void many_names_with_one_cookie_are_refused(void **state)
 {
     size_t memory = 0;
