@@ -4,7 +4,7 @@
 # Runs a selection of the tests on Debian 12's own kernel 6.1, which Debian also builds as a program (user-mode Linux):
 # it needs no virtual machine. The mount must work without the features of newer kernels.
 #
-#   debian.sh               writes TAP, as all test files do
+#   debian.sh               the tests with the tag `uml`; writes TAP, as all test files do
 #   debian.sh FILE...       all tests of these files
 #   debian.sh -f WORD FILE  those whose name has the word
 #
@@ -14,16 +14,16 @@ set -eu
 cd "$(dirname "$0")/../.."
 
 : "${QUORUMFS_BIN:?run by make check}"
-# What depends on the kernel: streams, cached names, events for watchers, shared mappings.
-selection='one line in, one answer out|an event comes when the new state|before Linux 6.6|an overlay copies|one version:'
+# A test costs ten times as much here, so those with the tag `uml_long` run only in `make soak`.
 case_step=1
-# A test costs ten times as much here. The tests left out still run with QUORUMFS_KERNEL=6.1.
-if [ $# -eq 0 ] && [ -z "${SOAK:-}" ]; then
-    selection="$selection (every way|no read|a locker|watchers)"
-    case_step=5 # still every way to read, every pair of lengths and every kind of change
-fi
 if [ $# -eq 0 ]; then
-    set -- -f "$selection" tests/mount/{acl,ctl,inotify,kernels,reading}.bats
+    tags=uml
+    if [ -z "${SOAK:-}" ]; then
+        tags='uml,!uml_long'
+        case_step=5 # still every way to read, every pair of lengths and every kind of change
+    fi
+    mapfile -t files < <(grep -l '^# bats .*_tags=.*uml' tests/mount/*.bats)
+    set -- -t "$tags" "${files[@]}"
 fi
 
 # Debian 12 has it installed; on other releases packaging/deps.sh unpacks it.

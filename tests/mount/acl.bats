@@ -120,6 +120,7 @@ acl() { getfacl -cpE "$1" | tr '\n' ' '; }
     [[ $(look) == *"4 text" ]]
 }
 
+# bats test_tags=uml
 @test "an overlay copies a file up, and reads and writes it at the same time" {
     mkdir -p "$T/lower" "$A/upper" "$A/work" "$T/over"
     MOUNTS=(over "${MOUNTS[@]}") # unmounted before the mount below it

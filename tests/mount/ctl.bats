@@ -40,6 +40,7 @@ refused()
     [ "$answer" = "$2" ] || { echo "$1: $answer" >&2 && return 1; }
 }
 
+# bats test_tags=uml
 @test "each line gets one answer" {
     [ "$(ask "create -s /q/job- some data")" = "ok /q/job-0000000000" ]
     [ "$(ask "create -s /q/job-")" = "ok /q/job-0000000001" ]

@@ -198,7 +198,7 @@ settled() { ! grep -q '^replay_waiting [1-9]' "$1/.quorumfs/status" 2>/dev/null;
     wait_for 5 told 4
 }
 
-# bats test_tags=kernel
+# bats test_tags=kernel,uml
 @test "an event comes when the new state can be read, and never on the mount that made the change" {
     echo 0 >"$A/f"
     sync "$B"

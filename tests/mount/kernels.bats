@@ -102,6 +102,7 @@ with open(sys.argv[1], 'r+b') as file:
 PYTHON
 }
 
+# bats test_tags=uml
 @test "before Linux 6.6: files can be mapped as shared, readers see one version, a locker sees the newest" {
     mount_both 6.1
     touch "$T/bound"

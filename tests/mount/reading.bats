@@ -14,34 +14,42 @@ teardown()
 
 one_version() { timeout 900 python3 "$BATS_TEST_DIRNAME/one_version.py" "$1" "$A" "$B" "$T" "${2:-0}"; }
 
+# bats test_tags=uml
 @test "one version: every way to read keeps the old content of a file that is changed once, by any host" {
     one_version each_file_once "${CASE_STEP:-1}"
 }
 
+# bats test_tags=uml,uml_long
 @test "one version: a reader through a bind mount keeps its content, and the next one gets the new" {
     one_version bind_mount
 }
 
+# bats test_tags=uml
 @test "one version: no read is mixed while both hosts rewrite files with other lengths" {
     one_version crowd "${CROWD_READS:-8000}"
 }
 
+# bats test_tags=uml,uml_long
 @test "one version: a reader sees appended bytes at once" {
     one_version growing
 }
 
+# bats test_tags=uml,uml_long
 @test "one version: a file that this host has only emptied is read as it was" {
     one_version own_host
 }
 
+# bats test_tags=uml
 @test "one version: a locker sees the newest content, and readers beside it keep theirs" {
     one_version lockers
 }
 
+# bats test_tags=uml,uml_long
 @test "one version: all names of a file lead to the new content" {
     one_version hard_links
 }
 
+# bats test_tags=uml,uml_long
 @test "one version: a script reads all lines of the old file" {
     local line seen=
     printf 'old%s\n' 1 2 3 4 >"$A/f"
@@ -82,14 +90,17 @@ one_version() { timeout 900 python3 "$BATS_TEST_DIRNAME/one_version.py" "$1" "$A
     [ "$status" -ne 0 ]
 }
 
+# bats test_tags=uml
 @test "one version: watchers and listeners of fanotify hear a writer beside a reader" {
     one_version listeners
 }
 
+# bats test_tags=uml,uml_long
 @test "one version: a server that keeps a descriptor and takes the length from the name gets the new content" {
     one_version cached_descriptor
 }
 
+# bats test_tags=uml,uml_long
 @test "one version: watches from before and after a change hear that the file is removed" {
     one_version two_watches
 }
