@@ -45,7 +45,7 @@
 #define HISTORY_BYTES_DEFAULT   (1024ull * MIB)
 #define LOG_PAGE_MAX            256u     /* changes in the answer to a LogRead */
 #define REPORT_OUTPUT_BYTES_MAX 400u     /* of a failed reload, in the report of a host */
-#define REMOVE_NODES_MAX        1000u    /* nodes that one recursive RemoveOp removes */
+#define REMOVE_NODES_MAX        250u     /* nodes that one recursive RemoveOp removes: 10 ms */
 #define SUBTREE_NODES_MAX       1000000u /* that quorumctl compares or copies; all in memory */
 #define LOG_CHANGES_MAX         1000000u /* that quorumctl log reads; all in memory */
 #define REAP_MAX                1000u    /* nodes named in one ReapOp */

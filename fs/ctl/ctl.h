@@ -224,6 +224,10 @@ void ctl_json_number(json_t *object, const char *key, uint64_t value);
 /* Prints and frees. */
 void ctl_json_print(json_t *value);
 
+/* Rewrites the progress line, at most five times a second, if stderr is a terminal. ctl_progress_end clears it. */
+void ctl_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void ctl_progress_end(void);
+
 /* "drwxr-xr-x" into 11 bytes. */
 void ctl_mode_text(const Wire__Attr *attr, char out[11]);
 

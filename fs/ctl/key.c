@@ -22,8 +22,6 @@ enum {
     GIVEN_FILE,
 };
 
-/* ---- feature level ---- */
-
 /* ---- add ---- */
 
 /* Makes an empty output file private to its owner, for `quorumctl key add web > web.key`. */

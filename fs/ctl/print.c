@@ -2,16 +2,23 @@
  *
  * Formats names, attributes and times as text and as JSON.
  */
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "common/buffer.h"
+#include "common/clock.h"
 #include "common/text.h"
 #include "common/word.h"
 #include "fs/ctl/ctl.h"
 
-#define NS_PER_S 1000000000
+#define NS_PER_S    1000000000
+#define PROGRESS_MS 200u
+#define CLEAR_LINE  "\r\033[K"
+
+static uint64_t progress_ms; /* when the progress line was written; 0: there is none */
 
 void ctl_write_name(FILE *to, const void *bytes, size_t len)
 {
@@ -190,4 +197,27 @@ void ctl_time_text(int64_t time_ns, char out[40])
         (void)strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S", &parts);
     }
     (void)snprintf(out, 40, "%s.%09u UTC", date, (unsigned)rest_ns);
+}
+
+void ctl_progress(const char *format, ...)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    va_list arguments;
+
+    if ((progress_ms != 0 && now_ms < progress_ms + PROGRESS_MS) || isatty(STDERR_FILENO) == 0) {
+        return;
+    }
+    progress_ms = now_ms;
+    (void)fputs(CLEAR_LINE, stderr);
+    va_start(arguments, format);
+    (void)vfprintf(stderr, format, arguments);
+    va_end(arguments);
+}
+
+void ctl_progress_end(void)
+{
+    if (progress_ms != 0) {
+        (void)fputs(CLEAR_LINE, stderr);
+    }
+    progress_ms = 0;
 }

@@ -10,7 +10,6 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "common/clock.h"
 #include "common/limits.h"
 #include "common/path.h"
 #include "common/version.h"
@@ -19,8 +18,7 @@
 #include "fs/ctl/restore_copy.h"
 #include "fs/ctl/restore_past.h"
 
-#define NEW_NAME    "new" /* in the staging directory */
-#define PROGRESS_MS 200u
+#define NEW_NAME "new" /* in the staging directory */
 
 struct restore {
     struct ctl *ctl;
@@ -39,18 +37,6 @@ static enum ctl_exit complain(const char *path, const char *why)
 
 /* ---- progress ---- */
 
-static bool is_due(void)
-{
-    static uint64_t progress_ms;
-    uint64_t now_ms = clock_monotonic_ms();
-
-    if (isatty(STDERR_FILENO) == 0 || now_ms < progress_ms + PROGRESS_MS) {
-        return false;
-    }
-    progress_ms = now_ms;
-    return true;
-}
-
 /* Runs the loop, which keeps the session alive. */
 static void on_read(void *arg)
 {
@@ -59,24 +45,13 @@ static void on_read(void *arg)
 
     mib++;
     (void)uv_run(&ctl->loop, UV_RUN_NOWAIT);
-    if (is_due()) {
-        (void)fprintf(stderr, "\rreading the snapshot: %" PRIu64 " MiB ", mib);
-    }
+    ctl_progress("reading the snapshot: %" PRIu64 " MiB", mib);
 }
 
 static void on_made(const struct restore_copy_counts *counts)
 {
-    if (is_due()) {
-        (void)fprintf(stderr, "\rrestoring: %" PRIu64 " nodes, %" PRIu64 " MiB      ",
-                      counts->nodes, counts->bytes / MIB);
-    }
-}
-
-static void end_progress(void)
-{
-    if (isatty(STDERR_FILENO) != 0) {
-        (void)fputs("\r\033[K", stderr);
-    }
+    ctl_progress("restoring: %" PRIu64 " nodes, %" PRIu64 " MiB", counts->nodes,
+                 counts->bytes / MIB);
 }
 
 /* ---- the target ---- */
@@ -276,7 +251,7 @@ static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tr
     if (err == ERR_OK) {
         err = put_in_place(restore);
     }
-    end_progress();
+    ctl_progress_end();
     if (err == ERR_OK) {
         print_counts(restore->ctl, &copy.counts);
     }
@@ -315,7 +290,7 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
     if (saved_open(file, on_read, ctl, &saved, &error) == ERR_OK) {
         code = copy_subtree(restore, saved_tree(saved));
     } else {
-        end_progress();
+        ctl_progress_end();
         (void)fprintf(stderr, "quorumctl: restore: %s\n", (const char *)error.data);
     }
     saved_close(saved);

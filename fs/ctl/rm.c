@@ -2,11 +2,14 @@
  *
  * quorumctl rm: removes a node, with -r its whole subtree, children first.
  *
- * The removes of one directory are pipelined, so that they do not each wait for a disk flush.
+ * The replicas remove a batch of nodes with each entry. Below FEATURE_SUBTREES the command lists the subtree itself and
+ * pipelines the removes of each directory, so that they do not each wait for a disk flush.
  */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "common/limits.h"
+#include "common/version.h"
 #include "fs/ctl/list.h"
 #include "fs/ctl/pipeline.h"
 
@@ -16,6 +19,45 @@ struct removal {
     struct pipeline pipeline;
     struct buffer where; /* the path of the first failure, as a C string */
 };
+
+static void show_progress(const struct removal *removal)
+{
+    ctl_progress("removing: %" PRIu64 " nodes", removal->pipeline.done);
+}
+
+/* ---- in batches ---- */
+
+static void note_refused(struct removal *removal, const ProtobufCBinaryData *below)
+{
+    const struct buffer *path = &removal->pipeline.ctl->path;
+
+    (void)buffer_printf(&removal->where, "%s%.*s", path->len > 1 ? (const char *)path->data : "",
+                        (int)below->len, (const char *)below->data);
+}
+
+static enum err remove_batches(struct removal *removal)
+{
+    struct ctl *ctl = removal->pipeline.ctl;
+    enum err err = ERR_OK;
+
+    for (bool is_done = false; !is_done;) {
+        Wire__Answer *answer = NULL;
+        err = ctl_ask_details(
+            ctl, REQUEST_REMOVE(AT_PATH(ctl->path.data, ctl->path.len), .recursive = true),
+            &answer);
+        is_done = err != ERR_OK || answer->removed_ino != 0 || answer->removed_nodes == 0;
+        if (err == ERR_OK) {
+            removal->pipeline.done += answer->removed_nodes;
+            show_progress(removal);
+        } else if (answer != NULL && answer->name.len != 0) {
+            note_refused(removal, &answer->name);
+        }
+        ctl_free(answer);
+    }
+    return err;
+}
+
+/* ---- one by one ---- */
 
 static enum err remove_children(struct removal *removal, struct buffer *path, unsigned depth);
 
@@ -56,6 +98,7 @@ static enum err remove_children(struct removal *removal, struct buffer *path, un
     }
     enum err failed = pipeline_wait(&removal->pipeline);
     list_done(&list);
+    show_progress(removal);
     if (failed != ERR_OK && removal->where.len == 0) {
         (void)buffer_printf(&removal->where, "%.*s", (int)path->len, (const char *)path->data);
     }
@@ -63,18 +106,35 @@ static enum err remove_children(struct removal *removal, struct buffer *path, un
 }
 
 /* `remove` is the request for the node itself; its address is filled in here. */
-static enum ctl_exit remove_all(struct ctl *ctl, const char *argument, Wire__Request *remove)
+static enum err remove_singly(struct removal *removal, Wire__Request *remove)
 {
+    struct ctl *ctl = removal->pipeline.ctl;
     struct buffer *path = &ctl->path;
-    struct removal removal = {.pipeline = {.ctl = ctl, .harmless = ERR_NO_NODE}};
     bool is_root = path->len == 1;
-    enum err err = ctl->given['r'] ? remove_children(&removal, path, 0) : ERR_OK;
+    enum err err = ctl->given['r'] ? remove_children(removal, path, 0) : ERR_OK;
 
     if (err == ERR_OK && !(is_root && ctl->given['r'])) { /* The root itself stays. */
         remove->op->remove->at = AT_PATH(path->data, path->len);
         err = ctl_ask(ctl, remove, NULL);
-        removal.pipeline.done += err == ERR_OK ? 1 : 0;
+        removal->pipeline.done += err == ERR_OK ? 1 : 0;
     }
+    return err;
+}
+
+/* ---- the command ---- */
+
+static enum ctl_exit remove_all(struct ctl *ctl, const char *argument, Wire__Request *remove)
+{
+    const struct buffer *path = &ctl->path;
+    struct removal removal = {.pipeline = {.ctl = ctl, .harmless = ERR_NO_NODE}};
+    enum err err = ctl->given['r'] ? ctl_require_level(ctl, FEATURE_SUBTREES) : ERR_OK;
+
+    if (!ctl->given['r'] || err == ERR_OLD_REPLICAS) {
+        err = remove_singly(&removal, remove);
+    } else if (err == ERR_OK) {
+        err = remove_batches(&removal);
+    }
+    ctl_progress_end();
     if (err != ERR_OK) {
         const char *where = removal.where.len > 0 ? (const char *)removal.where.data : argument;
         (void)ctl_fail(ctl, where, err);
@@ -108,8 +168,9 @@ const struct command command_rm = {
     .name = "rm",
     .arguments = "PATH",
     .summary = "remove a node",
-    .help = "Remove a node without children. Each node is removed by a separate change, so a\n"
-            "failed 'rm -r' leaves the rest in place.\n"
+    .help = "Remove a node without children. 'rm -r' removes a batch of nodes with each log\n"
+            "entry. It stops at the first node that it may not remove, names that node, and\n"
+            "leaves the rest in place.\n"
             "\n"
             "  -r, --recursive        remove everything below it first; for /, everything\n"
             "                         except / itself\n"

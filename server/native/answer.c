@@ -184,6 +184,7 @@ void answer_write(struct replica *replica, struct client *client, uint64_t call,
     }
     answer.name = wire_bytes(result->name.bytes, result->name.len);
     answer.queued = result->queued;
+    answer.removed_nodes = result->removed_nodes;
     answer.removed_ino = result->removed ? result->ino : 0;
     if (result->part_count != 0) {
         parts = parts_to_wire(result);

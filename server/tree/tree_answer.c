@@ -18,6 +18,7 @@
 #include "server/tree/tree_answer.h"
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_operation.h"
+#include "server/tree/tree_subtree.h"
 
 #define ANSWER_FORMAT 1u
 #define SLOT_IN_ORDER 0u /* the only slot of an in-order session */
@@ -29,7 +30,7 @@ enum answer_offset {
     ANSWER_SEQUENCE = 4,
     ANSWER_ZXID = 12,
     ANSWER_INO = 20,
-    ANSWER_PARTS = 28, /* of a transaction: the results of its parts */
+    ANSWER_PARTS = 28, /* of a transaction: the results of its parts; with FLAG_NOTE: the note */
 };
 
 enum part_offset {
@@ -46,6 +47,7 @@ enum answer_flag {
     FLAG_RANGE = 8,
     FLAG_SLOTS = 16,
     FLAG_REMOVED = 32,
+    FLAG_NOTE = 64,
 };
 
 /* The flag that records a lock request in each space. */
@@ -124,7 +126,11 @@ enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence
         return ERR_ANSWER_LOST;
     }
     *out_found = out->sequence == sequence;
-    if (*out_found) {
+    if (*out_found && (tree->value.data[ANSWER_FLAGS] & FLAG_NOTE) != 0) {
+        out->note =
+            tree_event_name(tree, (struct node_name){.len = tree->value.len - ANSWER_PARTS,
+                                                     .bytes = tree->value.data + ANSWER_PARTS});
+    } else if (*out_found) {
         decode_parts(tree, &tree->value, out);
     }
     return ERR_OK;
@@ -164,7 +170,7 @@ void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_an
 {
     struct row_key key = key_of_answer(session, saved->in_order ? SLOT_IN_ORDER : saved->sequence);
     size_t part_count = saved->in_order ? 0 : saved->part_count;
-    size_t len = ANSWER_PARTS + part_count * PART_BYTES;
+    size_t len = ANSWER_PARTS + part_count * PART_BYTES + saved->note.len;
     uint8_t *row = NULL;
 
     buffer_clear(&tree->value);
@@ -183,6 +189,10 @@ void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_an
         at[PART_FLAGS] = flags_of(part->has_attr, part->created);
         put_be16(at + PART_ERR, (uint16_t)part->err);
         put_be64(at + PART_INO, part->ino);
+    }
+    if (saved->note.len != 0) {
+        row[ANSWER_FLAGS] |= FLAG_NOTE;
+        memcpy(row + ANSWER_PARTS, saved->note.bytes, saved->note.len);
     }
     row_put(tree, &key, row, len);
 }
@@ -245,6 +255,9 @@ static void fill_in(struct apply *apply, const struct saved_answer *saved)
     out->zxid = saved->zxid;
     out->ino = saved->ino;
     out->removed = saved->removed;
+    if (saved->note.len != 0) {
+        subtree_note_read(saved->note, out);
+    }
     if (saved->lock_space != 0) {
         out->queued = tree_lock_waits(apply->tree, saved->ino, (enum lock_space)saved->lock_space,
                                       saved->zxid);

@@ -82,6 +82,7 @@ static enum err apply_once(struct apply *apply, const Wire__Command *command, en
         .lock_space = out->err == ERR_OK && (all || out->queued) ? out->lock_space : 0,
         .part_count = out->part_count,
         .parts = apply->tree->parts,
+        .note = apply->note,
     };
     tree_answer_save(apply->tree, command->session, &saved);
     return out->err;

@@ -10,6 +10,7 @@
 #include "common/path.h"
 #include "common/version.h"
 #include "server/tree/tree_operation.h"
+#include "server/tree/tree_subtree.h"
 
 /* Entry times stand still for up to a second when a new leader's clock is slow (TIME_BACK_NS), so a directory's mtime
  * may run a little ahead of them. An mtime further ahead was set explicitly or comes from a wrong clock. */
@@ -222,10 +223,11 @@ bool remove_is_valid(const void *message)
 {
     const Wire__RemoveOp *op = message;
     bool is_by_ino = op->at != NULL && op->at->path.len == 0 && op->at->name.len == 0;
+    bool is_plain =
+        op->what == WIRE__REMOVE_WHAT__REMOVE_ANY && !op->if_version && op->version == 0;
 
-    return address_is_valid(op->at) &&
-           (!op->owned || (is_by_ino && op->what == WIRE__REMOVE_WHAT__REMOVE_ANY &&
-                           !op->if_version && op->version == 0));
+    return address_is_valid(op->at) && (!op->owned || (is_by_ino && is_plain)) &&
+           (!op->recursive || (is_plain && !op->owned));
 }
 
 enum err tree_remove(struct apply *apply, const void *message)
@@ -236,6 +238,9 @@ enum err tree_remove(struct apply *apply, const void *message)
 
     if (op->owned) {
         return ephemeral_remove(apply, op->at->ino);
+    }
+    if (op->recursive) {
+        return subtree_remove(apply, op->at);
     }
     err = apply->who.zookeeper_len != 0 ? find_removed_by_acl(apply, op, at)
                                         : find_removed(apply, op, at);

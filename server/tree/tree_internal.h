@@ -117,6 +117,7 @@ struct apply {
     struct tree_identity who;
     bool enforces_limits; /* hard limits of ZooKeeper's quotas are enforced */
     struct tree_result *out;
+    struct node_name note; /* saved with the answer (tree_subtree.c) */
 };
 
 /* ---- tree_access.c ---- */

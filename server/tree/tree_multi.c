@@ -319,7 +319,9 @@ bool multi_is_valid(const void *message)
         return false;
     }
     for (size_t i = 0; i < op->n_parts; i++) {
-        if (!operation_is_valid(message_of_part(op->parts[i]))) {
+        const Wire__Part *part = op->parts[i];
+        if (!operation_is_valid(message_of_part(part)) ||
+            (part->body_case == WIRE__PART__BODY_REMOVE && part->remove->recursive)) {
             return false;
         }
     }

@@ -205,6 +205,13 @@ static bool is_release(const ProtobufCMessage *message)
            ((const Wire__RemoveOp *)(const void *)message)->owned;
 }
 
+/* A recursive removal may empty the key's directory. It checks each node itself. */
+static bool is_recursive(const ProtobufCMessage *message)
+{
+    return message->descriptor == &wire__remove_op__descriptor &&
+           ((const Wire__RemoveOp *)(const void *)message)->recursive;
+}
+
 /* A read-only key may take read locks. */
 static enum err check_lock(struct tree *tree, const struct key_scope *scope, const Wire__LockOp *op)
 {
@@ -236,5 +243,6 @@ enum err scope_check_operation(struct tree *tree, uint64_t key, enum operation_s
     if (what != READS && scope->key.read_only) {
         return ERR_KEY_READ_ONLY;
     }
-    return check_addresses(tree, scope, message, /* is_below */ what == CHANGES_BELOW);
+    return check_addresses(tree, scope, message,
+                           /* is_below */ what == CHANGES_BELOW && !is_recursive(message));
 }

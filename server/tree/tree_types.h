@@ -195,11 +195,12 @@ struct tree_result {
     struct node_attr to_parent_attr;
     bool has_replaced_attr; /* rename: of the node that had the name, if it is still there */
     struct node_attr replaced_attr;
-    struct node_name name; /* create: the name, with its sequence number */
-    bool created;          /* `ino` was created, and nothing else was done */
-    bool removed;          /* remove: the node `ino` */
-    uint8_t lock_space;    /* lock: the requested enum lock_space, else 0 */
-    uint32_t timeout_ms;   /* open, attach */
+    struct node_name name;  /* create: the name, with its sequence number */
+    bool created;           /* `ino` was created, and nothing else was done */
+    bool removed;           /* remove: the node `ino` */
+    uint64_t removed_nodes; /* recursive remove; after an error `name` is the refused path */
+    uint8_t lock_space;     /* lock: the requested enum lock_space, else 0 */
+    uint32_t timeout_ms;    /* open, attach */
     uint8_t password[PASSWORD_BYTES];
     uint8_t nonce[16];   /* open, attach: lets the sender recognise its answer */
     bool session_open;   /* the command was an open or attach, even if refused */

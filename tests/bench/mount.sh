@@ -137,6 +137,8 @@ echo
 echo "programs, ms: untar of $FILES files of 1 KB, rsync -a and git clone of 1,000"
 make_sources
 compare_programs "$entry"
+"$QUORUMFS_TESTS/bench/bench_native" fill --server "$(servers)" --nodes 20000 --outstanding 256 >&8
+echo "quorumctl rm -r of 20,000 files: $(($(us ctl 1 rm -r /fill) / 1000)) ms"
 echo
 echo "memory of a replica: $(for i in 1 2 3; do awk '/^VmRSS/ { printf "%d ", $2 / 1024 }' "/proc/${PIDS[i]}/status"; done)MiB;" \
     "of the mount: $(awk '/^VmRSS/ { printf "%d", $2 / 1024 }' "/proc/${MOUNT_PIDS[a]}/status") MiB"

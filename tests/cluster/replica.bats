@@ -100,7 +100,7 @@ expect()
 }
 
 @test "quorumctl: a change with an unknown outcome fails with TIMEOUT" {
-    start_ensemble 1
+    SETTINGS='feature_level = 11' start_ensemble 1 # rm -r then needs an entry for each node, and takes long enough
     local status=0
     "$QUORUMFS_TESTS/bench/bench_native" fill --server "unix:$T/1/sock" --nodes 20000 --outstanding 256
     ctl 1 --timeout 3 rm -r /fill >"$T/out" 2>"$T/err" 3>&- &

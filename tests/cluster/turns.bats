@@ -62,6 +62,17 @@ transaction()
     turns_stay_short transaction
 }
 
+remove_many()
+{
+    load_replica transaction 20000
+    turns_begin
+    ctl 1 rm -r /
+}
+
+@test "turns stay short while rm -r removes a directory of 20,000 nodes" {
+    turns_stay_short remove_many
+}
+
 @test "turns stay short while a session lists its 3,000 nodes and ends" {
     turns_stay_short load_replica ephemerals 3000
 }

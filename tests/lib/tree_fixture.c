@@ -594,6 +594,20 @@ enum err fixture_setattr(struct tree_fixture *fixture, const char *path, Wire__S
     return fixture_apply(fixture, OP(SETATTR, setattr, op));
 }
 
+enum err fixture_remove_subtree(struct tree_fixture *fixture, const char *path)
+{
+    Wire__Op any = WIRE__OP__INIT;
+    Wire__RemoveOp op = WIRE__REMOVE_OP__INIT;
+    Wire__Address at = WIRE__ADDRESS__INIT;
+
+    at.path = text_bytes(path);
+    op.at = &at;
+    op.recursive = true;
+    any.body_case = WIRE__OP__BODY_REMOVE;
+    any.remove = &op;
+    return fixture_apply(fixture, &any);
+}
+
 enum err fixture_remove(struct tree_fixture *fixture, const char *path, Wire__RemoveWhat what)
 {
     return fixture_apply(fixture, REQUEST_REMOVE(AT(path), .what = what)->op);

@@ -76,6 +76,9 @@ enum err fixture_setattr(struct tree_fixture *fixture, const char *path, Wire__S
 enum err fixture_remove(struct tree_fixture *fixture, const char *path, Wire__RemoveWhat what);
 enum err fixture_remove_any(struct tree_fixture *fixture, const char *path);
 
+/* One batch of a recursive removal. */
+enum err fixture_remove_subtree(struct tree_fixture *fixture, const char *path);
+
 enum err fixture_stage(struct tree_fixture *fixture, uint64_t stage, uint32_t part,
                        Wire__StageOp *op);
 enum err fixture_xattr(struct tree_fixture *fixture, const char *path, Wire__XattrOp *op);

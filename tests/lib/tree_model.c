@@ -281,6 +281,23 @@ enum err model_remove(struct model *model, const char *path, Wire__RemoveWhat wh
     return ERR_OK;
 }
 
+enum err model_remove_subtree(struct model *model, const char *path)
+{
+    size_t parent = NONE;
+    size_t node = NONE;
+    enum err err = model_find_node(model, path, &parent, &node);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    for (size_t i = 1; i < model->count; i++) {
+        if (model->nodes[i].live && (i == node || lies_below(model, i, node))) {
+            model_drop(model, i);
+        }
+    }
+    return ERR_OK;
+}
+
 static bool model_is_above(const struct model *model, size_t node, size_t below)
 {
     for (size_t at = below; at != 0; at = model->nodes[at].parent) {

@@ -38,6 +38,7 @@ struct model {
 enum err model_create(struct model *model, const char *path, enum node_kind kind, bool ephemeral,
                       const ProtobufCBinaryData *bytes);
 enum err model_remove(struct model *model, const char *path, Wire__RemoveWhat what);
+enum err model_remove_subtree(struct model *model, const char *path);
 enum err model_rename(struct model *model, const char *from, const char *to, int flags);
 enum err model_link(struct model *model, const char *path, const char *to);
 enum err model_write(struct model *model, const char *path, const Wire__WriteOp *op);

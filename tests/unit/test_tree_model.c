@@ -107,6 +107,10 @@ static enum err step_remove(struct run *run, enum err *out_expected)
     char path[PATH_TEXT];
 
     random_path(run, path);
+    if (below(run, 8) == 0) {
+        *out_expected = model_remove_subtree(&run->model, path);
+        return fixture_remove_subtree(run->fixture, path);
+    }
     *out_expected = model_remove(&run->model, path, what);
     return fixture_remove(run->fixture, path, what);
 }
@@ -254,7 +258,7 @@ static void run_seed(uint64_t seed)
     run.model.count = 1;
     fixture_open(run.fixture, 1);
     record(&run);
-    assert_int_equal(fixture_raise(run.fixture, FEATURE_LINKS), ERR_OK);
+    assert_int_equal(fixture_raise(run.fixture, FEATURE_SUBTREES), ERR_OK);
     record(&run);
     for (unsigned i = 0; i < STEPS; i++) {
         enum err expected = ERR_OK;

@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The recursive RemoveOp: removes a batch of the nodes of a subtree, depth-first. The caller needs the same permissions
+ * as for listing each directory and removing each node by itself.
+ *
+ * A scan from the start of a directory would get slower with each batch, because the store has to skip the rows that
+ * are already removed. So each answer saves a cursor, and the session's next command continues there.
+ *
+ * The note in the saved answer is be64(removed nodes), followed by
+ *     if nodes were removed:  be64(ino) be64(cookie) for each directory from the top down to the current one;
+ *     else:                   the path of the refused node, relative to the top.
+ *
+ * Invariants:
+ *   1. A batch that has removed a node succeeds. If it stopped at a refusal, the next batch returns the error.
+ *   2. The cursor only changes the order: a scan that finds nothing behind it starts again at the first child.
+ */
+#include "server/tree/tree_subtree.h"
+
+#include "common/check.h"
+
+#define COUNT_BYTES     8u
+#define CURSOR_BYTES    16u /* for each directory */
+#define LEVELS_PER_WORK 8u  /* events and quotas walk up from each node */
+
+/* A directory that is being emptied. */
+struct level {
+    uint64_t ino;
+    uint64_t cookie; /* the next scan begins here */
+    size_t path_len;
+};
+
+struct removal {
+    struct apply *apply;
+    struct buffer levels;   /* struct level each, from the top down */
+    struct buffer path;     /* of the current node, relative to the top */
+    struct buffer children; /* of the last scan: be64(cookie) be64(length) name each */
+    struct buffer cursor;   /* of the previous batch */
+    uint64_t nodes;
+    uint64_t work; /* the batch ends at REMOVE_NODES_MAX */
+};
+
+static size_t depth_of(const struct removal *removal)
+{
+    return removal->levels.len / sizeof(struct level);
+}
+
+static struct level *level_at(const struct removal *removal, size_t depth)
+{
+    return (struct level *)(void *)removal->levels.data + depth;
+}
+
+static struct level *deepest(const struct removal *removal)
+{
+    return level_at(removal, depth_of(removal) - 1);
+}
+
+static struct place *load(const struct removal *removal, uint64_t ino)
+{
+    struct place *at = &removal->apply->tree->at;
+
+    place_init(at);
+    at->has_node = node_load(removal->apply->tree, ino, at->node);
+    CHECK(at->has_node);
+    return at;
+}
+
+/* ---- the note ---- */
+
+static void cursor_load(struct removal *removal)
+{
+    const struct apply *apply = removal->apply;
+    struct saved_answer saved = {.in_order = false};
+    bool found = false;
+
+    (void)tree_answer_find(apply->tree, apply->session, apply->out->sequence - 1, &saved, &found);
+    if (found && saved.err == ERR_OK && saved.note.len > COUNT_BYTES) {
+        CHECK(buffer_append(&removal->cursor, saved.note.bytes + COUNT_BYTES,
+                            saved.note.len - COUNT_BYTES) == ERR_OK);
+    }
+}
+
+static uint64_t cursor_cookie(const struct removal *removal, size_t depth, uint64_t ino)
+{
+    const struct buffer *cursor = &removal->cursor;
+    size_t at = depth * CURSOR_BYTES;
+
+    return at + CURSOR_BYTES <= cursor->len && get_be64(cursor->data + at) == ino
+               ? get_be64(cursor->data + at + 8)
+               : 0;
+}
+
+static void note_write(const struct removal *removal, enum err err)
+{
+    struct apply *apply = removal->apply;
+    struct buffer note = {0};
+
+    CHECK(buffer_append_be64(&note, removal->nodes) == ERR_OK);
+    if (err != ERR_OK) {
+        CHECK(buffer_append(&note, removal->path.data, removal->path.len) == ERR_OK);
+    }
+    for (size_t i = 0; removal->nodes != 0 && i < depth_of(removal); i++) {
+        CHECK(buffer_append_be64(&note, level_at(removal, i)->ino) == ERR_OK);
+        CHECK(buffer_append_be64(&note, level_at(removal, i)->cookie) == ERR_OK);
+    }
+    apply->note =
+        tree_event_name(apply->tree, (struct node_name){.len = note.len, .bytes = note.data});
+    subtree_note_read(apply->note, apply->out);
+    buffer_done(&note);
+}
+
+void subtree_note_read(struct node_name note, struct tree_result *out)
+{
+    CHECK_OP(note.len, >=, COUNT_BYTES);
+    out->removed_nodes = get_be64(note.bytes);
+    if (out->removed_nodes == 0) {
+        out->name =
+            (struct node_name){.len = note.len - COUNT_BYTES, .bytes = note.bytes + COUNT_BYTES};
+    }
+}
+
+/* ---- scanning ---- */
+
+struct scan {
+    struct buffer *children;
+    uint64_t left;
+};
+
+/* Stops after a child that has children: the removal descends there. */
+static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                   size_t value_len)
+{
+    struct scan *scan = arg;
+    struct node_attr attr = {.children = 0};
+    struct link_row link;
+    size_t name_len = 0;
+    const uint8_t *name = key_name(key, key_len, &name_len);
+
+    if (!link_row_decode(value, value_len, &link)) {
+        node_attr_decode(value, value_len, ROOT_INO, &attr);
+    }
+    CHECK(buffer_append_be64(scan->children, key_cookie(key, key_len)) == ERR_OK);
+    CHECK(buffer_append_be64(scan->children, name_len) == ERR_OK);
+    CHECK(buffer_append(scan->children, name, name_len) == ERR_OK);
+    return --scan->left > 0 && attr.children == 0;
+}
+
+/* Collects at least one of the `count` children of the deepest directory. */
+static void scan_children(struct removal *removal, uint64_t count)
+{
+    const struct level *level = deepest(removal);
+    uint64_t room = REMOVE_NODES_MAX - removal->work;
+    struct scan scan = {.children = &removal->children, .left = count < room ? count : room};
+    struct row_key from = key_of_children(level->ino, level->cookie);
+
+    buffer_clear(&removal->children);
+    row_scan(removal->apply->tree, &from, 9, gather, &scan);
+    if (removal->children.len == 0) {
+        from = key_of_children(level->ino, 0);
+        row_scan(removal->apply->tree, &from, 9, gather, &scan);
+    }
+    CHECK(removal->children.len != 0);
+}
+
+/* ---- removing ---- */
+
+static enum err check_drop(const struct apply *apply, const struct place *at)
+{
+    const struct node_attr *attr = &at->node->attr;
+    enum err err = access_check_removal(apply->tree, &at->parent->attr, attr, &apply->who);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (tree_scope_is_top(apply->tree, apply->who.key, attr->ino)) {
+        return ERR_ACCESS;
+    }
+    return history_check_removal(apply->tree, attr->ino);
+}
+
+static enum err drop(struct removal *removal, struct place *at)
+{
+    struct apply *apply = removal->apply;
+    enum err err = check_drop(apply, at);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    removal->work +=
+        1 + at->node->attr.data_bytes / DATA_CHUNK_BYTES + depth_of(removal) / LEVELS_PER_WORK;
+    removal->nodes++;
+    tree_dir_drop(apply, at->node, at->parent);
+    return ERR_OK;
+}
+
+static enum err descend(struct removal *removal, const struct node_attr *dir)
+{
+    struct apply *apply = removal->apply;
+    struct level level = {
+        .ino = dir->ino,
+        .cookie = cursor_cookie(removal, depth_of(removal), dir->ino),
+        .path_len = removal->path.len,
+    };
+    enum err err = access_check(apply->tree, dir, &apply->who, ACCESS_READ);
+
+    if (err == ERR_OK && removal->path.len > PATH_BYTES_MAX) {
+        err = ERR_NAME_TOO_LONG; /* bounds the depth, and so the work of one entry */
+    }
+    if (err == ERR_OK) {
+        CHECK(buffer_append(&removal->levels, &level, sizeof(level)) == ERR_OK);
+    }
+    return err;
+}
+
+/* Removes a child of the deepest directory, or descends into it. */
+static enum err take_child(struct removal *removal, struct node_name name)
+{
+    struct apply *apply = removal->apply;
+    struct place *at = load(removal, deepest(removal)->ino);
+    enum err err = ERR_OK;
+
+    removal->path.len = deepest(removal)->path_len;
+    CHECK(buffer_append_u8(&removal->path, '/') == ERR_OK);
+    CHECK(buffer_append(&removal->path, name.bytes, name.len) == ERR_OK);
+    err = place_step(apply->tree, &apply->who, at, name.bytes, name.len);
+    if (err != ERR_OK) {
+        return err;
+    }
+    CHECK(at->has_node);
+    return at->node->attr.children != 0 ? descend(removal, &at->node->attr) : drop(removal, at);
+}
+
+static enum err take_children(struct removal *removal, uint64_t count)
+{
+    const struct buffer *children = &removal->children;
+    enum err err = ERR_OK;
+
+    scan_children(removal, count);
+    for (size_t i = 0; err == ERR_OK && i < children->len && removal->work < REMOVE_NODES_MAX;) {
+        struct node_name name = {.len = get_be64(children->data + i + 8),
+                                 .bytes = children->data + i + 16};
+        deepest(removal)->cookie = get_be64(children->data + i);
+        err = take_child(removal, name);
+        i += 16 + name.len;
+    }
+    return err;
+}
+
+/* Removes descendants of the top until it is empty, the batch is full or a node is refused. */
+static enum err empty_top(struct removal *removal)
+{
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK && depth_of(removal) > 0 && removal->work < REMOVE_NODES_MAX) {
+        struct place *at = load(removal, deepest(removal)->ino);
+        if (at->node->attr.children != 0) {
+            err = take_children(removal, at->node->attr.children);
+            continue;
+        }
+        removal->path.len = deepest(removal)->path_len;
+        removal->levels.len -= sizeof(struct level);
+        if (depth_of(removal) > 0) {
+            place_load_parent(removal->apply->tree, at);
+            err = drop(removal, at);
+        }
+    }
+    return err;
+}
+
+static enum err remove_batch(struct removal *removal, const struct tree_address *top)
+{
+    struct apply *apply = removal->apply;
+    struct place *at = &apply->tree->at;
+    enum err err = place_find(apply->tree, top, &apply->who, at);
+
+    if (err == ERR_OK && at->node->attr.children != 0) {
+        err = descend(removal, &at->node->attr);
+    }
+    if (err == ERR_OK) {
+        err = empty_top(removal);
+    }
+    if (err != ERR_OK || depth_of(removal) > 0) {
+        return err;
+    }
+    err = place_find(apply->tree, top, &apply->who, at);
+    if (err != ERR_OK || at->node->attr.ino == ROOT_INO) {
+        return err;
+    }
+    place_load_parent(apply->tree, at);
+    err = drop(removal, at);
+    if (err == ERR_OK) {
+        apply->out->ino = at->node->attr.ino;
+        apply->out->removed = true;
+    }
+    return err;
+}
+
+enum err subtree_remove(struct apply *apply, const Wire__Address *at)
+{
+    struct removal removal = {.apply = apply};
+    struct tree_address top = address_from_wire(at);
+    enum err err = ERR_OK;
+
+    if (apply->who.zookeeper_len != 0) {
+        return ERR_UNSUPPORTED; /* ZooKeeper has no such request, so ACLs are not checked here. */
+    }
+    cursor_load(&removal);
+    err = remove_batch(&removal, &top);
+    if (removal.nodes != 0) {
+        err = ERR_OK;
+    }
+    note_write(&removal, err);
+    buffer_done(&removal.levels);
+    buffer_done(&removal.path);
+    buffer_done(&removal.children);
+    buffer_done(&removal.cursor);
+    return err;
+}

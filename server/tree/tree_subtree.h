@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Removes subtrees, a batch of nodes with each entry. Private to server/tree.
+ */
+#ifndef QUORUMFS_TREE_SUBTREE_H
+#define QUORUMFS_TREE_SUBTREE_H
+
+#include "server/tree/tree_answer.h"
+
+/* Applies a recursive RemoveOp and sets apply->note. After an error nothing was removed, and out->name is the path of
+ * the refused node relative to `at`. */
+enum err subtree_remove(struct apply *apply, const Wire__Address *at);
+
+/* Fills in the result from such a note. The result points into it. */
+void subtree_note_read(struct node_name note, struct tree_result *out);
+
+#endif
