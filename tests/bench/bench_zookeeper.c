@@ -11,6 +11,9 @@
  *                                      a change has reached all
  *     bench_zookeeper return           sessions, whose server ends when "go" is read: time until all
  *                                      are back at others, how many were expired
+ *
+ * --folders N spreads creates over N directories. --pids A,B,C adds the processor time that these processes spend on
+ * one request. --ms replaces --seconds for short rounds.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -22,14 +25,15 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/resource.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/buffer.h"
 #include "common/check.h"
+#include "common/clock.h"
 #include "common/jute.h"
 #include "common/limits.h"
 #include "common/parse.h"
+#include "tests/lib/cpu_time.h"
 
 #define HOSTS_MAX   8u
 #define IN_FLIGHT   1024u /* of one session; a power of two */
@@ -84,12 +88,15 @@ struct bench {
     struct sockaddr_in host[HOSTS_MAX];
     size_t host_count;
     const char *what;
-    size_t session_count;
-    size_t in_flight; /* of each session */
-    uint64_t seconds;
-    size_t nodes;
-    size_t bytes;
-    int32_t timeout_ms;
+    uint64_t session_count;
+    uint64_t in_flight; /* of each session */
+    uint64_t duration_ns;
+    struct cpu_time servers;
+    uint64_t nodes;
+    uint64_t folders; /* for creates; 0: they go to FOLDER itself */
+    uint64_t bytes;
+    uint64_t timeout_ms;
+    int pid; /* makes new names unique */
     int epoll;
     struct session *sessions;
     size_t open;
@@ -104,14 +111,6 @@ struct bench {
     uint64_t created;
     struct buffer latencies; /* u32 microseconds */
 };
-
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-}
 
 _Noreturn static void die(const char *what)
 {
@@ -169,7 +168,7 @@ static void send_connect(struct session *session)
 
     jute_put_int(&out, 0);
     jute_put_long(&out, 0);
-    jute_put_int(&out, session->bench->timeout_ms);
+    jute_put_int(&out, (int32_t)session->bench->timeout_ms);
     jute_put_long(&out, (int64_t)session->id);
     jute_put_bytes(&out, session->password, sizeof(session->password));
     jute_put_bool(&out, false);
@@ -186,7 +185,7 @@ static void send_ping(struct session *session)
     jute_put_int(&out, XID_PING);
     jute_put_int(&out, TYPE_PING);
     packet_end(session, &out, start);
-    session->ping_ns = now_ns() + (uint64_t)session->bench->timeout_ms * 1000000u / 3;
+    session->ping_ns = clock_monotonic_ns() + session->bench->timeout_ms * 1000000u / 3;
     flush(session);
 }
 
@@ -219,7 +218,7 @@ static void send_request(struct session *session, int32_t type, const char *path
     jute_put_int(&out, ++session->xid);
     jute_put_int(&out, type);
     if (type == TYPE_CREATE) {
-        put_create(&out, path, bench->bytes);
+        put_create(&out, path, bench->loads ? bench->bytes : 0); /* directories have no data */
     } else {
         jute_put_bytes(&out, path, strlen(path));
     }
@@ -230,7 +229,7 @@ static void send_request(struct session *session, int32_t type, const char *path
         jute_put_bool(&out, watches);
     }
     packet_end(session, &out, start);
-    session->sent_ns[(uint32_t)session->xid % IN_FLIGHT] = now_ns();
+    session->sent_ns[(uint32_t)session->xid % IN_FLIGHT] = clock_monotonic_ns();
     session->in_flight++;
 }
 
@@ -242,7 +241,11 @@ static void send_next(struct session *session)
     char path[64];
 
     if (strcmp(bench->what, "create") == 0) {
-        (void)snprintf(path, sizeof(path), FOLDER "/c%d-%" PRIu64, (int)getpid(), bench->created++);
+        int len = bench->folders == 0 ? snprintf(path, sizeof(path), FOLDER)
+                                      : snprintf(path, sizeof(path), FOLDER "/d%" PRIu64,
+                                                 bench->created % bench->folders);
+        (void)snprintf(path + len, sizeof(path) - (size_t)len, "/c%d-%" PRIu64, bench->pid,
+                       bench->created++);
         send_request(session, TYPE_CREATE, path, false);
         return;
     }
@@ -264,7 +267,7 @@ static void lose(struct session *session)
     (void)close(session->fd);
     session->state = STATE_CLOSED;
     session->host = (session->host + 1) % bench->host_count;
-    session->again_ns = now_ns() + AGAIN_MS * 1000000u;
+    session->again_ns = clock_monotonic_ns() + AGAIN_MS * 1000000u;
     session->in_flight = 0;
     buffer_done(&session->in);
     buffer_done(&session->out);
@@ -315,7 +318,7 @@ static void take_opened(struct session *session, struct jute_in *in)
     session->state = STATE_OPEN;
     bench->opening--;
     bench->open++;
-    session->ping_ns = now_ns() + (uint64_t)timeout_ms * 1000000u / 3;
+    session->ping_ns = clock_monotonic_ns() + (uint64_t)timeout_ms * 1000000u / 3;
 }
 
 static void take_answer(struct session *session, struct jute_in *in)
@@ -339,7 +342,8 @@ static void take_answer(struct session *session, struct jute_in *in)
     bench->done++;
     session->in_flight--;
     if (bench->measures) {
-        us = (uint32_t)((now_ns() - session->sent_ns[(uint32_t)xid % IN_FLIGHT]) / 1000);
+        us =
+            (uint32_t)((clock_monotonic_ns() - session->sent_ns[(uint32_t)xid % IN_FLIGHT]) / 1000);
         CHECK(buffer_append(&bench->latencies, &us, sizeof(us)) == ERR_OK);
     }
     if (bench->loads) {
@@ -420,7 +424,7 @@ static void poll_sessions(struct bench *bench, int timeout_ms)
 /* Pings and connections that are due. */
 static void keep_up(struct bench *bench)
 {
-    uint64_t now = now_ns();
+    uint64_t now = clock_monotonic_ns();
 
     for (size_t i = 0; i < bench->session_count; i++) {
         struct session *session = &bench->sessions[i];
@@ -434,17 +438,17 @@ static void keep_up(struct bench *bench)
 }
 
 /* Until the condition holds; die says what did not come. */
-#define RUN_UNTIL(bench, condition, what)                              \
-    do {                                                               \
-        uint64_t limit_ns = now_ns() + GIVE_UP_MS * (uint64_t)1000000; \
-        while (!(condition)) {                                         \
-            keep_up(bench);                                            \
-            poll_sessions(bench, 10);                                  \
-            if (now_ns() > limit_ns) {                                 \
-                errno = ETIMEDOUT;                                     \
-                die(what);                                             \
-            }                                                          \
-        }                                                              \
+#define RUN_UNTIL(bench, condition, what)                                          \
+    do {                                                                           \
+        uint64_t limit_ns = clock_monotonic_ns() + GIVE_UP_MS * (uint64_t)1000000; \
+        while (!(condition)) {                                                     \
+            keep_up(bench);                                                        \
+            poll_sessions(bench, 10);                                              \
+            if (clock_monotonic_ns() > limit_ns) {                                 \
+                errno = ETIMEDOUT;                                                 \
+                die(what);                                                         \
+            }                                                                      \
+        }                                                                          \
     } while (0)
 
 /* ---- what is measured ---- */
@@ -523,6 +527,13 @@ static void make_nodes(struct bench *bench)
     size_t made = 0;
 
     ask(bench, TYPE_CREATE, FOLDER);
+    for (size_t i = 0; i < bench->folders; i++) {
+        char path[64];
+        (void)snprintf(path, sizeof(path), FOLDER "/d%zu", i);
+        send_request(session, TYPE_CREATE, path, false);
+    }
+    flush(session);
+    RUN_UNTIL(bench, session->in_flight == 0, "folders");
     for (made = count_made(bench); made < bench->nodes; made += page) {
         RUN_UNTIL(bench, session->in_flight < 4, "nodes");
         make_some(session, made, made + page < bench->nodes ? made + page : bench->nodes);
@@ -530,12 +541,18 @@ static void make_nodes(struct bench *bench)
     RUN_UNTIL(bench, session->in_flight == 0, "nodes");
 }
 
+static void poll_for(struct bench *bench, uint64_t duration_ns)
+{
+    for (uint64_t end = clock_monotonic_ns() + duration_ns; clock_monotonic_ns() < end;) {
+        if (!bench->loads) {
+            keep_up(bench); /* Busy sessions need no pings. */
+        }
+        poll_sessions(bench, 10);
+    }
+}
+
 static void run_load(struct bench *bench)
 {
-    uint64_t begun = 0;
-    uint64_t done = 0;
-    double elapsed = 0;
-
     bench->loads = true;
     for (size_t i = 0; i < bench->session_count; i++) {
         for (size_t k = 0; k < bench->in_flight; k++) {
@@ -543,30 +560,29 @@ static void run_load(struct bench *bench)
         }
         flush(&bench->sessions[i]);
     }
-    /* What was not measured warms up both sides. */
-    for (uint64_t end = now_ns() + 1000000000u; now_ns() < end;) {
-        poll_sessions(bench, 10);
-    }
+    poll_for(bench, bench->duration_ns / 4); /* warms up both sides */
     bench->measures = true;
-    begun = now_ns();
-    done = bench->done;
-    while (now_ns() < begun + bench->seconds * 1000000000u) {
-        poll_sessions(bench, 10);
-    }
-    elapsed = (double)(now_ns() - begun) / 1e9;
+    bench->done = 0;
+    uint64_t begun_ns = clock_monotonic_ns();
+    uint64_t cpu_ns = cpu_time_ns(&bench->servers);
+    poll_for(bench, bench->duration_ns);
+    cpu_ns = cpu_time_ns(&bench->servers) - cpu_ns;
+    double seconds = (double)(clock_monotonic_ns() - begun_ns) / 1e9;
+
     qsort(bench->latencies.data, bench->latencies.len / 4, 4, compare_u32);
-    (void)printf("what=%s in_flight=%zu ops_per_s=%.0f p50_us=%u p99_us=%u errors=%" PRIu64 "\n",
+    (void)printf("what=%s in_flight=%zu ops_per_s=%.0f p50_us=%u p99_us=%u cpu_us=%.1f "
+                 "errors=%" PRIu64 "\n",
                  bench->what, bench->session_count * bench->in_flight,
-                 (double)(bench->done - done) / elapsed, percentile(bench, 0.5),
-                 percentile(bench, 0.99), bench->errors);
+                 (double)bench->done / seconds, percentile(bench, 0.5), percentile(bench, 0.99),
+                 bench->done != 0 ? (double)cpu_ns / 1e3 / (double)bench->done : 0, bench->errors);
 }
 
 static double list_ms(struct bench *bench)
 {
-    uint64_t begun = now_ns();
+    uint64_t begun = clock_monotonic_ns();
 
     ask(bench, TYPE_CHILD, FOLDER);
-    return (double)(now_ns() - begun) / 1e6;
+    return (double)(clock_monotonic_ns() - begun) / 1e6;
 }
 
 /* How long a client waits for the names of all nodes: at first, again, and when there is one more. */
@@ -576,7 +592,7 @@ static void run_list(struct bench *bench)
     double again_ms = list_ms(bench);
     char path[64];
 
-    (void)snprintf(path, sizeof(path), FOLDER "/more-%d", (int)getpid());
+    (void)snprintf(path, sizeof(path), FOLDER "/more-%d", bench->pid);
     ask(bench, TYPE_CREATE, path);
     (void)printf("nodes=%zu first_ms=%.1f again_ms=%.1f changed_ms=%.1f\n", bench->nodes, first_ms,
                  again_ms, list_ms(bench));
@@ -585,25 +601,20 @@ static void run_list(struct bench *bench)
 /* A line for the script, which looks at the server then. */
 static void tell(const char *what, uint64_t since_ns)
 {
-    (void)printf("%s ms=%.0f\n", what, (double)(now_ns() - since_ns) / 1e6);
+    (void)printf("%s ms=%.0f\n", what, (double)(clock_monotonic_ns() - since_ns) / 1e6);
     (void)fflush(stdout);
 }
 
 static void run_idle(struct bench *bench)
 {
-    uint64_t end = now_ns() + bench->seconds * 1000000000u;
-
-    while (now_ns() < end) {
-        keep_up(bench);
-        poll_sessions(bench, 10);
-    }
+    poll_for(bench, bench->duration_ns);
     (void)printf("idle sessions=%zu expired=%" PRIu64 "\n", bench->open, bench->expired);
 }
 
 /* Every session watches data and children of FOLDER, or the data of `nodes` nodes below it. */
 static void run_watch(struct bench *bench)
 {
-    uint64_t begun = now_ns();
+    uint64_t begun = clock_monotonic_ns();
     size_t nodes = bench->nodes;
     char path[64];
 
@@ -618,7 +629,7 @@ static void run_watch(struct bench *bench)
     RUN_UNTIL(bench, bench->done >= bench->session_count * nodes, "watches");
     tell("watching", begun);
     (void)getchar();
-    begun = now_ns();
+    begun = clock_monotonic_ns();
     for (size_t k = 0; k < nodes; k++) {
         (void)snprintf(path, sizeof(path), nodes == 1 ? FOLDER : FOLDER "/n%zu", k);
         send_request(&bench->sessions[0], TYPE_SET, path, false);
@@ -635,7 +646,7 @@ static void run_return(struct bench *bench)
     size_t lost = 0;
 
     (void)getchar();
-    begun = now_ns();
+    begun = clock_monotonic_ns();
     RUN_UNTIL(bench, bench->open < bench->session_count, "a lost connection");
     tell("lost", begun);
     RUN_UNTIL(bench, bench->open + bench->expired == bench->session_count, "sessions");
@@ -643,7 +654,7 @@ static void run_return(struct bench *bench)
         lost += bench->sessions[i].state != STATE_OPEN ? 1 : 0;
     }
     (void)printf("returned ms=%.0f sessions=%zu expired=%" PRIu64 " not_open=%zu\n",
-                 (double)(now_ns() - begun) / 1e6, bench->open, bench->expired, lost);
+                 (double)(clock_monotonic_ns() - begun) / 1e6, bench->open, bench->expired, lost);
 }
 
 /* ---- the command line ---- */
@@ -680,41 +691,45 @@ static uint64_t number(const char *text, uint64_t max)
 
 static void take_options(struct bench *bench, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"server", required_argument, NULL, 's'},     {"sessions", required_argument, NULL, 'n'},
-        {"in-flight", required_argument, NULL, 'i'},  {"seconds", required_argument, NULL, 't'},
-        {"nodes", required_argument, NULL, 'k'},      {"bytes", required_argument, NULL, 'b'},
-        {"timeout-ms", required_argument, NULL, 'o'}, {NULL, 0, NULL, 0},
+    uint64_t seconds = 3;
+    uint64_t ms = 0;
+    const struct {
+        const char *name;
+        uint64_t *to;
+        uint64_t max;
+    } numbers[] = {
+        {"sessions", &bench->session_count, 60000},
+        {"in-flight", &bench->in_flight, IN_FLIGHT},
+        {"seconds", &seconds, 3600},
+        {"ms", &ms, 3600000},
+        {"nodes", &bench->nodes, NODES_MAX},
+        {"bytes", &bench->bytes, BYTES_MAX},
+        {"folders", &bench->folders, 10000},
+        {"timeout-ms", &bench->timeout_ms, 600000},
     };
-    int option = 0;
+    enum {
+        NUMBERS = sizeof(numbers) / sizeof(numbers[0])
+    };
+    struct option options[NUMBERS + 3] = {[NUMBERS] = {"server", required_argument, NULL, 's'},
+                                          {"pids", required_argument, NULL, 'p'}};
 
-    while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-        switch (option) {
-        case 's':
+    for (int i = 0; i < NUMBERS; i++) {
+        options[i] = (struct option){numbers[i].name, required_argument, NULL, i};
+    }
+    for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
+        if (option == 's') {
             take_hosts(bench, optarg);
-            break;
-        case 'n':
-            bench->session_count = number(optarg, 60000);
-            break;
-        case 'i':
-            bench->in_flight = number(optarg, IN_FLIGHT);
-            break;
-        case 't':
-            bench->seconds = number(optarg, 3600);
-            break;
-        case 'k':
-            bench->nodes = number(optarg, NODES_MAX);
-            break;
-        case 'b':
-            bench->bytes = number(optarg, BYTES_MAX);
-            break;
-        case 'o':
-            bench->timeout_ms = (int32_t)number(optarg, 600000);
-            break;
-        default:
+        } else if (option == 'p') {
+            if (!cpu_time_add(&bench->servers, optarg)) {
+                die("--pids");
+            }
+        } else if (option < NUMBERS) {
+            *numbers[option].to = number(optarg, numbers[option].max);
+        } else {
             exit(2);
         }
     }
+    bench->duration_ns = (ms != 0 ? ms : seconds * 1000) * 1000000;
     if (bench->host_count == 0 || optind != argc - 1) {
         (void)fprintf(stderr, "usage: bench_zookeeper --server HOST:PORT,... WHAT\n");
         exit(2);
@@ -724,7 +739,7 @@ static void take_options(struct bench *bench, int argc, char **argv)
 
 static void open_sessions(struct bench *bench)
 {
-    uint64_t begun = now_ns();
+    uint64_t begun = clock_monotonic_ns();
 
     bench->sessions = calloc(bench->session_count, sizeof(*bench->sessions));
     bench->epoll = epoll_create1(0);
@@ -744,12 +759,12 @@ int main(int argc, char **argv)
     static struct bench bench = {.what = "",
                                  .session_count = 1,
                                  .in_flight = 1,
-                                 .seconds = 3,
                                  .nodes = 100,
                                  .bytes = 100,
                                  .timeout_ms = 30000};
     struct rlimit files = {0};
 
+    bench.pid = (int)getpid();
     take_options(&bench, argc, argv);
     if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
         files.rlim_cur = files.rlim_max;

@@ -26,8 +26,6 @@ sets()
         --outstanding "$2" --seconds "$3" | value ops_per_s
 }
 
-median() { sort -n | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
-
 # ms COMMAND...: the median time of five runs.
 ms()
 {

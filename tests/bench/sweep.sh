@@ -31,6 +31,7 @@ fi
 
 # As it is installed: the compiler of Java at work, every write synced. Only the memory is for 5 million nodes, and the
 # packets for values of 1 MiB.
+JAVA=(java)
 ZOOKEEPER_OPTIONS=(-Xmx8g -Djute.maxbuffer=4194304 -Dzookeeper.jmx.log4j.disable=true
     -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
 

@@ -1,13 +1,13 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/zookeeper.sh [SECONDS]`: three replicas beside three servers of Debian's Apache
-# ZooKeeper on this machine, each with the same load over the same protocol in turns, both with every
-# write synced. Then what ten thousand sessions, as many watches as that of one node, a hundred
-# thousand of ten, and a leader's death with a thousand clients cost. Part of `make bench`; without
-# the package zookeeper only our side.
+# `tests/bench/zookeeper.sh [SECONDS]`: compares three replicas with three servers of Debian's Apache ZooKeeper and
+# with the floor (floor_write.c). All get the same loads in turns, and all sync every write. Then measures the cost of
+# 10,000 sessions, of 10,000 and 100,000 watches, and of a leader's death with 1,000 clients. Part of `make bench`.
+# Without the package zookeeper it measures only quorumfs and the floor.
 #
-# QUICK=1: a tenth of the sessions.
+# Each load takes SECONDS=3 in ROUNDS=5. SIZES="1024 100" of values, LOADS="set:1 set:64 ..."
+# (request:in flight). QUICK=1: a tenth of the sessions. ONLY_LOADS=1: ends after the loads.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -20,11 +20,15 @@ cd "$(dirname "$0")/../.."
 exec 3>/dev/null
 : "${QUORUMFS_TESTS:?}"
 LOAD=$QUORUMFS_TESTS/bench/bench_zookeeper
-TIME=${1:-5}
+TIME=${1:-3}
+ROUNDS=${ROUNDS:-5}
+WARM_UP_MS=15000 # A cold JVM is half as fast.
+read -ra LOADS <<<"${LOADS:-$(echo {set,get,create}:{1,64,256})}"
 MANY=$((10000 / (${QUICK:+9} + 1)))
 BACK=$((MANY / 10))
 
-# As it is installed: the compiler of Java at work, every write synced.
+# As Debian installs it: Java's optimising compiler is on, and every write is synced.
+JAVA=(java)
 ZOOKEEPER_OPTIONS=(-Dzookeeper.jmx.log4j.disable=true -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
 
 ensemble_setup
@@ -35,43 +39,58 @@ zookeeper_pids()
     echo "${ZOOKEEPER_PIDS[@]:1}"
 }
 
-# load ADDRESSES WHAT SESSIONS IN-FLIGHT
-load()
+declare -A ADDRESSES=() SERVER_PIDS=() # by system
+
+start_floor()
 {
-    "$LOAD" --server "$1" --sessions "$3" --in-flight "$4" --seconds "$TIME" "$2" | tail -n 1
+    local ports
+    read -ra ports <<<"$(free_ports 3)"
+    in_background "$QUORUMFS_TESTS/bench/floor_write" "$T" "${ports[@]}" >"$T/floor"
+    wait_for 60 grep -q '. .* .' "$T/floor"
+    ADDRESSES[floor]=127.0.0.1:${ports[0]},127.0.0.1:${ports[1]},127.0.0.1:${ports[2]}
+    SERVER_PIDS[floor]=$(<"$T/floor")
 }
 
-# leader_first ADDRESSES LEADER: the addresses, that of the leader (from 1) before the others.
-leader_first()
+# measure SYSTEM LOAD BYTES MS
+measure()
 {
-    local all
-    IFS=, read -ra all <<<"$1"
-    local first=${all[$2 - 1]}
-    unset "all[$2 - 1]"
-    (IFS=, && echo "$first,${all[*]}")
+    run_load "${ADDRESSES[$1]}" "${SERVER_PIDS[$1]}" "$2" --bytes "$3" --ms "$4"
 }
 
-# The same requests to both, in turns. Several sessions go to all servers, the one to the leader.
+# compare LOAD BYTES: prints the medians of each system, and our rate as a multiple of its rate.
 compare()
 {
-    local what shape sessions flight ours theirs
-    printf '%-8s %10s | %10s %9s %9s | %10s %9s %9s | %8s %8s\n' what "in flight" \
-        "ours/s" "p50 us" "p99 us" "theirs/s" "p50 us" "p99 us" "times" "p99 to"
-    for what in set get create; do
-        for shape in "1 1" "8 8" "16 16"; do
-            read -r sessions flight <<<"$shape"
-            ours=$(load "$OURS" "$what" "$sessions" "$flight")
-            theirs="ops_per_s=0 p50_us=0 p99_us=0"
-            if [ -n "$THEIRS" ]; then
-                theirs=$(load "$THEIRS" "$what" "$sessions" "$flight")
+    local load=$1 bytes=$2 systems=(quorumfs ${THEIRS:+zookeeper}) system round rate ours
+    [[ $load == get:* ]] || systems+=(floor)
+    for ((round = 0; round < ROUNDS; round++)); do
+        for system in "${systems[@]}"; do
+            measure "$system" "$load" "$bytes" $((TIME * 1000 / ROUNDS)) >>"$T/$system-$load-$bytes"
+        done
+    done
+    for system in "${systems[@]}"; do
+        local lines=$T/$system-$load-$bytes
+        rate=$(median_of ops_per_s <"$lines")
+        ours=${ours:-$rate}
+        printf '%-11s %6s %-10s %10s %8s %8s %8s %6s\n' "$load" "$bytes" "$system" "$rate" \
+            "$(median_of p50_us <"$lines")" "$(median_of p99_us <"$lines")" "$(median_of cpu_us <"$lines")" \
+            "$(awk -v ours="$ours" -v rate="$rate" 'BEGIN { printf "%.2f", ours / rate }')"
+    done
+}
+
+# ZooKeeper gets each kind of request for WARM_UP_MS before it is measured with it. Reads find the values that the
+# writes before them left.
+compare_all()
+{
+    local load bytes warm=
+    printf '%-11s %6s %-10s %10s %8s %8s %8s %6s\n' load bytes system "per second" "p50 us" "p99 us" "cpu us" times
+    for bytes in ${SIZES:-1024 100}; do
+        for load in "${LOADS[@]}"; do
+            if [ -n "$THEIRS" ] && [[ $warm != *${load%:*}* ]]; then
+                warm+=" ${load%:*}"
+                # A load runs a quarter longer than it is measured.
+                measure zookeeper "${load%:*}:256" "$bytes" $((WARM_UP_MS * 4 / 5)) >/dev/null
             fi
-            printf '%-8s %10s | %10s %9s %9s | %10s %9s %9s | %8s %8s\n' "$what" \
-                $((sessions * flight)) "$(value ops_per_s <<<"$ours")" \
-                "$(value p50_us <<<"$ours")" "$(value p99_us <<<"$ours")" \
-                "$(value ops_per_s <<<"$theirs")" "$(value p50_us <<<"$theirs")" \
-                "$(value p99_us <<<"$theirs")" \
-                "$(ratio "$(value ops_per_s <<<"$ours")" "$(value ops_per_s <<<"$theirs")")" \
-                "$(ratio "$(value p99_us <<<"$theirs")" "$(value p99_us <<<"$ours")")"
+            compare "$load" "$bytes"
         done
     done
 }
@@ -126,8 +145,7 @@ come_back()
 write_configs 3
 sed -i '1i zk_connections_max = 0' "$T"/*/conf
 start_replicas
-OURS=$(printf '127.0.0.1:%d,' "${CLIENT_PORTS[@]:1}")
-OURS=$(leader_first "${OURS%,}" "$(leader)")
+OURS=$(client_addresses)
 THEIRS=
 if [ -e /usr/share/java/zookeeper.jar ]; then
     start_zookeeper 3
@@ -138,18 +156,16 @@ if [ -e /usr/share/java/zookeeper.jar ]; then
         fi
     done
     THEIRS=$(leader_first "$ZOOKEEPER" "$THEIR_LEADER")
-    # The compiler of Java needs some ten thousand requests.
-    for what in set get create; do
-        load "$THEIRS" $what 16 16 >/dev/null
-    done
 fi
 
 # Process numbers are words without blanks: one argument each.
 IFS=$' \n' read -r -d '' -a their_pids < <([ -z "$THEIRS" ] || zookeeper_pids) || true
 
-# What three programs that only pass on and sync reach: no ensemble is faster with one write at a time.
-"$QUORUMFS_TESTS/bench/floor_write" "$T" "$TIME"
-compare
+ADDRESSES=([quorumfs]=$OURS [zookeeper]=$THEIRS)
+SERVER_PIDS=([quorumfs]=${PIDS[*]} [zookeeper]=${their_pids[*]})
+start_floor
+compare_all
+[ -z "${ONLY_LOADS:-}" ] || exit 0
 echo
 idle ours "$OURS" "${PIDS[@]}"
 [ -z "$THEIRS" ] || idle theirs "$THEIRS" "${their_pids[@]}"

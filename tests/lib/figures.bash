@@ -4,10 +4,54 @@
 # What the scripts of tests/bench share: figures from lines of key=value, what processes cost, and a load that goes on
 # when it is told. Behind ../lib/ensemble.
 
-# value KEY: from lines of key=value on stdin.
+# values KEY: all its values in lines of key=value on stdin.
+values()
+{
+    tr ' ' '\n' | sed -n "s/^$1=//p"
+}
+
 value()
 {
-    tr ' ' '\n' | sed -n "s/^$1=//p" | tail -n 1
+    values "$1" | tail -n 1
+}
+
+# The median of the numbers on stdin.
+median()
+{
+    sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'
+}
+
+median_of()
+{
+    values "$1" | median
+}
+
+# leader_first ADDRESSES LEADER: the same addresses, with the leader's (counted from 1) first.
+leader_first()
+{
+    local all
+    IFS=, read -ra all <<<"$1"
+    local first=${all[$2 - 1]}
+    unset "all[$2 - 1]"
+    (IFS=, && echo "$first,${all[*]}")
+}
+
+# The addresses of our replicas for ZooKeeper clients, with the leader's first.
+client_addresses()
+{
+    local all
+    all=$(printf '127.0.0.1:%d,' "${CLIENT_PORTS[@]:1}")
+    leader_first "${all%,}" "$(leader)"
+}
+
+# run_load ADDRESSES "PIDS" REQUEST:IN-FLIGHT OPTION...: prints the line of bench_zookeeper. 64 in flight are 8
+# sessions with 8 each, spread over all servers; a single session goes to the first address.
+run_load()
+{
+    local sessions
+    sessions=$(awk -v count="${3#*:}" 'BEGIN { print int(sqrt(count)) }')
+    "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$1" --pids "${2// /,}" --nodes 1000 --folders 128 \
+        --sessions "$sessions" --in-flight $((${3#*:} / sessions)) "${@:4}" "${3%:*}" | grep '^what='
 }
 
 ratio()

@@ -1,0 +1,84 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+#
+# `tests/bench/compare.sh QUORUMD...`: compares builds of quorumd, to show what a change gains. Each build runs an
+# ensemble of three, and the ensembles get each load in turns. The rounds are many and short, because the speed of a
+# virtual machine drifts within seconds. Prints medians, and the median change against the previous build in the same
+# round.
+#
+# ROUNDS=25, MS=200 for each, BYTES=1024, LOADS="set:1 set:64 set:256 create:64" (request:in flight).
+set -eu
+
+if [ $# -eq 0 ]; then
+    echo "usage: tests/bench/compare.sh QUORUMD..." >&2
+    exit 2
+fi
+mapfile -t BUILDS < <(realpath -e "$@")
+[ ${#BUILDS[@]} -eq $# ] || exit 2
+cd "$(dirname "$0")/../.."
+# shellcheck source=tests/lib/ensemble.bash
+. tests/lib/ensemble.bash
+# shellcheck source=tests/lib/figures.bash
+. tests/lib/figures.bash
+exec 3>/dev/null
+: "${QUORUMFS_TESTS:?}" "${ROUNDS:=25}" "${MS:=200}" "${BYTES:=1024}"
+read -ra LOADS <<<"${LOADS:-set:1 set:64 set:256 create:64}"
+
+ensemble_setup
+trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
+
+ADDRESSES=() SERVER_PIDS=() # by build
+
+# start NUMBER: an ensemble of that build, in a folder of its own.
+start()
+{
+    local T=$T/$1 PIDS=()
+    mkdir "$T"
+    ln -s "$(realpath "$QUORUMFS_BIN/quorumctl")" "$T"
+    ln -s "${BUILDS[$1]}" "$T/quorumd"
+    local QUORUMFS_BIN=$T i
+    write_configs 3
+    for i in 1 2 3; do
+        start_replica "$i"
+    done
+    OTHERS+=("${PIDS[@]}")
+    for i in 1 2 3; do
+        wait_for 20 takes_changes "$i"
+    done
+    ADDRESSES[$1]=$(client_addresses)
+    SERVER_PIDS[$1]=${PIDS[*]}
+}
+
+# change KEY NEW OLD: the median change between the same lines of two files.
+change()
+{
+    paste <(values "$1" <"$2") <(values "$1" <"$3") |
+        awk '{ printf "%.1f\n", ($2 > 0 ? $1 / $2 - 1 : 0) * 100 }' | median
+}
+
+report()
+{
+    local i new old
+    for i in "${!BUILDS[@]}"; do
+        old=${new:-$T/$1-$i} new=$T/$1-$i
+        printf '%-11s %-16s %10s %+6.1f %% %8s %+6.1f %% %8s %8s\n' "$1" "${BUILDS[i]##*/}" \
+            "$(median_of ops_per_s <"$new")" "$(change ops_per_s "$new" "$old")" \
+            "$(median_of cpu_us <"$new")" "$(change cpu_us "$new" "$old")" \
+            "$(median_of p50_us <"$new")" "$(median_of p99_us <"$new")"
+    done
+}
+
+for build in "${!BUILDS[@]}"; do
+    start "$build"
+done
+printf '%-11s %-16s %10s %8s %8s %8s %8s %8s\n' load build "per second" "" "cpu us" "" "p50 us" "p99 us"
+for load in "${LOADS[@]}"; do
+    for ((round = 0; round < ROUNDS; round++)); do
+        # A new order in each round: background work of one ensemble must not always hit the same other one.
+        for build in $(shuf -e "${!BUILDS[@]}"); do
+            run_load "${ADDRESSES[build]}" "${SERVER_PIDS[build]}" "$load" --ms "$MS" --bytes "$BYTES" \
+                >>"$T/$load-$build"
+        done
+    done
+    report "$load"
+done

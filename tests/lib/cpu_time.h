@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The processor time of other processes, for benchmarks.
+ */
+#ifndef QUORUMFS_TESTS_CPU_TIME_H
+#define QUORUMFS_TESTS_CPU_TIME_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <time.h>
+
+#define CPU_TIME_PROCESSES_MAX 8u
+
+struct cpu_time {
+    clockid_t clocks[CPU_TIME_PROCESSES_MAX];
+    size_t count;
+};
+
+/* Adds the processes of a list such as "12,34", which it overwrites. False: see errno. */
+bool cpu_time_add(struct cpu_time *time, char *pids);
+
+/* The sum over all their threads. The processes must still run. */
+uint64_t cpu_time_ns(const struct cpu_time *time);
+
+#endif
