@@ -17,7 +17,7 @@
 #define BLOCKS       (1u << 15)
 #define BITS_OF_NAME 4u
 #define NAMES_MAX    (BLOCKS * BLOCK_WORDS * 8u) /* eight bits per name: one false positive in 40 */
-#define DIRS         64u
+#define DIRS         1024u
 #define MISSES_BUSY  32u /* misses that make a directory busy */
 #define LEARNED_ONCE 64u /* names loaded per miss */
 

@@ -14,11 +14,11 @@
 #include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
-#define DIRS  66u /* the last two share their places with the first two */
+#define DIRS  1026u /* the last two share their slots with the first two */
 #define NAMES 300u
 #define STEPS 20000u
 
-static const size_t busy[] = {0, 1, 64, 65};
+static const size_t busy[] = {0, 1, DIRS - 2, DIRS - 1};
 
 struct name {
     char path[32];
