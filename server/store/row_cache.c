@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A cache of recently read or written rows.
+ * A cache of recently read rows.
  *
  * A page has its slots at the start, oldest first. The rows grow down from the end:
  *
@@ -278,6 +278,24 @@ void row_cache_put(struct row_cache *cache, const void *key, size_t key_len, con
     struct row *row = add(page, hash, key_len, value_len);
     memcpy(row->bytes, key, key_len);
     if (value_len > 0) {
+        memcpy(row->bytes + key_len, value, value_len);
+    }
+}
+
+void row_cache_update(struct row_cache *cache, const void *key, size_t key_len, const void *value,
+                      size_t value_len)
+{
+    uint64_t hash = XXH3_64bits(key, key_len);
+    struct page *page = page_of(cache, hash);
+    size_t i = find(page, hash, key, key_len);
+
+    if (i == page->count) {
+        return;
+    }
+    struct row *row = row_at(page, i);
+    if (row->value_len != value_len) {
+        row_cache_put(cache, key, key_len, value, value_len);
+    } else if (value_len > 0) {
         memcpy(row->bytes + key_len, value, value_len);
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A cache of recently read or written rows. A lookup in RocksDB takes ten times as long, and longer in a large
+ * A cache of recently read rows. A lookup in RocksDB takes ten times as long, and longer in a large
  * tree. The cache grows on demand up to a limit; then new rows evict old ones. Only the loop uses it.
  *
  * Invariant: a cached row equals the row in RocksDB, unless the overlay has a newer one. So readers ask the overlay
@@ -41,6 +41,10 @@ const uint8_t *row_cache_get(struct row_cache *cache, const void *key, size_t ke
 /* Caches the row and replaces an older one with this key. A row that is too long only removes the older one. */
 void row_cache_put(struct row_cache *cache, const void *key, size_t key_len, const void *value,
                    size_t value_len);
+
+/* As row_cache_put, but only if the key is cached. */
+void row_cache_update(struct row_cache *cache, const void *key, size_t key_len, const void *value,
+                      size_t value_len);
 
 void row_cache_forget(struct row_cache *cache, const void *key, size_t key_len);
 

@@ -32,8 +32,8 @@
 #include "server/store/store_thread.h"
 #include "server/store/warm.h"
 
-#define CACHED_IN_A_TURN 1024u  /* rows copied to the cache per turn */
-#define COLD_MS          10000u /* after a cold read, expect more for this long */
+#define UPDATES_IN_A_TURN 1024u  /* rows updated in the cache per turn */
+#define COLD_MS           10000u /* after a cold read, expect more for this long */
 
 enum checkpoint_state {
     CHECKPOINT_NONE,
@@ -56,10 +56,10 @@ struct store {
     uint64_t now_ms;   /* of the last store_poll */
     uint64_t since_ms; /* when store_poll first saw rows in the active overlay */
     bool has_since;
-    uint64_t flushed_log_bytes;       /* log_bytes when the last flush was asked for */
-    bool has_log_bytes;               /* store_poll was called */
-    bool job_has_map;                 /* the thread writes the oldest frozen map */
-    const struct omap_entry *to_keep; /* the first row of that map not yet copied to the cache */
+    uint64_t flushed_log_bytes;         /* log_bytes when the last flush was asked for */
+    bool has_log_bytes;                 /* store_poll was called */
+    bool job_has_map;                   /* the thread writes the oldest frozen map */
+    const struct omap_entry *to_update; /* the first row of that map not yet updated in the cache */
     void (*wake)(void *arg);
     void *wake_arg;
     enum checkpoint_state checkpoint;
@@ -299,7 +299,7 @@ static void give(struct store *store, bool flush, const char *checkpoint)
 
     CHECK(!store_thread_is_busy(store->thread));
     store->job_has_map = job.map != NULL;
-    store->to_keep = job.map != NULL ? omap_seek(job.map, NULL, 0) : NULL;
+    store->to_update = job.map != NULL ? omap_seek(job.map, NULL, 0) : NULL;
     store_thread_give(store->thread, &job);
 }
 
@@ -310,20 +310,21 @@ static void begin_checkpoint(struct store *store)
     give(store, /* flush */ false, store->checkpoint_folder);
 }
 
-/* Copies the rows that will leave the overlay to the cache. Copies only some per call, to keep the turn short. */
-static void keep_rows(struct store *store)
+/* Updates the cached copies of rows that will leave the overlay; only some per call, to keep the turn short. Other
+ * rows enter the cache when they are read. */
+static void update_cache(struct store *store)
 {
-    const struct omap_entry *row = store->to_keep;
+    const struct omap_entry *row = store->to_update;
 
-    for (size_t i = 0; i < CACHED_IN_A_TURN && row != NULL; i++) {
+    for (size_t i = 0; i < UPDATES_IN_A_TURN && row != NULL; i++) {
         if (row->deleted) {
             row_cache_forget(&store->cache, row->key, row->key_len);
         } else {
-            row_cache_put(&store->cache, row->key, row->key_len, row->value, row->value_len);
+            row_cache_update(&store->cache, row->key, row->key_len, row->value, row->value_len);
         }
         row = omap_next(store->overlay.frozen[0], row);
     }
-    store->to_keep = row;
+    store->to_update = row;
     if (row != NULL && store->wake != NULL) {
         store->wake(store->wake_arg);
     }
@@ -351,8 +352,8 @@ static bool take_back(struct store *store)
 /* Collects a finished job and starts a checkpoint that waited for it. */
 static void go_on(struct store *store)
 {
-    keep_rows(store);
-    if (store->to_keep == NULL) {
+    update_cache(store);
+    if (store->to_update == NULL) {
         bool is_written = take_back(store);
         CHECK(is_written);
     }

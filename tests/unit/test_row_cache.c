@@ -65,6 +65,24 @@ static void a_row_is_there_until_it_is_forgotten(void **state)
     expect(cache, "empty", "");
 }
 
+static void an_update_changes_only_a_cached_row(void **state)
+{
+    struct row_cache *cache = *state;
+    static const char too_long[ROW_CACHE_ROW_BYTES];
+
+    row_cache_update(cache, "key", 3, "value", 5);
+    expect(cache, "key", NULL);
+    row_cache_put(cache, "key", 3, "value", 5);
+    row_cache_put(cache, "next", 4, "stays", 5);
+    row_cache_update(cache, "key", 3, "equal", 5);
+    expect(cache, "key", "equal");
+    row_cache_update(cache, "key", 3, "a longer one", 12);
+    expect(cache, "key", "a longer one");
+    row_cache_update(cache, "key", 3, too_long, sizeof(too_long));
+    expect(cache, "key", NULL);
+    expect(cache, "next", "stays");
+}
+
 static void a_long_row_is_not_kept(void **state)
 {
     struct row_cache *cache = *state;
@@ -184,6 +202,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_row_is_there_until_it_is_forgotten),
+        TEST(an_update_changes_only_a_cached_row),
         TEST(a_long_row_is_not_kept),
         TEST(a_node_with_the_most_data_that_fits_its_row_is_cached),
         TEST(the_cache_grows_with_use_up_to_its_limit),
