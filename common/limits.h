@@ -135,6 +135,7 @@
 #define INFLIGHT_BYTES_MAX    (8u * MIB)              /* and their bytes */
 #define UNCOMMITTED_BYTES_MAX (16u * MIB)             /* of a leader; above: proposals wait */
 #define RAFT_TAIL_BYTES_MAX   (32u * MIB)             /* entries that the core keeps in memory */
+#define RAFT_TAIL_BYTES_MIN   (256u * KIB)            /* those that are applied and replicated */
 #define READS_WAITING_MAX     65536u /* read-index requests that wait for a round */
 
 /* Log and store. */

@@ -193,12 +193,23 @@ static uint64_t next_deadline(const struct raft *raft)
     return deadline_ms;
 }
 
+/* The last entry that is applied and, on a leader, stored by every peer. */
+static uint64_t done_index(const struct raft *raft)
+{
+    uint64_t index = raft->log.applied_index;
+
+    for (size_t i = 0; raft->role == RAFT_LEADER && i < raft->peer_count; i++) {
+        index = raft->peer[i].match < index ? raft->peer[i].match : index;
+    }
+    return index;
+}
+
 const struct raft_effects *raft_effects(struct raft *raft)
 {
     struct raft_effects *effects = &raft->effects;
     struct raft_log *log = &raft->log;
 
-    raft_log_trim(log);
+    raft_log_trim(log, done_index(raft));
     if (raft->role == RAFT_LEADER) {
         raft_leader_flush(raft);
     } else {

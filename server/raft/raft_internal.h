@@ -54,8 +54,9 @@ bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term);
 bool raft_log_lacks(const struct raft_log *log);
 /* Records that the disk once had this entry. True if this reveals a loss that was not known yet. */
 bool raft_log_had(struct raft_log *log, uint64_t index, uint64_t term);
-/* Drops entries from memory above RAFT_TAIL_BYTES_MAX. */
-void raft_log_trim(struct raft_log *log);
+/* Drops old entries from memory: those up to `done_index` above RAFT_TAIL_BYTES_MIN, later ones above
+ * RAFT_TAIL_BYTES_MAX. */
+void raft_log_trim(struct raft_log *log, uint64_t done_index);
 /* Sets *index to the largest index <= *index whose term is <= term, and *out_term to its term. If the search
  * reaches unknown terms, it stops there with *out_term 0. */
 void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *index,

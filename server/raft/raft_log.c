@@ -277,10 +277,11 @@ bool raft_log_had(struct raft_log *log, uint64_t index, uint64_t term)
     return true;
 }
 
-void raft_log_trim(struct raft_log *log)
+void raft_log_trim(struct raft_log *log, uint64_t done_index)
 {
-    while (log->tail_bytes > RAFT_TAIL_BYTES_MAX && log->tail_first <= log->durable_index &&
-           log->tail_first <= log->commit_index) {
+    while (log->tail_bytes >
+               (log->tail_first <= done_index ? RAFT_TAIL_BYTES_MIN : RAFT_TAIL_BYTES_MAX) &&
+           log->tail_first <= log->durable_index && log->tail_first <= log->commit_index) {
         struct raft_entry *entry = *slot(log, log->tail_first);
         log->tail_bytes -= entry_bytes(entry);
         log->tail_first++;

@@ -687,6 +687,24 @@ static void memory_keeps_entries_that_are_not_durable_or_not_committed(void **st
     ensemble_free(e);
 }
 
+static void an_entry_leaves_memory_once_every_peer_has_it(void **state)
+{
+    struct ensemble *e = ensemble_new_leader(3);
+    struct raft *raft = e->node[1].raft;
+
+    (void)state;
+    fill(e, 8);
+    uint64_t last = ensemble_status(e, 1).last_index;
+    ensemble_tick(e, 1);
+    assert_non_null(raft_entry_at(raft, 3)); /* Replica 3 still needs it. */
+    acknowledge(e, 3, last - 2);
+    ensemble_tick(e, 1);
+    assert_null(raft_entry_at(raft, last - 2));
+    assert_non_null(raft_entry_at(raft, last - 1));
+    assert_int_equal(e->node[1].fetches, 0);
+    ensemble_free(e);
+}
+
 static void effects_may_be_looked_at_twice(void **state)
 {
     struct ensemble *e = ensemble_new_leader(3);
@@ -761,6 +779,7 @@ int main(void)
         cmocka_unit_test(entries_that_left_memory_are_fetched),
         cmocka_unit_test(entries_that_are_not_available_are_asked_for_again_later),
         cmocka_unit_test(entries_fetched_for_an_earlier_request_are_not_sent),
+        cmocka_unit_test(an_entry_leaves_memory_once_every_peer_has_it),
         cmocka_unit_test(memory_keeps_entries_that_are_not_durable_or_not_committed),
         cmocka_unit_test(effects_may_be_looked_at_twice),
         cmocka_unit_test(a_report_of_a_save_that_is_not_in_flight_is_ignored),
