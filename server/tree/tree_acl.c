@@ -147,6 +147,11 @@ bool tree_guard_opens(const struct tree *tree, const struct tree_guard *guard,
                : lets_others_enter(guard->attr) || is_super(who);
 }
 
+bool acl_opens_to_all(const struct node_attr *attr)
+{
+    return !attr->native || (!is_governed_by_acl(attr) && lets_others_enter(attr));
+}
+
 /* Loads the node's ACL, which is valid until the next one is loaded. */
 static struct tree_guard load(struct tree *tree, const struct node_attr *attr)
 {

@@ -159,6 +159,8 @@ void absent_note_created(struct tree *tree, const struct row_key *key);
 
 /* ---- tree_acl.c ---- */
 
+/* True if tree_guard_opens holds for every ZooKeeper client, at every feature level. */
+bool acl_opens_to_all(const struct node_attr *attr);
 /* As tree_guard_opens. ERR_ACCESS. */
 enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
                           const struct tree_identity *who);

@@ -463,6 +463,7 @@ void node_store(struct tree *tree, struct node *node)
     flags_encode(&node->attr, &node->row);
     attr_encode(&node->attr, node->row.data);
     past_keep(tree, &node->attr, &key);
+    path_cache_note_stored(tree, &node->attr);
     row_put(tree, &key, node->row.data, node->row.len);
 }
 

@@ -99,8 +99,21 @@ void path_cache_clear(struct tree *tree)
     buffer_clear(&tree->path_cache.path);
 }
 
-/* Loads the starting directory: the cached one if the path leads through it, else the root. Only trusted callers use
- * the cache, because it skips permission checks. Returns the number of path bytes consumed. */
+void path_cache_note_stored(struct tree *tree, const struct node_attr *attr)
+{
+    if (!acl_opens_to_all(attr)) {
+        tree->path_cache.above.is_open = false;
+    }
+}
+
+/* True if the caller needs no permission check on these directories. */
+static bool may_skip(const struct path_above *above, const struct tree_identity *who)
+{
+    return who->trusted || (who->zookeeper_len != 0 && above->is_open);
+}
+
+/* Loads the starting directory: the cached one if the path leads through it, else the root. Returns the number of path
+ * bytes consumed. */
 static size_t start_from_cache(struct tree *tree, const struct tree_address *at,
                                const struct tree_identity *who, struct place *place)
 {
@@ -108,8 +121,8 @@ static size_t start_from_cache(struct tree *tree, const struct tree_address *at,
     const uint8_t *path = path_cache->path.data;
     size_t len = path_cache->path.len;
 
-    if (len == 0 || !who->trusted || at->path_len <= len || at->path[len] != '/' ||
-        memcmp(at->path, path, len) != 0) {
+    if (len == 0 || !may_skip(&path_cache->above, who) || at->path_len <= len ||
+        at->path[len] != '/' || memcmp(at->path, path, len) != 0) {
         place->has_node = node_load(tree, ROOT_INO, place->node);
         return 0;
     }
@@ -117,14 +130,13 @@ static size_t start_from_cache(struct tree *tree, const struct tree_address *at,
     place->has_node =
         node_load_child(tree, path_cache->parent, name, (size_t)(path + len - name), place->node);
     CHECK(place->has_node);
-    place->moved = path_cache->moved;
+    place->moved = path_cache->above.moved;
     return len;
 }
 
-/* Caches the directory of the last name. Its path is the first `len` bytes, and `moved` is its value as in struct
- * place. */
-static void cache_path(struct tree *tree, const struct tree_address *at, size_t len, uint64_t moved,
-                       const struct place *place)
+/* Caches the directory of the last name. Its path is the first `len` bytes. */
+static void cache_path(struct tree *tree, const struct tree_address *at, size_t len,
+                       struct path_above above, const struct place *place)
 {
     struct path_cache *path_cache = &tree->path_cache;
 
@@ -132,7 +144,7 @@ static void cache_path(struct tree *tree, const struct tree_address *at, size_t 
     if (place->has_parent && place->parent->attr.ino != ROOT_INO && !place->is_short) {
         CHECK(buffer_append(&path_cache->path, at->path, len) == ERR_OK);
         path_cache->parent = place->parent->attr.parent;
-        path_cache->moved = moved;
+        path_cache->above = above;
     }
 }
 
@@ -142,7 +154,7 @@ static enum err resolve_path(struct tree *tree, const struct tree_address *at,
     const char *path = (const char *)at->path;
     const char *name = NULL;
     size_t name_len = 0;
-    uint64_t moved = 0;
+    struct path_above above = {.moved = 0};
     enum err err = path_check(path, at->path_len, tree_name_bytes_max(tree));
 
     if (err != ERR_OK) {
@@ -150,12 +162,14 @@ static enum err resolve_path(struct tree *tree, const struct tree_address *at,
     }
     size_t passed = start_from_cache(tree, at, who, place);
     size_t offset = passed;
+    bool is_open = passed == 0 || tree->path_cache.above.is_open;
     while (path_next(path, at->path_len, &offset, &name, &name_len)) {
         if (!place->has_node) {
             place->has_parent = false; /* a directory on the way is missing, not the last name */
             return ERR_NO_NODE;
         }
-        moved = place->moved;
+        above = (struct path_above){.moved = place->moved, .is_open = is_open};
+        is_open = is_open && acl_opens_to_all(&place->node->attr);
         err = place_step(tree, who, place, (const uint8_t *)name, name_len);
         if (err != ERR_OK) {
             place->has_parent = false;
@@ -163,8 +177,8 @@ static enum err resolve_path(struct tree *tree, const struct tree_address *at,
         }
     }
     size_t dir_len = name != NULL ? (size_t)(name - path) - 1 : 0;
-    if (who->trusted && dir_len > passed) {
-        cache_path(tree, at, dir_len, moved, place);
+    if (may_skip(&above, who) && dir_len > passed) {
+        cache_path(tree, at, dir_len, above, place);
     }
     return ERR_OK;
 }

@@ -24,15 +24,23 @@ struct place {
     struct node slots[2];
 };
 
+/* The result of walking down to a directory. */
+struct path_above {
+    uint64_t moved; /* as in struct place */
+    bool is_open;   /* every ZooKeeper client may pass all directories above it */
+};
+
 /* Caches the directory of the last resolved path: the next path often leads there too, or just below. */
 struct path_cache {
     struct buffer path; /* empty: nothing is known */
     uint64_t parent;    /* ino of its parent */
-    uint64_t moved;     /* as in struct place */
+    struct path_above above;
 };
 
 /* Invalidates that cache, because a node's path may have changed or vanished. */
 void path_cache_clear(struct tree *tree);
+/* Call for each stored node: it may lie on the cached path, and may now keep ZooKeeper clients out. */
+void path_cache_note_stored(struct tree *tree, const struct node_attr *attr);
 
 void place_init(struct place *place);
 void place_done(struct place *place);
