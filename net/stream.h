@@ -125,6 +125,10 @@ struct buffer *stream_send_begin(struct stream *stream);
 /* `err` is the result of packing. On an error the stream breaks at its next flush. */
 void stream_send_end(struct stream *stream, enum err err);
 
+/* Hands queued output to the kernel now, as far as the kernel takes it. Calls no event: the next stream_hub_flush
+ * writes the rest and reports errors. */
+void stream_send_now(struct stream *stream);
+
 /* Call after stream_send_end if `bytes` of the output are one oversized answer. Until nearly all output is written,
  * they count in hub->large_bytes instead of against SEND_QUEUE_BYTES_MAX. */
 void stream_send_large(struct stream *stream, size_t bytes);

@@ -109,16 +109,33 @@ void stream_send_end(struct stream *stream, enum err err)
     stream_note_change(stream);
 }
 
-/* The buffer with the bytes that are to be written next. */
+/* The buffer with the bytes that are to be written next. Sets no_memory if they cannot be encrypted. */
 static struct buffer *find_next(struct stream *stream)
 {
     if (stream->tls == NULL) {
         return &stream->out;
     }
     if (stream->sealed.len == 0 && stream->is_secured && stream->out.len != 0 && !seal(stream)) {
-        stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
+        stream->no_memory = true;
     }
     return &stream->sealed;
+}
+
+void stream_send_now(struct stream *stream)
+{
+    if (!stream->is_connected || stream->is_writing || stream_is_over(stream) ||
+        stream->no_memory) {
+        return;
+    }
+    struct buffer *next = find_next(stream);
+    uv_buf_t all = uv_buf_init((char *)next->data, (unsigned)next->len);
+    int written = next->len != 0 ? uv_try_write(&stream->uv.stream, &all, 1) : 0;
+
+    if (written > 0) {
+        stream->handed_bytes += (size_t)written;
+        buffer_consume(next, (size_t)written);
+        drop_empty(next);
+    }
 }
 
 static void on_written(uv_write_t *request, int status)
@@ -187,6 +204,10 @@ static void write_all(struct stream *stream)
 
     while (stream->is_connected && !stream->is_writing && !stream_is_over(stream)) {
         next = find_next(stream);
+        if (stream->no_memory) {
+            stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
+            return;
+        }
         if (next->len == 0) {
             return;
         }

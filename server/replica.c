@@ -323,12 +323,16 @@ static void effects_round(struct replica *replica)
     size_t fetch_count = effects->fetch_count;
     CHECK_OP(fetch_count, <=, MEMBERS_MAX + 1);
     sample_commit(replica, effects);
-    save(replica, effects);
     for (size_t i = 0; i < effects->message_count; i++) {
         struct raft_message message = effects->messages[i];
         message.clock_ns = replica->loop->clock_ns;
         replica->env.peer_send_raft(replica->env.context, &message);
     }
+    /* The other replicas start their work before we save and apply. */
+    if (replica->env.peer_flush != NULL) {
+        replica->env.peer_flush(replica->env.context);
+    }
+    save(replica, effects);
     if (fetch_count > 0) {
         memcpy(fetches, effects->fetches, fetch_count * sizeof fetches[0]);
     }

@@ -92,6 +92,8 @@ struct replica_env {
     /* To another replica; dropped if its connection is not up (Raft and resends cope). */
     void (*peer_send_raft)(void *context, const struct raft_message *message);
     void (*peer_send)(void *context, uint64_t replica, const Wire__PeerMessage *message);
+    /* Sends the messages queued for other replicas now instead of at the end of the turn. NULL: none are queued. */
+    void (*peer_flush)(void *context);
     bool (*peer_is_connected)(void *context, uint64_t replica);
     /* Why the connection to it is not up, as plain text (text_plain); "": it is up, or the reason is unknown. Valid
      * until the next event. May be NULL. */

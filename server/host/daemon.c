@@ -88,6 +88,11 @@ static void env_send(void *context, uint64_t replica, const Wire__PeerMessage *m
     peer_conns_send(((struct daemon *)context)->peers, replica, message);
 }
 
+static void env_flush(void *context)
+{
+    peer_conns_flush(((struct daemon *)context)->peers);
+}
+
 static bool env_is_connected(void *context, uint64_t replica)
 {
     return peer_conns_is_connected(((struct daemon *)context)->peers, replica);
@@ -515,6 +520,7 @@ static enum err open_replica(struct daemon *daemon)
         .context = daemon,
         .peer_send_raft = env_send_raft,
         .peer_send = env_send,
+        .peer_flush = env_flush,
         .peer_is_connected = env_is_connected,
         .peer_trouble = env_trouble,
         .peer_has_room = env_has_room,

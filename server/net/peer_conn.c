@@ -486,14 +486,18 @@ void peer_conns_send(struct peer_conns *conns, uint64_t replica, const Wire__Pee
     }
 }
 
-bool peer_conns_is_connected(const struct peer_conns *conns, uint64_t replica)
+void peer_conns_flush(struct peer_conns *conns)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (conns->dialed[i].id == replica) {
-            return conns->dialed[i].is_up;
+        if (conns->dialed[i].is_up) {
+            stream_send_now(conns->dialed[i].conn->stream);
         }
     }
-    return false;
+}
+
+bool peer_conns_is_connected(struct peer_conns *conns, uint64_t replica)
+{
+    return stream_to(conns, replica) != NULL;
 }
 
 const char *peer_conns_trouble(struct peer_conns *conns, uint64_t replica)

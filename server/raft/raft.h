@@ -3,8 +3,8 @@
  * The Raft core: a pure step function. Owns no socket, file, clock, thread or random source.
  *
  * One turn: hand in events with raft_step(); then raft_effects() gives what to do, in this order:
- *   1. save   hand `save_*` to the log thread (term+vote record and entries, in order);
- *   2. send   hand every message to the network (messages that must wait for step 1 are not listed yet);
+ *   1. send   hand every message to the network (messages that must wait for a save are not listed yet);
+ *   2. save   hand `save_*` to the log thread (term+vote record and entries, in order);
  *   3. fetch  read old entries for slow followers, answer with RAFT_EV_FETCHED;
  *   4. apply  entries up to `apply_index`, then RAFT_EV_APPLIED;
  *   5. reads  answer confirmed reads once applied_index >= their index.

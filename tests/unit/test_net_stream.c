@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <signal.h>
 
 #include "common/limits.h"
 #include "common/wire.h"
@@ -315,6 +316,49 @@ static void bytes_that_are_read_are_progress_however_many_are_left(void **state)
     assert_true(stream_unsent_bytes(fixture->stream) > unsent);
 }
 
+static void output_sent_early_arrives_once_and_in_order(void **state)
+{
+    struct fixture *fixture = *state;
+    const size_t large = 6u * MIB; /* more than the kernel takes at once */
+    struct buffer sent = {0};
+    struct buffer got = {0};
+
+    for (uint64_t i = 0; sent.len < large; i++) {
+        assert_int_equal(buffer_append_be64(&sent, i), ERR_OK);
+    }
+    assert_non_null(buffer_reserve(&got, large));
+    assert_int_equal(buffer_append(stream_send_begin(fixture->stream), sent.data, large), ERR_OK);
+    stream_send_end(fixture->stream, ERR_OK);
+    stream_send_now(fixture->stream);
+    assert_int_equal(recv(fixture->fd, got.data, 8, MSG_WAITALL), 8); /* without a turn */
+    for (got.len = 8; got.len < large && !fixture->broken;) {
+        stream_send_now(fixture->stream);
+        TURN(fixture);
+        ssize_t count = recv(fixture->fd, got.data + got.len, large - got.len, MSG_DONTWAIT);
+        got.len += count > 0 ? (size_t)count : 0;
+    }
+    assert_memory_equal(got.data, sent.data, large);
+    assert_int_equal(stream_unsent_bytes(fixture->stream), 0);
+    buffer_done(&sent);
+    buffer_done(&got);
+}
+
+/* The caller is in the middle of a turn and cannot take an event. */
+static void an_error_of_an_early_send_is_reported_by_the_next_flush(void **state)
+{
+    struct fixture *fixture = *state;
+    const struct linger reset = {.l_onoff = 1};
+
+    assert_int_equal(setsockopt(fixture->fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
+    assert_int_equal(close(fixture->fd), 0);
+    fixture->fd = -1;
+    assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    send_bytes(fixture, 64);
+    stream_send_now(fixture->stream);
+    assert_false(fixture->broken);
+    TURN_UNTIL(fixture, fixture->broken);
+}
+
 static void an_ended_stream_still_sends_its_queued_frames(void **state)
 {
     struct fixture *fixture = *state;
@@ -423,6 +467,8 @@ int main(void)
         STREAM_TEST(a_peer_that_never_reads_is_closed_at_the_limit),
         STREAM_TEST(answers_of_equal_length_that_are_read_are_progress),
         STREAM_TEST(bytes_that_are_read_are_progress_however_many_are_left),
+        STREAM_TEST(output_sent_early_arrives_once_and_in_order),
+        STREAM_TEST(an_error_of_an_early_send_is_reported_by_the_next_flush),
         STREAM_TEST(an_ended_stream_still_sends_its_queued_frames),
         STREAM_TEST(dialing_where_nobody_listens_breaks_with_that_reason),
         STREAM_TEST(a_turn_hands_over_no_more_when_its_time_is_over),
