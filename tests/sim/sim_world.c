@@ -24,6 +24,7 @@
 #define FAULTS_UNTIL_US 8000000u
 #define QUIET_US        13000000u
 #define END_US          14500000u
+#define LAST_ENTRY_US   200000u /* more time for an entry that the leader has just written */
 #define PAUSE_US        3000000u
 #define FULL_US         500000u
 #define LEAD_US         20000u
@@ -621,16 +622,34 @@ static void sim_done(struct sim *sim)
     free(sim);
 }
 
+/* True if an entry is on its way: one running member has applied more than another. */
+static bool is_applying(const struct sim *sim)
+{
+    const struct sim_node *first = NULL;
+    for (size_t i = 0; i < sim->node_count; i++) {
+        const struct sim_node *node = &sim->node[i];
+        if (node->up && replica_is_serving(node->replica)) {
+            first = first == NULL ? node : first;
+            if (node->applied_seen != first->applied_seen) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 void sim_run(uint64_t seed, enum plant plant, bool trace, struct sim_totals *totals)
 {
     struct sim *sim = sim_begin(seed, plant, trace);
-    while (sim->heap_count > 0 && sim->heap[0].at_us <= END_US) {
+    while (sim->heap_count > 0 &&
+           (sim->heap[0].at_us <= END_US ||
+            (sim->heap[0].at_us <= END_US + LAST_ENTRY_US && is_applying(sim)))) {
         struct sim_event event = take_next(sim);
         sim->now_us = event.at_us;
         sim_note(sim, event.at_us);
         event.run(sim, event.arg);
     }
-    sim->now_us = END_US;
+    sim->now_us = sim->now_us > END_US ? sim->now_us : END_US;
     sim_check_end(sim);
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
         totals->writes += sim->client[i].writes_done;
