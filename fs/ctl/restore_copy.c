@@ -286,16 +286,16 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
 
 /* ---- nodes ---- */
 
-/* Reads the ZooKeeper ACL. An open ACL is sent explicitly; otherwise the replica would apply its default. */
+/* Reads the ZooKeeper ACL. A node whose mode applies to ZooKeeper clients gets none: an open ACL would let them all in.
+ * Any other open ACL is sent explicitly; otherwise the replica would apply its default. */
 static enum err read_acl(struct work *work, const struct tree_address *from)
 {
     struct node_attr attr;
     bool is_of_mode = false;
     enum err err = tree_acl(work->copy->tree, from, &everything, &attr, &work->acl, &is_of_mode);
 
-    if (err == ERR_OK && (is_of_mode || work->acl.len == 0)) {
+    if (err == ERR_OK && is_of_mode) {
         buffer_clear(&work->acl);
-        err = acl_append(&work->acl, &acl_open);
     }
     return err;
 }

@@ -49,6 +49,7 @@ tree_of()
     cmp "$T/a/d/large" "$T/a/e/large"
     cmp "$T/a/d/larger" "$T/a/e/larger"
     [ "$(ctl 1 acl /e/zk)" = "$(ctl 1 acl /d/zk)" ]
+    [ "$(ctl 1 --json acl /e/1 | jq .of_mode)" = true ] # Its mode still restricts ZooKeeper clients.
     [ "$(ctl 1 quota /e)" = "$(ctl 1 quota /d)" ]
 }
 
