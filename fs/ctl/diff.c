@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/check.h"
 #include "common/disk.h"
 #include "common/text.h"
 #include "common/word.h"
@@ -246,6 +247,8 @@ static enum err compare_path(struct comparison *comparison)
     const struct subtree_node *old = comparison->sides[0].node;
     const struct subtree_node *new = comparison->sides[1].node;
     const struct subtree_node *either = old != NULL ? old : new;
+
+    CHECK(either != NULL);
     enum err err = subtree_join(comparison->sides[0].subtree.top, either->path, &comparison->path);
 
     if (err != ERR_OK) {

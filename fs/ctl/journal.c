@@ -45,6 +45,18 @@ static enum err add(struct journal *journal, const Wire__LoggedChange *logged)
 
 /* ---- renamed directories ---- */
 
+/* True if a rename installs new content for a path that has a past of its own: an exchange, or the last step of
+ * restoring a snapshot. */
+static bool is_new_content(const Wire__LoggedChange *rename)
+{
+    static const char staging[] = "/.quorumctl-restore-";
+    const ProtobufCBinaryData *from = &rename->path;
+    const uint8_t *name = from->len != 0 ? memrchr(from->data, '/', from->len) : NULL;
+
+    return rename->exchanged || (name != NULL && memmem(from->data, (size_t)(name - from->data),
+                                                        staging, strlen(staging)) != NULL);
+}
+
 /* Continues under the old path if the change has moved the scope to its path. Then sets journal->rename. */
 static enum err follow(struct journal *journal, const Wire__LoggedChange *logged)
 {
@@ -54,11 +66,8 @@ static enum err follow(struct journal *journal, const Wire__LoggedChange *logged
     bool is_again = journal->rename != NULL && journal->rename->zxid == logged->zxid;
     char *old = NULL;
 
-    if (logged->exchanged && journal_is_within(scope, from)) {
-        from = logged->to_path;
-        to = logged->path;
-    }
     if (logged->kind != WIRE__EVENT_KIND__EVENT_RENAMED || !journal_is_within(scope, to) ||
+        is_new_content(logged) ||
         (scope.len == to.len && logged->node_kind != WIRE__KIND__KIND_DIR) ||
         (is_again && journal->renames == RENAMES_MAX)) {
         return ERR_OK;

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/check.h"
 #include "common/omap.h"
 
 #define PAUSE_MAX_NS 2000000000 /* between two steps of one save */
@@ -33,13 +34,15 @@ struct joining {
     enum err err;
 };
 
-/* Each run of quorumctl is a deliberate step of its own. */
-static bool is_quorumctl(ProtobufCBinaryData writer)
+/* Each run of quorumctl is a deliberate step of its own. A writer that the replica hides from this client may be any. */
+static bool may_take_steps(ProtobufCBinaryData writer)
 {
+    static const char hidden[] = "- - -";
     static const char name[] = " quorumctl";
     size_t len = strlen(name);
 
-    return writer.len >= len && memcmp(writer.data + writer.len - len, name, len) == 0;
+    return !ctl_is_equal(writer, wire_bytes(hidden, strlen(hidden))) &&
+           (writer.len < len || memcmp(writer.data + writer.len - len, name, len) != 0);
 }
 
 static bool is_one_action(const Wire__LoggedChange *a, const Wire__LoggedChange *b)
@@ -48,7 +51,7 @@ static bool is_one_action(const Wire__LoggedChange *a, const Wire__LoggedChange 
     const Wire__LoggedChange *later = earlier == a ? b : a;
 
     return a->zxid == b->zxid ||
-           (ctl_is_equal(a->writer, b->writer) && !is_quorumctl(a->writer) &&
+           (ctl_is_equal(a->writer, b->writer) && may_take_steps(a->writer) &&
             (uint64_t)later->time_ns - (uint64_t)earlier->time_ns <= PAUSE_MAX_NS);
 }
 
@@ -63,6 +66,7 @@ static struct log_line *open_line(const struct joining *joining, ProtobufCBinary
     }
     memcpy(&index, entry->value, sizeof index);
     struct log_line *line = &joining->lines[index];
+    CHECK(line->last != NULL);
     return !line->is_dropped && is_one_action(line->last, joining->change) ? line : NULL;
 }
 

@@ -69,10 +69,15 @@ static void predict(const struct plan *plan, const struct subtree_node *past,
     if (!user->is_root && past->attr.kind <= WIRE__KIND__KIND_DIR) {
         node->mode |= subtree_is_dir(past) ? S_IRWXU : S_IRUSR | S_IWUSR;
     }
-    /* The directory above the top is not in the model: it may pass on anything. */
-    node->passes_acl = dir == NULL || dir->passes_acl;
-    node->is_group_off = dir == NULL || dir->is_group_off || (dir->mode & S_ISGID) != 0;
-    node->is_mode_off = node->passes_acl || node->is_group_off;
+    bool passes_group = ((dir != NULL ? dir->mode : plan->above.mode) & S_ISGID) != 0;
+    if (passes_group) {
+        node->gid = dir != NULL ? dir->gid : plan->above.gid;
+    }
+    node->passes_acl = dir != NULL ? dir->passes_acl : plan->above.has_xattrs;
+    node->is_mode_off = node->passes_acl || past->attr.kind == WIRE__KIND__KIND_PLAIN;
+    if (passes_group && past->attr.kind == WIRE__KIND__KIND_DIR) {
+        node->mode |= S_ISGID;
+    }
 }
 
 void plan_create(struct plan *plan, size_t index)
@@ -91,7 +96,6 @@ void plan_create(struct plan *plan, size_t index)
         return;
     }
     predict(plan, past, node);
-    node->is_mode_off = node->is_mode_off || attr->kind == WIRE__KIND__KIND_PLAIN;
     plan_add(plan, index,
              PLAN_PART(CREATE, create,
                        WIRE(CreateOp, create_op, .at = PLAN_AT(plan, index, 0),
@@ -180,7 +184,7 @@ static void restore_owner(struct content *content)
     bool may_set_gid = user->is_root || (is_own(content) &&
                                          (attr->gid == user->gid || group_member(attr->gid) != 0));
     bool sets_uid = node->uid != attr->uid && user->is_root;
-    bool sets_gid = (node->gid != attr->gid || node->is_group_off) && may_set_gid;
+    bool sets_gid = node->gid != attr->gid && may_set_gid;
 
     if (sets_uid || sets_gid) {
         add_setattr(content, WIRE(SetattrOp, setattr_op, .set_uid = sets_uid, .uid = attr->uid,
@@ -193,7 +197,7 @@ static void restore_owner(struct content *content)
         plan_tell(content->plan, content->index, "owner %u:%u -> %u:%u", content->today->attr.uid,
                   content->today->attr.gid, node->uid, node->gid);
     }
-    if (node->uid != attr->uid || (node->gid != attr->gid && !node->is_group_off)) {
+    if (node->uid != attr->uid || node->gid != attr->gid) {
         plan_tell(content->plan, content->index, "only root can restore the owner %u:%u", attr->uid,
                   attr->gid);
     }

@@ -14,6 +14,7 @@
 #include "fs/ctl/moment.h"
 #include "fs/ctl/node.h"
 #include "fs/ctl/restore_plan.h"
+#include "fs/ctl/restore_unseen.h"
 
 #define TRIES_MAX 20u
 #define WIDTH_MAX 40 /* of the column of names; longer ones shift the rest of their line */
@@ -193,7 +194,7 @@ static enum ctl_exit plan_failed(const struct restore *restore, enum err err)
 
     if (err == ERR_TOO_BIG) {
         return ctl_fail_because(ctl, restore->to, err,
-                                "too many changes for one step: restore its subdirectories first");
+                                "too many changes for one step: restore parts of it first");
     }
     if (plan->failed == SUBTREE_NONE ||
         subtree_join(plan->today->top, plan_path(plan, plan->failed), &path) != ERR_OK) {
@@ -211,26 +212,32 @@ static enum ctl_exit plan_failed(const struct restore *restore, enum err err)
     return code;
 }
 
-/* Checks the target against today's subtree. False: reported on stderr. */
-static bool check_target(const struct restore *restore)
+static bool is_in_place(const struct restore *restore)
+{
+    return strcmp(restore->today.top, restore->past.top) == 0;
+}
+
+/* Checks the target against today's subtree, and gets the directory above it. False: reported on stderr. */
+static bool check_target(const struct restore *restore, Wire__Attr *out_above)
 {
     struct ctl *ctl = restore->ctl;
     const char *top = restore->today.top;
     size_t above_len = (size_t)(strrchr(top, '/') - top);
     Wire__Answer *answer = NULL;
 
-    if (restore->today.count != 0) {
-        bool may_replace = ctl->given['r'] || strcmp(top, restore->past.top) == 0;
-        if (!may_replace) {
-            (void)ctl_fail_because(ctl, restore->to, ERR_EXISTS,
-                                   "already exists; restore to another path, or use --replace");
-        }
-        return may_replace;
+    if (restore->today.count != 0 && !ctl->given['r'] && !is_in_place(restore)) {
+        (void)ctl_fail_because(ctl, restore->to, ERR_EXISTS,
+                               "already exists; restore to another path, or use --replace");
+        return false;
     }
     enum err err = node_lookup_at(ctl, AT_PATH(top, above_len != 0 ? above_len : 1), &answer);
-    if (err == ERR_OK && answer->attr->kind != WIRE__KIND__KIND_DIR &&
-        answer->attr->kind != WIRE__KIND__KIND_PLAIN) {
-        err = ERR_NOT_DIR;
+    if (err == ERR_OK) {
+        *out_above = *answer->attr;
+        if (out_above->kind != WIRE__KIND__KIND_DIR && out_above->kind != WIRE__KIND__KIND_PLAIN) {
+            err = ERR_NOT_DIR;
+        }
+    } else if (restore->today.count != 0 && err == ERR_ACCESS) {
+        err = ERR_OK; /* The top is the directory of the client's key. */
     }
     ctl_free(answer);
     if (err == ERR_NO_NODE) {
@@ -250,17 +257,20 @@ static enum ctl_exit compare_and_send(struct restore *restore)
         plan_done(plan);
         subtree_done(&restore->today);
         enum err err = subtree_read(&restore->today);
+        if (err == ERR_OK && is_in_place(restore)) {
+            err = restore_unseen_mark(&restore->past, &restore->today);
+        }
         if (err == ERR_BAD_VERSION && tries < TRIES_MAX) {
             continue;
         }
         if (err != ERR_OK) {
             return subtree_fail(&restore->today, err);
         }
-        if (!check_target(restore)) {
-            return CTL_FAILED;
-        }
         *plan = (struct plan){
             .past = &restore->past, .today = &restore->today, .user = find_user(restore->ctl)};
+        if (!check_target(restore, &plan->above)) {
+            return CTL_FAILED;
+        }
         err = plan_make(plan);
         if (err == ERR_OK && plan->packed.len != 0 && !restore->ctl->given['n']) {
             err = send_plan(restore);

@@ -188,9 +188,9 @@ static void place(struct plan *plan, size_t past)
     }
     size_t occupant = find_occupant(plan, past, parent);
     if (plan->matches[past].is_skipped) {
-        plan_tell(plan, occupant, "stays: it %s now",
-                  plan->today->nodes[occupant].attr.owner != 0 ? "is ephemeral"
-                                                               : "has a setting of its own");
+        plan_tell(plan, occupant, "stays: %s",
+                  plan->today->nodes[occupant].attr.owner != 0 ? "it is ephemeral now"
+                                                               : "it has no past in this history");
         return;
     }
     if (occupant != SUBTREE_NONE && occupant != node) {

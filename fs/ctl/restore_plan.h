@@ -19,19 +19,19 @@ struct plan_node {
     uint32_t mode;
     uint32_t uid;
     uint32_t gid;
-    bool passes_acl;   /* new children may inherit a default ACL */
-    bool is_mode_off;  /* a part may have changed the mode as a side effect */
-    bool is_group_off; /* a new node may have got the group of its directory */
+    bool passes_acl;  /* new children may inherit a default ACL */
+    bool is_mode_off; /* a part may have changed the mode as a side effect */
     bool is_removed;
     bool is_kept;      /* in the current round of removals: it, or a node below it, stays */
     struct buffer why; /* for the user: what happens to the name; empty: nothing */
 };
 
-/* The caller sets the first three fields and zeroes the rest. */
+/* The caller sets the first four fields and zeroes the rest. */
 struct plan {
     struct subtree *past; /* has at least the top */
     struct subtree *today;
     struct restore_user user;
+    Wire__Attr above;              /* of the directory above the top */
     struct restore_match *matches; /* for each past name */
     size_t *node_of;               /* for each past name: its node in the model */
     struct plan_node *nodes;
@@ -79,9 +79,9 @@ void plan_unlock(struct plan *plan, size_t node, uint32_t bits);
 /* ---- restore_content.c ---- */
 
 /* Adds the part that creates the node of a past name, at its place in the model. */
-void plan_create(struct plan *plan, size_t node);
+void plan_create(struct plan *plan, size_t index);
 
 /* Adds the parts that give a node its past data, owner, attributes and mode. */
-void plan_content(struct plan *plan, size_t node);
+void plan_content(struct plan *plan, size_t index);
 
 #endif

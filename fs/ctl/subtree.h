@@ -16,7 +16,7 @@ struct subtree_node {
     Wire__Attr attr;
     char *target; /* owned; of a symbolic link; else NULL */
     /* With `marks_pastless`: an ephemeral node, or a directory with a history setting of its own. The past does not
-     * show it. Its children are not read. */
+     * show it. subtree_read leaves out its children. */
     bool is_pastless;
 };
 

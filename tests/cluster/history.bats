@@ -278,6 +278,38 @@ END
     q stat /config/own
 }
 
+@test "restore leaves a directory that had a setting then, and removes one that was elsewhere" {
+    start
+    q create -p /config/app/run/state x
+    q create -p /config/spare/file x
+    q history --none /config/app/run
+    before=$(applied 1)
+    q history --inherit /config/app/run
+    q mv /config/spare /config/app/spare
+    q mv /config/app/run /config/app/var
+    diff - <(q restore --at "$before" /config/app | sed '$d') <<'END'
+spare/      removed
+spare/file  removed
+END
+    [ "$(q get /config/app/var/state)" = x ]
+}
+
+@test "a host whose key is bound to a directory reads and restores its past" {
+    start
+    q create -p /config/web/site one
+    before=$(applied 1)
+    q rm /config/web/site
+    q key add --path /config/web web >"$T/web.key"
+    host() { "$QUORUMFS_BIN/quorumctl" --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/web.key" "$@"; }
+    run -0 host log /config/web
+    [[ $output == *'- - -  web/site '*removed* && $output != *app.conf* ]]
+    run -1 host diff --at "$before" /config/web
+    [[ $output == *-one* ]]
+    host restore --at "$before" /config/web
+    [ "$(q get /config/web/site)" = one ]
+    run -1 host restore --at "$before" /config/app.conf /config/web/copy
+}
+
 @test "users restore what they may write, and else nothing" {
     start
     q create --dir -m 777 /config/open
@@ -322,6 +354,9 @@ END
     q restore --replace "$T/snapshot" /config/a/b
     [ "$(q get /config/a/b/file) $(q get --at "$before" /config/a/b/file)" = 'old new' ]
     [ "$(q get --at "$(applied 1)" /config/a/b/file)" = old ]
+    [[ $(q log /config/a/b/file) == *'a/b/file  '*'changed, 3 bytes'*'exchanged with a/b/' ]]
+    run -1 q diff -q --at "$before" /config/a/b
+    [ "$output" = '/config/a/b/file: data 3 -> 3 bytes' ]
     q restore --replace "$T/snapshot" /config/run/sub
     q quota --nodes 100 /config/a # a quota below a history
     q restore --replace "$T/snapshot" /config/a/b
