@@ -516,6 +516,7 @@ static uint64_t run_steps(struct replica *replica)
         more = zk_turn(replica) || more;
         more = feeds_turn(replica) || more;
     }
+    deadline = least(deadline, feeds_deadline_ms(replica));
     deadline = least(deadline, announce_leaderless(replica));
     more = more || proposals_any_new(replica->proposals) ||
            (replica->applied_index < replica->loop->apply_index &&

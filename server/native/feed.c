@@ -5,6 +5,9 @@
  * A stream is only a position in recent_changes.h, so a slow reader costs no memory. If that list drops
  * changes that a reader has not seen, the reader is told of a gap.
  *
+ * The streams of hosts that reload (Watch.rollouts) are paced. Each message to one of them causes reads and a report, and
+ * thousands at once would make all other clients wait.
+ *
  * Invariants:
  *   1. All matching changes before `at` have been reported, or a gap has.
  *   2. A message with changes or a gap is sent only if a WatchMore arrived since the last such message.
@@ -28,9 +31,16 @@
 #define WORK_BYTES    64u    /* sending this many bytes costs 1 */
 #define WORK_RIGHTS   32u    /* cost of a permission check */
 
+/* The pace. Examining a stream costs 1 credit. */
+#define MESSAGE_CREDIT    64u
+#define CREDIT_PER_MS     MESSAGE_CREDIT /* 1,000 messages a second */
+#define CREDIT_MAX        (32u * MESSAGE_CREDIT)
+#define TELL_MS_PER_PACED 10u /* each paced stream adds this to their TELL_MS */
+
 struct feed {
     TAILQ_ENTRY(feed) link;
     LIST_ENTRY(feed) in_client;
+    struct feeds *feeds;
     struct client *client;
     uint64_t watch; /* the stream's number, chosen by the client */
     bool recursive;
@@ -46,7 +56,14 @@ struct feed {
 struct feeds {
     TAILQ_HEAD(feed_list, feed) list; /* round robin: least recently served first */
     size_t count;
-    size_t work; /* budget left in this turn */
+    struct feed_list paced; /* the same, for the paced streams */
+    size_t paced_count;
+    size_t paced_left;   /* paced streams that may have something to send */
+    uint64_t paced_zxid; /* the applied index when paced_left was last reset, */
+    uint64_t paced_ms;   /* and the time */
+    uint64_t credit;
+    uint64_t credit_ms; /* the time up to which credit was given */
+    size_t work;        /* budget left in this turn */
     /* The message being built. */
     Wire__Change change[BATCH_MAX];
     Wire__Change *change_at[BATCH_MAX];
@@ -60,13 +77,14 @@ struct feeds *feeds_new(void)
 
     if (feeds != NULL) {
         TAILQ_INIT(&feeds->list);
+        TAILQ_INIT(&feeds->paced);
     }
     return feeds;
 }
 
 void feeds_free(struct feeds *feeds)
 {
-    CHECK(feeds == NULL || feeds->count == 0);
+    CHECK(feeds == NULL || feeds->count + feeds->paced_count == 0);
     free(feeds);
 }
 
@@ -82,13 +100,21 @@ static struct feed *find(const struct client *client, uint64_t watch)
     return feed;
 }
 
+static struct feed_list *list_of(struct feeds *feeds, const struct feed *feed)
+{
+    return feed->rollouts ? &feeds->paced : &feeds->list;
+}
+
 static void drop(struct replica *replica, struct feed *feed)
 {
-    CHECK(native_of(feed->client)->feed_count > 0 && replica->feeds->count > 0);
+    struct feeds *feeds = replica->feeds;
+    size_t *count = feed->rollouts ? &feeds->paced_count : &feeds->count;
+
+    CHECK(native_of(feed->client)->feed_count > 0 && *count > 0);
     native_of(feed->client)->feed_count--;
     LIST_REMOVE(feed, in_client);
-    replica->feeds->count--;
-    TAILQ_REMOVE(&replica->feeds->list, feed, link);
+    --*count;
+    TAILQ_REMOVE(list_of(feeds, feed), feed, link);
     free(feed);
 }
 
@@ -144,6 +170,7 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
     if (feed == NULL) {
         return ERR_MEMORY;
     }
+    feed->feeds = replica->feeds;
     feed->client = client;
     feed->watch = watch->watch;
     feed->recursive = watch->recursive;
@@ -152,9 +179,9 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
                                 : (struct change_position){replica->applied_index, 0};
     feed->path_len = len;
     memcpy(feed->path, path, len);
-    TAILQ_INSERT_HEAD(&replica->feeds->list, feed, link);
+    TAILQ_INSERT_HEAD(list_of(replica->feeds, feed), feed, link);
     LIST_INSERT_HEAD(&native_of(client)->feeds, feed, in_client);
-    replica->feeds->count++;
+    ++*(feed->rollouts ? &replica->feeds->paced_count : &replica->feeds->count);
     native_of(client)->feed_count++;
     send_changes(replica, feed);
     return ERR_OK;
@@ -178,6 +205,9 @@ void feeds_more(const struct client *client, uint64_t watch)
 
     if (feed != NULL) { /* It may have ended meanwhile. */
         feed->wanted = true;
+        if (feed->rollouts) {
+            feed->feeds->paced_left = feed->feeds->paced_count;
+        }
     }
 }
 
@@ -410,26 +440,61 @@ static void send_gap(struct replica *replica, struct feed *feed)
     send_message(replica, feed->client, &changes);
 }
 
-static void feed_turn(struct replica *replica, struct feed *feed)
+/* Returns true if it has sent a message. */
+static bool feed_turn(struct replica *replica, struct feed *feed, uint64_t tell_ms)
 {
     struct change_position begin = recent_changes_begin(replica->recent_changes);
 
     if (!feed->wanted) {
-        return;
+        return false;
     }
     if (change_position_is_before(&feed->at, &begin)) {
         send_gap(replica, feed);
-        return;
+        return true;
     }
     if (feed->at.zxid < replica->applied_index) {
         gather(replica, feed);
         if (replica->feeds->change_count > 0) {
             send_batch(replica, feed);
-            return;
+            return true;
         }
     }
-    if (feed->at.zxid > feed->sent_zxid && replica->now_ms >= feed->recorded_ms + TELL_MS) {
+    if (feed->at.zxid > feed->sent_zxid && replica->now_ms >= feed->recorded_ms + tell_ms) {
         send_changes(replica, feed);
+        return true;
+    }
+    return false;
+}
+
+/* Moves the first stream of a list to its end, and returns it. */
+static struct feed *rotate(struct feed_list *list)
+{
+    struct feed *feed = TAILQ_FIRST(list);
+
+    TAILQ_REMOVE(list, feed, link);
+    TAILQ_INSERT_TAIL(list, feed, link);
+    return feed;
+}
+
+static void paced_turn(struct replica *replica)
+{
+    struct feeds *feeds = replica->feeds;
+    uint64_t tell_ms = TELL_MS + TELL_MS_PER_PACED * feeds->paced_count;
+    uint64_t credit = feeds->credit + (replica->now_ms - feeds->credit_ms) * CREDIT_PER_MS;
+
+    feeds->credit = credit < CREDIT_MAX ? credit : CREDIT_MAX;
+    feeds->credit_ms = replica->now_ms;
+    if (feeds->paced_zxid != replica->applied_index || feeds->paced_left > feeds->paced_count ||
+        replica->now_ms >= feeds->paced_ms + TELL_MS) {
+        feeds->paced_left = feeds->paced_count;
+        feeds->paced_zxid = replica->applied_index;
+        feeds->paced_ms = replica->now_ms;
+    }
+    feeds->work = TURN_WORK_MAX;
+    while (feeds->paced_left > 0 && feeds->credit >= MESSAGE_CREDIT && feeds->work > 0) {
+        feeds->credit -= feed_turn(replica, rotate(&feeds->paced), tell_ms) ? MESSAGE_CREDIT : 1;
+        /* A stream that has run out of work needs another visit. */
+        feeds->paced_left = feeds->work > 0 ? feeds->paced_left - 1 : feeds->paced_count;
     }
 }
 
@@ -437,12 +502,15 @@ bool feeds_turn(struct replica *replica)
 {
     struct feeds *feeds = replica->feeds;
 
+    paced_turn(replica);
     feeds->work = TURN_WORK_MAX;
     for (size_t i = 0; i < feeds->count && feeds->work > 0; i++) {
-        struct feed *feed = TAILQ_FIRST(&feeds->list);
-        TAILQ_REMOVE(&feeds->list, feed, link);
-        TAILQ_INSERT_TAIL(&feeds->list, feed, link);
-        feed_turn(replica, feed);
+        (void)feed_turn(replica, rotate(&feeds->list), TELL_MS);
     }
     return feeds->work == 0;
+}
+
+uint64_t feeds_deadline_ms(const struct replica *replica)
+{
+    return replica->feeds->paced_left > 0 ? replica->now_ms + 1 : UINT64_MAX;
 }

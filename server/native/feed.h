@@ -25,5 +25,7 @@ void feeds_unwatch(struct replica *replica, struct client *client, uint64_t watc
 void feeds_client_closed(struct replica *replica, struct client *client);
 /* Sends pending changes. True: work remains for the next turn. */
 bool feeds_turn(struct replica *replica);
+/* The time at which streams that wait for their pace need the next turn; UINT64_MAX: none wait. */
+uint64_t feeds_deadline_ms(const struct replica *replica);
 
 #endif

@@ -379,6 +379,7 @@ static size_t changes_for_pin(struct world *world, const char *path, bool rollou
     assert_int_equal(ERR_OK, feeds_watch(&world->replica, &world->client, message));
     feeds_more(&world->client, 1);
     recent_changes_add_pin(world->replica.recent_changes, ++world->replica.applied_index, pinned);
+    world->replica.now_ms++;
     turn(world);
     feeds_unwatch(&world->replica, &world->client, 1);
     return world->conn.changes - before;
@@ -397,6 +398,32 @@ static void a_pin_wakes_the_streams_at_above_and_below_it_that_ask_for_pins(void
     assert_int_equal(0, changes_for_pin(world, "/a/bb", /* rollouts */ true));
 }
 
+static void hosts_that_reload_are_woken_at_a_pace_and_each_gets_its_turn(void **state)
+{
+    struct world *world = *state;
+    const size_t count = 60;
+
+    create(world, "/a", NODE_FILE);
+    for (uint64_t i = 0; i <= count; i++) {
+        const Wire__Watch *message =
+            WIRE(Watch, watch, .watch = i, .rollouts = i != count, .path = wire_bytes("/a", 2));
+        assert_int_equal(ERR_OK, feeds_watch(&world->replica, &world->client, message));
+        feeds_more(&world->client, i);
+    }
+    write_to(world, "/a");
+    world->replica.now_ms += 60000;
+    turn(world);
+    assert_int_equal(32 + 1, world->conn.changes); /* The last stream is not paced. */
+    for (size_t woken = 32; woken < count; woken++) {
+        assert_int_equal(woken + 1, world->conn.changes);
+        assert_int_equal(world->replica.now_ms + 1, feeds_deadline_ms(&world->replica));
+        world->replica.now_ms++;
+        turn(world);
+    }
+    assert_int_equal(count + 1, world->conn.changes);
+    assert_int_equal(UINT64_MAX, feeds_deadline_ms(&world->replica));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -408,6 +435,7 @@ int main(void)
         TEST(a_stream_from_before_the_oldest_change_begins_with_a_gap),
         TEST(a_reader_that_falls_behind_is_told_of_the_gap),
         TEST(one_message_is_bounded),
+        TEST(hosts_that_reload_are_woken_at_a_pace_and_each_gets_its_turn),
         TEST(a_pin_wakes_the_streams_at_above_and_below_it_that_ask_for_pins),
         TEST(a_watch_from_a_future_position_gets_only_later_changes),
         TEST(too_many_or_bad_watches_are_refused),
