@@ -37,6 +37,12 @@ static enum err list_at(struct tree *tree, const uint8_t *path, size_t len, uint
                          &is_end);
 }
 
+/* Gets the path of a directory. False: an anonymous client may not list it. */
+static bool find_public_path(struct tree *tree, uint64_t ino, struct buffer *out)
+{
+    return tree_path(tree, ino, out) == ERR_OK && list_at(tree, out->data, out->len, 0) == ERR_OK;
+}
+
 /* The absolute path of a change; NULL: it is hidden. */
 static json_t *path_json(struct listing *listing, struct node_name below, uint64_t zxid)
 {
@@ -101,8 +107,7 @@ static size_t add_history(struct replica *replica, const struct tree_history *hi
     struct listing listing = {.tree = replica->tree};
     struct tree_log_cursor cursor = {.zxid = UINT64_MAX};
 
-    if (tree_path(replica->tree, history->ino, &listing.path) == ERR_OK &&
-        list_at(replica->tree, listing.path.data, listing.path.len, 0) == ERR_OK) {
+    if (find_public_path(replica->tree, history->ino, &listing.path)) {
         listing.dir_len = history->ino != ROOT_INO ? listing.path.len : 0;
         listing.changes = json_array();
         json_t *path = json_of_name(listing.path.data, listing.path.len);
@@ -141,20 +146,22 @@ enum err answer_histories(const struct question *question, struct answer *answer
 enum err histories_metrics(struct replica *replica, struct buffer *out)
 {
     struct tree_history history;
+    struct buffer path = {0};
     uint64_t hidden_bytes = 0;
     enum err err =
         prometheus_head(out, "history_bytes", "gauge", "size of the past of a directory");
 
     for (uint64_t ino = 0; err == ERR_OK && tree_history_next(replica->tree, ino, &history);
          ino = history.ino + 1) {
-        json_t *path = json_of_path(replica, history.ino);
-        if (json_is_string(path)) {
-            err = metric_of_path(out, "history_bytes", path, NULL, history.bytes);
+        if (find_public_path(replica->tree, history.ino, &path)) {
+            json_t *name = json_of_name(path.data, path.len);
+            err = metric_of_path(out, "history_bytes", name, NULL, history.bytes);
+            json_decref(name);
         } else {
             hidden_bytes += history.bytes;
         }
-        json_decref(path);
     }
+    buffer_done(&path);
     if (err == ERR_OK && hidden_bytes != 0) {
         err = metric_of_path(out, "history_bytes", NULL, NULL, hidden_bytes);
     }
