@@ -50,8 +50,9 @@ static const struct command *const commands[] = {
     &command_set,      &command_create,  &command_rm,      &command_mv,    &command_sync,
     &command_watch,    &command_lock,    &command_run,     &command_elect, &command_session,
     &command_snapshot, &command_restore, &command_history, &command_log,   &command_diff,
-    &command_quota,    &command_acl,     &command_key,     &command_ca,    &command_import,
-    &command_export,   &command_setup,   &command_locks,   &command_top,   &command_slow,
+    &command_rollout,  &command_quota,   &command_acl,     &command_key,   &command_ca,
+    &command_import,   &command_export,  &command_setup,   &command_locks, &command_top,
+    &command_slow,
 };
 #define COMMANDS (sizeof commands / sizeof commands[0])
 

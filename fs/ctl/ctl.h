@@ -24,6 +24,8 @@ enum ctl_exit {
     CTL_OK = 0,
     CTL_FAILED = 1, /* reported on stderr */
     CTL_USAGE = 2,
+    CTL_REFUSED = 3,    /* rollout: a host has refused the change */
+    CTL_INCOMPLETE = 4, /* rollout: too few hosts have it */
     /* For commands that run a program. They pass the program's own exit code on unchanged. */
     CTL_NOT_ACQUIRED = 122, /* the lock was not acquired in time */
     CTL_LOST = 123,         /* the lock was lost, and the program was terminated */
@@ -102,6 +104,7 @@ extern const struct command command_rm;
 extern const struct command command_mv;
 extern const struct command command_sync;
 extern const struct command command_watch;
+extern const struct command command_rollout;
 extern const struct command command_lock;
 extern const struct command command_run;
 extern const struct command command_elect;

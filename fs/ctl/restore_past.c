@@ -24,6 +24,8 @@ struct restore {
     const char *to;     /* as it was given; ctl->path is the path in the tree */
     struct buffer from; /* the path in the past */
     struct moment moment;
+    bool is_dry_run;
+    const struct restore_request *request; /* NULL: the command restore */
     struct subtree past;
     struct subtree today;
     struct plan plan;
@@ -158,7 +160,12 @@ static enum err send_plan(struct restore *restore)
         return err;
     }
     const Wire__MultiOp *multi = (const Wire__MultiOp *)message;
-    err = ctl_ask_details(restore->ctl, REQUEST_MULTI(multi->parts, multi->n_parts), &answer);
+    Wire__Request *request = REQUEST_MULTI(multi->parts, multi->n_parts);
+    if (restore->request != NULL) {
+        request->program = wire_bytes(restore->request->program, strlen(restore->request->program));
+        request->program_uid = geteuid();
+    }
+    err = ctl_ask_details(restore->ctl, request, &answer);
     restore->zxid = err == ERR_OK && answer != NULL ? answer->zxid : 0;
     for (size_t i = 0; answer != NULL && i < answer->n_parts && i < multi->n_parts; i++) {
         if (err != ERR_OK && answer->parts[i]->err == (int32_t)err) {
@@ -251,6 +258,7 @@ static bool check_target(const struct restore *restore, Wire__Attr *out_above)
 
 static enum ctl_exit compare_and_send(struct restore *restore)
 {
+    const struct restore_request *request = restore->request;
     struct plan *plan = &restore->plan;
 
     for (unsigned tries = 1;; tries++) {
@@ -268,20 +276,38 @@ static enum ctl_exit compare_and_send(struct restore *restore)
         }
         *plan = (struct plan){
             .past = &restore->past, .today = &restore->today, .user = find_user(restore->ctl)};
-        if (!check_target(restore, &plan->above)) {
+        if (!check_target(restore, &plan->above) ||
+            (request != NULL && !request->may_restore(restore->ctl, request->arg))) {
             return CTL_FAILED;
         }
         err = plan_make(plan);
-        if (err == ERR_OK && plan->packed.len != 0 && !restore->ctl->given['n']) {
+        if (err == ERR_OK && plan->packed.len != 0 && !restore->is_dry_run) {
             err = send_plan(restore);
         }
         if (err == ERR_OK) {
-            return report(restore);
+            return request != NULL ? CTL_OK : report(restore);
         }
         if (!is_conflict(err) || plan->err == ERR_NOT_EMPTY || tries == TRIES_MAX) {
             return plan_failed(restore, err);
         }
     }
+}
+
+static enum ctl_exit read_and_restore(struct restore *restore, const char *argument,
+                                      const char *from, const char *to)
+{
+    struct ctl *ctl = restore->ctl;
+
+    restore->past = (struct subtree){.ctl = ctl, .top = from, .zxid = restore->moment.zxid};
+    restore->today = (struct subtree){.ctl = ctl, .top = to, .marks_pastless = true};
+    enum err err = subtree_read(&restore->past);
+    if (err != ERR_OK) {
+        return subtree_fail(&restore->past, err);
+    }
+    if (restore->past.count == 0) {
+        return moment_end(ctl, argument, restore->moment.zxid, ERR_NO_NODE);
+    }
+    return compare_and_send(restore);
 }
 
 static enum ctl_exit run(struct restore *restore, const char *argument)
@@ -292,35 +318,41 @@ static enum ctl_exit run(struct restore *restore, const char *argument)
     if (err != ERR_OK) {
         return ctl_fail(ctl, argument, err);
     }
-    if (!ctl_open(ctl, restore->to, /* session */ !ctl->given['n']) ||
+    if (!ctl_open(ctl, restore->to, /* session */ !restore->is_dry_run) ||
         !moment_find(ctl, &restore->from, argument, &restore->moment)) {
         return CTL_FAILED;
     }
-    restore->past = (struct subtree){
-        .ctl = ctl, .top = (const char *)restore->from.data, .zxid = restore->moment.zxid};
-    restore->today =
-        (struct subtree){.ctl = ctl, .top = (const char *)ctl->path.data, .marks_pastless = true};
-    err = subtree_read(&restore->past);
-    if (err != ERR_OK) {
-        return subtree_fail(&restore->past, err);
-    }
-    if (restore->past.count == 0) {
-        return moment_end(ctl, argument, restore->moment.zxid, ERR_NO_NODE);
-    }
-    return compare_and_send(restore);
+    return read_and_restore(restore, argument, (const char *)restore->from.data,
+                            (const char *)ctl->path.data);
+}
+
+static void restore_done(struct restore *restore)
+{
+    plan_done(&restore->plan);
+    subtree_done(&restore->past);
+    subtree_done(&restore->today);
+    buffer_done(&restore->from);
 }
 
 enum ctl_exit restore_past(struct ctl *ctl, int argc, char **argv)
 {
-    struct restore restore = {.ctl = ctl, .to = argv[argc - 1]};
+    struct restore restore = {.ctl = ctl, .to = argv[argc - 1], .is_dry_run = ctl->given['n']};
 
     if (!moment_parse(ctl, MOMENT_AT, &restore.moment)) {
         return CTL_USAGE;
     }
     enum ctl_exit code = run(&restore, argv[0]);
-    plan_done(&restore.plan);
-    subtree_done(&restore.past);
-    subtree_done(&restore.today);
-    buffer_done(&restore.from);
+    restore_done(&restore);
+    return code;
+}
+
+enum ctl_exit restore_past_path(struct ctl *ctl, struct restore_request *request)
+{
+    struct restore restore = {
+        .ctl = ctl, .to = request->path, .moment.zxid = request->at_zxid, .request = request};
+    enum ctl_exit code = read_and_restore(&restore, request->path, request->path, request->path);
+
+    request->zxid = restore.zxid;
+    restore_done(&restore);
     return code;
 }

@@ -76,6 +76,8 @@ tests/bench/encrypted.sh
 echo
 tests/bench/mounts.sh
 echo
+tests/bench/rollout.sh
+echo
 tests/bench/move.sh
 echo
 tests/bench/snapshot.sh

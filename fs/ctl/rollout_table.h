@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state of the rollouts at and below a path: all pages of a RolloutRead, added up.
+ */
+#ifndef QUORUMFS_CTL_ROLLOUT_TABLE_H
+#define QUORUMFS_CTL_ROLLOUT_TABLE_H
+
+#include "fs/ctl/ctl.h"
+
+/* Must start zeroed. */
+struct rollout_table {
+    size_t row_count;
+    Wire__Rollout **rows; /* one for each path, sorted by path */
+    size_t report_count;
+    Wire__HostReport **reports; /* sorted by path and host */
+    size_t page_count;
+    Wire__Answer **pages; /* own the rows and reports */
+};
+
+/* Replaces the content of the table. The `after` of the read is set here. Errors as ctl_ask. */
+enum err rollout_table_read(struct ctl *ctl, Wire__RolloutRead *read, struct rollout_table *table);
+void rollout_table_done(struct rollout_table *table);
+
+/* The row of a path; NULL: there is none. */
+const Wire__Rollout *rollout_table_find(const struct rollout_table *table,
+                                        ProtobufCBinaryData path);
+
+/* ---- rollout_print.c ---- */
+
+/* Prints the counts, the pins and the refusals. `is_long`: also a line for each host, and all refusals. */
+void rollout_print(const struct rollout_table *table, bool is_long);
+/* Prints a line for each pin. */
+void rollout_print_pins(const struct rollout_table *table);
+/* An object with the lists "paths" and "hosts". */
+json_t *rollout_json(const struct rollout_table *table);
+
+#endif

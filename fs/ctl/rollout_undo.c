@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Restores a refused path to the state that the refusing hosts still run.
+ *
+ * Invariants:
+ *   1. An undo takes back no change that was made after the wait began. Its author waits for that one.
+ *   2. An undo is never undone. Two hosts that refuse each other's state would otherwise change the path for ever.
+ */
+#include "fs/ctl/rollout_undo.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/path.h"
+#include "fs/ctl/restore_past.h"
+
+#define PROGRAM "quorumctl undo" /* the history shows this writer */
+
+enum outcome {
+    UNDO_RESTORED,
+    UNDO_CHANGED,
+    UNDO_IS_UNDO,
+    UNDO_UNKNOWN,
+    UNDO_SAME,
+    UNDO_FAILED,
+};
+
+static const struct {
+    const char *name;
+    const char *why;
+} outcomes[] = {
+    [UNDO_RESTORED] = {"restored", NULL},
+    [UNDO_CHANGED] = {"changed", "it has changed since the wait began"},
+    [UNDO_IS_UNDO] = {"already_undone", "the refused change is itself an undo"},
+    [UNDO_UNKNOWN] = {"no_good_state", "no state of it has worked on the refusing hosts"},
+    [UNDO_SAME] = {"same", "it equals the state that the refusing hosts run"},
+    [UNDO_FAILED] = {"failed", "the restore has failed"},
+};
+
+struct undo {
+    struct restore_request request;
+    uint64_t begin_zxid;
+    enum outcome outcome;
+};
+
+/* The newest of the states that the refusing hosts run: it takes back the fewest changes. 0: none is known. */
+static uint64_t running_zxid(const struct rollout_table *table, const Wire__Rollout *row)
+{
+    uint64_t zxid = 0;
+
+    for (size_t i = 0; i < table->report_count; i++) {
+        const Wire__HostReport *report = table->reports[i];
+        if (report->state == WIRE__HOST_STATE__HOST_REFUSED && report->running_zxid > zxid &&
+            rollout_table_find(table, report->path) == row) {
+            zxid = report->running_zxid;
+        }
+    }
+    return zxid;
+}
+
+static bool is_by_undo(const Wire__LoggedChange *change)
+{
+    size_t len = strlen(PROGRAM);
+
+    return change->writer.len > len &&
+           memcmp(change->writer.data + change->writer.len - len, PROGRAM, len) == 0;
+}
+
+/* Checks the invariants. The restore calls this after it has read today's state, and fails if a node that it changes is
+ * no longer as it was read. */
+static bool may_restore(struct ctl *ctl, void *arg)
+{
+    struct undo *undo = arg;
+    const char *path = undo->request.path;
+    Wire__LogRead *read =
+        WIRE(LogRead, log_read, .at = AT_PATH(path, strlen(path)), .count_max = 1);
+    bool is_decided = false;
+
+    while (!is_decided) {
+        Wire__Answer *answer = NULL;
+        if (ctl_end(ctl, path, ctl_ask(ctl, REQUEST(LOG, log, read), &answer)) != CTL_OK) {
+            undo->outcome = UNDO_FAILED;
+            return false;
+        }
+        if (answer->n_changes != 0 && answer->changes[0]->zxid > undo->begin_zxid) {
+            undo->outcome = UNDO_CHANGED;
+        } else if (answer->n_changes != 0 && is_by_undo(answer->changes[0])) {
+            undo->outcome = UNDO_IS_UNDO;
+        }
+        is_decided = answer->n_changes != 0 || answer->end;
+        read->zxid = answer->next_zxid;
+        read->skip = answer->next_skip;
+        ctl_free(answer);
+    }
+    return undo->outcome == UNDO_RESTORED;
+}
+
+static void undo_path(struct ctl *ctl, struct undo *undo)
+{
+    struct restore_request *request = &undo->request;
+    bool is_json = ctl->json;
+
+    if (request->at_zxid == 0) {
+        undo->outcome = UNDO_UNKNOWN;
+        return;
+    }
+    ctl->json = false; /* An error goes to stderr only: the command prints one JSON object. */
+    enum ctl_exit code = restore_past_path(ctl, request);
+    ctl->json = is_json;
+    if (undo->outcome == UNDO_RESTORED && request->zxid == 0) {
+        undo->outcome = code == CTL_OK ? UNDO_SAME : UNDO_FAILED;
+    }
+}
+
+static void print_outcome(const struct undo *undo)
+{
+    const struct restore_request *request = &undo->request;
+
+    (void)fputs(undo->outcome == UNDO_RESTORED ? "Undone: " : "Not undone: ", stdout);
+    ctl_print_name(request->path, strlen(request->path));
+    if (undo->outcome == UNDO_RESTORED) {
+        (void)printf(" is back at the state of zxid %" PRIu64 ", as zxid %" PRIu64 ".\n",
+                     request->at_zxid, request->zxid);
+    } else {
+        (void)printf(": %s.\n", outcomes[undo->outcome].why);
+    }
+}
+
+static json_t *outcome_json(const struct undo *undo)
+{
+    json_t *object = json_object();
+
+    ctl_json_bytes(object, "path", undo->request.path, strlen(undo->request.path));
+    (void)json_object_set_new(object, "result", json_string(outcomes[undo->outcome].name));
+    ctl_json_number(object, "at_zxid", undo->request.at_zxid);
+    ctl_json_number(object, "zxid", undo->request.zxid);
+    return object;
+}
+
+void rollout_undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
+                  json_t *json)
+{
+    json_t *list = json != NULL ? json_array() : NULL;
+    const Wire__Rollout *restored = NULL;
+
+    for (size_t i = 0; i < table->row_count; i++) {
+        const Wire__Rollout *row = table->rows[i];
+        char path[PATH_BYTES_MAX + 1];
+        if (row->refused == 0 ||
+            (restored != NULL && path_is_within(row->path.data, row->path.len, restored->path.data,
+                                                restored->path.len))) {
+            continue;
+        }
+        (void)snprintf(path, sizeof path, "%.*s", (int)row->path.len, (const char *)row->path.data);
+        struct undo undo = {.request = {.path = path,
+                                        .at_zxid = running_zxid(table, row),
+                                        .program = PROGRAM,
+                                        .may_restore = may_restore,
+                                        .arg = &undo},
+                            .begin_zxid = begin_zxid};
+        undo_path(ctl, &undo);
+        restored = undo.outcome == UNDO_RESTORED ? row : restored;
+        if (json != NULL) {
+            (void)json_array_append_new(list, outcome_json(&undo));
+        } else {
+            print_outcome(&undo);
+        }
+    }
+    if (json != NULL) {
+        (void)json_object_set_new(json, "undo", list);
+    }
+}

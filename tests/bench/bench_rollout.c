@@ -1,0 +1,256 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The two loads of tests/bench/rollout.sh. Both run until they are killed.
+ *
+ *   bench_rollout hosts KEY N ADDRESS...    N hosts, web0 and so on, watch /config/main. Each has its own connection and
+ *                                           session, and asks what `quorumctl watch --exec` asks: the state that it may
+ *                                           take, then the data. Then it reports. Prints "ready" when all have reported.
+ *   bench_rollout writes KEY RATE ADDRESS   writes /other RATE times a second, without waiting for the answers. Prints
+ *                                           for each write when it was due (us since 1970) and how long it took (us).
+ */
+#include <err.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+
+#include "common/check.h"
+#include "common/clock.h"
+#include "common/key_file.h"
+#include "common/logging.h"
+#include "common/parse.h"
+#include "fs/client/watch.h"
+
+#define HOSTS_MAX   20000u
+#define IN_LOOP_MAX 250u /* each client runs in every turn of its loop */
+#define LOOPS_MAX   (HOSTS_MAX / IN_LOOP_MAX)
+#define COMING_MAX  200u /* hosts that start at the same time */
+#define WATCHED     "/config/main"
+#define AT_WATCHED  AT_PATH(WATCHED, sizeof WATCHED - 1)
+
+struct host {
+    struct client *client;
+    struct client_watch *watch;
+    char name[16];
+    bool has_started;
+    bool has_reported;
+};
+
+static struct tls_psk key;
+static uint64_t ready_count;
+
+static void ask(struct client *client, Wire__Request *request, client_answer_fn *done, void *arg)
+{
+    const struct call_options options = {.timeout_ms = 60000, .done = done, .arg = arg};
+    enum err err = ERR_OK;
+
+    if (client_call(client, request, &options, &err) == NULL) {
+        errx(1, "%s", err_text(err));
+    }
+}
+
+static void expect_ok(enum err err)
+{
+    if (err != ERR_OK) {
+        errx(1, "%s", err_text(err));
+    }
+}
+
+static struct client *connect_to(uv_loop_t *loop, const char *server, const char *host)
+{
+    const struct client_options options = {
+        .servers = server, .program = "bench_rollout", .host = host, .key = &key, .session = true};
+    struct client *client = NULL;
+    struct buffer error = {0};
+
+    expect_ok(client_new(loop, &options, &client, &error));
+    return client;
+}
+
+/* ---- hosts ---- */
+
+static void on_reported(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct host *host = arg;
+
+    (void)answer;
+    expect_ok(err);
+    ready_count += host->has_reported ? 0 : 1;
+    host->has_reported = true;
+    client_watch_more(host->watch);
+}
+
+static void on_data(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct host *host = arg;
+
+    expect_ok(err);
+    Wire__ReportOp *report = WIRE(ReportOp, report_op, .at = AT_WATCHED,
+                                  .host = wire_bytes(host->name, strlen(host->name)),
+                                  .zxid = answer->zxid, .running_zxid = answer->zxid);
+    ask(host->client, REQUEST_OP(REPORT, report, report), on_reported, host);
+}
+
+static void on_allowed(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct host *host = arg;
+    Wire__Address *at = AT_WATCHED;
+
+    expect_ok(err);
+    at->zxid = answer->zxid;
+    ask(host->client, REQUEST_DATA(at, .bytes_max = FILE_BYTES_MAX), on_data, host);
+}
+
+static void begin_round(struct host *host)
+{
+    Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_WATCHED,
+                                   .host = wire_bytes(host->name, strlen(host->name)));
+
+    ask(host->client, REQUEST(ROLLOUT, rollout, read), on_allowed, host);
+}
+
+static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
+{
+    (void)changes;
+    (void)count;
+    begin_round(arg);
+}
+
+static void on_gap(void *arg, uint64_t from, uint64_t to)
+{
+    (void)from;
+    (void)to;
+    begin_round(arg);
+}
+
+static void on_progress(void *arg, uint64_t zxid)
+{
+    struct host *host = arg;
+
+    (void)zxid;
+    if (!host->has_started) {
+        host->has_started = true;
+        begin_round(host);
+    }
+}
+
+static void host_start(struct host *host, size_t number, uv_loop_t *loop, const char *server)
+{
+    const struct client_watch_options options = {.path = WATCHED,
+                                                 .path_len = sizeof WATCHED - 1,
+                                                 .rollouts = true,
+                                                 .changes = on_changes,
+                                                 .gap = on_gap,
+                                                 .progress = on_progress,
+                                                 .arg = host};
+
+    (void)snprintf(host->name, sizeof host->name, "web%u", (unsigned)number);
+    host->client = connect_to(loop, server, host->name);
+    expect_ok(client_watch(host->client, &options, &host->watch));
+}
+
+/* Waits for input, and runs the loops that have some, or a timer that is due. */
+static void turn(uv_loop_t *loops, size_t count)
+{
+    struct pollfd wakes[LOOPS_MAX];
+
+    for (size_t i = 0; i < count; i++) {
+        wakes[i] = (struct pollfd){.fd = uv_backend_fd(&loops[i]), .events = POLLIN};
+    }
+    (void)poll(wakes, count, 10);
+    for (size_t i = 0; i < count; i++) {
+        uv_update_time(&loops[i]);
+        if (wakes[i].revents != 0 || uv_backend_timeout(&loops[i]) == 0) {
+            (void)uv_run(&loops[i], UV_RUN_NOWAIT);
+        }
+    }
+}
+
+static void run_hosts(size_t count, char **servers, size_t server_count)
+{
+    static uv_loop_t loops[LOOPS_MAX];
+    static struct host hosts[HOSTS_MAX];
+    size_t loop_count = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (i % IN_LOOP_MAX == 0) {
+            CHECK(uv_loop_init(&loops[loop_count++]) == 0);
+        }
+        host_start(&hosts[i], i, &loops[loop_count - 1], servers[i % server_count]);
+        (void)uv_run(&loops[loop_count - 1], UV_RUN_NOWAIT);
+        while (ready_count + (i + 1 < count ? COMING_MAX : 0) <= i) {
+            turn(loops, loop_count);
+        }
+    }
+    (void)printf("ready hosts=%zu\n", count);
+    for (;;) {
+        turn(loops, loop_count);
+    }
+}
+
+/* ---- other writes ---- */
+
+static uint64_t now_us(void)
+{
+    return (uint64_t)clock_realtime_ns() / 1000;
+}
+
+static void on_written(void *arg, enum err err, const Wire__Answer *answer)
+{
+    uint64_t *due_us = arg;
+
+    (void)answer;
+    expect_ok(err);
+    (void)printf("%llu %llu\n", (unsigned long long)*due_us,
+                 (unsigned long long)(now_us() - *due_us));
+    free(due_us);
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    (void)timer; /* The timer only wakes the loop. */
+}
+
+static void run_writes(uint64_t rate, const char *server)
+{
+    uv_loop_t *loop = uv_default_loop();
+    struct client *client = connect_to(loop, server, NULL);
+    uv_timer_t timer;
+
+    CHECK(uv_timer_init(loop, &timer) == 0 && uv_timer_start(&timer, on_tick, 1, 1) == 0);
+    for (uint64_t next_us = now_us();; next_us += 1000000 / rate) {
+        while (now_us() < next_us) {
+            (void)uv_run(loop, UV_RUN_ONCE);
+        }
+        uint64_t *due_us = malloc(sizeof *due_us);
+        CHECK(due_us != NULL);
+        *due_us = next_us;
+        ask(client,
+            REQUEST_WRITE(AT_PATH("/other", 6), .truncate = true, .append = wire_bytes("x", 1)),
+            on_written, due_us);
+    }
+}
+
+int main(int argc, char **argv)
+{
+    struct buffer error = {0};
+    struct rlimit files;
+    uint64_t number = 0;
+
+    if (argc < 5 || key_file_read(argv[2], key.name, key.secret, &error) != ERR_OK ||
+        parse_u64(argv[3], 1, HOSTS_MAX, &number) != ERR_OK) {
+        errx(2, "usage: bench_rollout hosts|writes KEY NUMBER ADDRESS...");
+    }
+    logging_set_level(LOG_LEVEL_ERROR);
+    (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    CHECK(getrlimit(RLIMIT_NOFILE, &files) == 0);
+    files.rlim_cur = files.rlim_max;
+    (void)setrlimit(RLIMIT_NOFILE, &files);
+    if (strcmp(argv[1], "hosts") == 0) {
+        run_hosts(number, argv + 4, (size_t)argc - 4);
+    } else {
+        run_writes(number, argv[4]);
+    }
+    return 0;
+}

@@ -1,0 +1,64 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+#
+# `tests/bench/rollout.sh [HOSTS]`: the time from a change until `quorumctl rollout wait` has the reports of all
+# watching hosts, and the latency of other writes in that time. The hosts have a key, and so encrypt; they are in one
+# process (bench_rollout.c). Part of `make bench`.
+set -eu
+
+cd "$(dirname "$0")/../.."
+# shellcheck source=tests/lib/ensemble.bash
+. tests/lib/ensemble.bash
+# shellcheck source=tests/lib/figures.bash
+. tests/lib/figures.bash
+# shellcheck source=tests/lib/turns.bash
+. tests/lib/turns.bash
+exec 3>/dev/null
+: "${QUORUMFS_TESTS:?}"
+LOAD=$QUORUMFS_TESTS/bench/bench_rollout
+HOSTS=${1:-10000}
+CHANGES=5
+RATE=200
+
+ensemble_setup
+trap 'BATS_TEST_COMPLETED=1; ensemble_teardown' EXIT
+read -ra HTTP <<<"x 127.0.0.1:$(free_ports 1)"
+BATS_FILE_TMPDIR=$T write_turns_library
+PREFIX=with_turns
+start_ensemble 3
+wait_for 20 ctl 1 key ls >/dev/null
+ctl 1 key add hosts >"$T/hosts.key"
+ctl 1 create --dir /config >/dev/null
+ctl 1 create /config/main 0 >/dev/null
+ctl 1 create /other >/dev/null
+ctl 1 history --keep 30d /config >/dev/null
+
+IFS=, read -ra addresses <<<"$(printf '127.0.0.1:%d,' "${CLIENT_PORTS[@]:1}")"
+begin hosts "$T/hosts.key" "$HOSTS" "${addresses[@]}"
+wait_for 180 said ready
+in_background "$LOAD" writes "$T/hosts.key" "$RATE" "${addresses[0]}" >"$T/writes"
+sleep 2
+
+for ((change = 1; change <= CHANGES; change++)); do
+    begun=${EPOCHREALTIME/./}
+    ctl 1 set /config/main "$change" >/dev/null
+    ctl 1 rollout wait -w 60 -n "$HOSTS" /config >/dev/null
+    echo "$begun ${EPOCHREALTIME/./}" >>"$T/rollouts"
+    sleep 1
+done
+awk '{ print ($2 - $1) / 1000 }' "$T/rollouts" | sort -n | awk -v hosts="$HOSTS" '{ ms[NR] = $1 } END {
+    printf "%d hosts have all reported %d ms after a change (median of %d), at most %d ms\n",
+        hosts, ms[(NR + 1) / 2], NR, ms[NR] }'
+awk 'NR == FNR { from[NR] = $1; to[NR] = $2; next }
+    { for (i in from) if ($1 >= from[i] && $1 <= to[i]) print $2 / 1000 }' "$T/rollouts" "$T/writes" |
+    sort -n | awk -v rate="$RATE" '{ ms[NR] = $1 } END {
+    printf "%d other writes meanwhile, %d a second: p50 %.1f ms, p99 %.1f ms, at most %.1f ms\n",
+        NR, rate, ms[int((NR + 1) / 2)], ms[int((NR * 99 + 99) / 100)], ms[NR] }'
+
+turns_begin
+for ((i = 0; i < 10; i++)); do
+    curl -sf -o /dev/null -o /dev/null -o /dev/null "http://${HTTP[1]}/"{status,metrics,histories}
+    ctl 1 rollout status --long /config >/dev/null
+    sleep 0.3
+done
+echo "the longest turn while the status page, the metrics and all reports are read: $(longest_turn) ms"
