@@ -410,6 +410,7 @@ void calls_answer(struct client *client, Wire__Answer *answer)
         client->zxid_seen = answer->zxid;
     }
     client->quotas = answer->quotas;
+    client->histories = answer->histories;
     if (client->close_call != 0 && answer->call == client->close_call) {
         client->close_call = 0;
         return;

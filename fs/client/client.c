@@ -301,6 +301,7 @@ void client_status(const struct client *client, struct client_status *out)
         .restores = client->restores,
         .file_bytes_max = client->file_bytes_max,
         .quotas = client->quotas,
+        .histories = client->histories,
         .lease_valid = client->session != 0 && clock_boottime_ms() < client->lease_until_ms,
         .lease_until_ms = client->lease_until_ms,
         .timeout_ms = client->timeout_ms,

@@ -133,6 +133,7 @@ struct client_status {
     uint64_t restores;
     uint64_t file_bytes_max;
     bool quotas;             /* the newest answer says that there are quotas */
+    bool histories;          /* likewise histories */
     bool lease_valid;        /* no other session has our locks; checked now */
     uint64_t lease_until_ms; /* CLOCK_BOOTTIME; 0: no session */
     /* session timeout as granted; the session lasts at least until lease_until_ms plus a quarter of

@@ -147,7 +147,7 @@ struct client {
     uint64_t leader;
     uint64_t replica_zxid;
     uint64_t file_bytes_max;
-    bool quotas;                         /* the newest answer says that there are quotas */
+    bool quotas, histories; /* the newest answer says that there are some */
     uint8_t ensemble[ENSEMBLE_ID_BYTES]; /* of the first replica; others are not used */
     bool has_ensemble;
     bool other_ensemble_logged; /* a replica of another ensemble was met and logged */

@@ -105,7 +105,7 @@ bool process_is_gone(const struct process *process);
 /* Like process_is_gone, by pid, for a process that is not watched. False for 0. */
 bool process_has_ended(pid_t tgid);
 
-/* The program that changes data, as user.znode.writer shows it. */
+/* The program that makes a change, as user.znode.writer and the log of a history show it. */
 struct author {
     pid_t tid; /* 0: unknown */
     uint32_t uid;

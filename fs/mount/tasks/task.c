@@ -286,15 +286,27 @@ static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
     task->answered(task, err, answer);
 }
 
-/* True if the request changes data, so that it must name its writer (user.znode.writer). */
-static bool changes_data(const Wire__Request *request)
+static bool changes_data(const Wire__Op *op)
 {
-    if (request->body_case != WIRE__REQUEST__BODY_OP) {
-        return false;
-    }
-    const Wire__Op *op = request->op;
     return op->body_case == WIRE__OP__BODY_WRITE || op->body_case == WIRE__OP__BODY_MULTI ||
            (op->body_case == WIRE__OP__BODY_CREATE && op->create->kind == WIRE__KIND__KIND_FILE);
+}
+
+/* Names the program and user of a change, for user.znode.writer and for histories. The mount learns of a new history
+ * only from an answer, so it names them always. Where the name is unlikely to be stored, the name from the thread's
+ * previous change will do, which saves reading /proc. */
+static void name_author(const struct task *task, Wire__Request *request)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(task->req);
+    struct author *author = &task->mount->tasks->author;
+    struct client_status status;
+    client_status(task->mount->client, &status);
+    if (status.histories || changes_data(request->op) || ctx->pid != author->tid ||
+        ctx->uid != author->uid) {
+        *author = (struct author){.tid = 0};
+        process_author(ctx->pid, ctx->uid, author);
+    }
+    process_set_author(author, request);
 }
 
 enum err task_try_call(struct task *task, Wire__Request *request,
@@ -308,11 +320,9 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     if (task->caller != NULL && request->identity == NULL) {
         request->identity = &task->caller->identity;
     }
-    struct author author = {.tid = 0};
-    if (changes_data(request)) {
-        const struct fuse_ctx *ctx = fuse_req_ctx(task->req);
-        process_author(ctx->pid, ctx->uid, &author);
-        process_set_author(&author, request);
+    if (request->body_case == WIRE__REQUEST__BODY_OP &&
+        request->op->body_case != WIRE__OP__BODY_LOCK) {
+        name_author(task, request);
     }
     task->call = client_call(task->mount->client, request, &options, &err);
     return err;

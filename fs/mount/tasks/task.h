@@ -23,6 +23,7 @@
 #include "common/wire.h"
 #include "fs/mount/base/caller.h"
 #include "fs/mount/base/mount.h"
+#include "fs/mount/base/process.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
@@ -87,6 +88,7 @@ struct tasks {
     struct timer *timer;
     struct task *paused;
     struct timer *pause_timer;
+    struct author author; /* of the last change */
     /* True if the open file is dead (lease.h). Set by modules.c. */
     bool (*is_dead)(struct mount *mount, struct handle *handle);
 };
