@@ -162,6 +162,7 @@
 
 /* Mount. */
 #define NAMES_KNOWN_MAX         100000u     /* cached name lookups (fs/mount/nodes/names.h) */
+#define VIEW_NODES_BYTES_MAX    (16u * MIB) /* known nodes of the past, about 50,000 */
 #define CONTENT_CACHE_BYTES_MAX (64u * MIB) /* contents of closed files, unless cache= says more */
 
 #endif

@@ -21,12 +21,14 @@
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 #include "fs/mount/tasks/task.h"
+#include "fs/mount/view/view_node.h"
 
 enum err modules_new(struct mount *mount)
 {
     static enum err (*const news[])(struct mount * mount) = {
-        order_new, names_new,     contents_new,     removals_new, publishes_new,  tasks_new,
-        locks_new, lifetimes_new, statfs_cache_new, lease_new,    prefetches_new, unfinished_new,
+        order_new,      names_new,      contents_new,   removals_new,     publishes_new,
+        tasks_new,      locks_new,      lifetimes_new,  statfs_cache_new, lease_new,
+        prefetches_new, unfinished_new, view_nodes_new,
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof news / sizeof news[0] && err == ERR_OK; i++) {
@@ -55,6 +57,7 @@ void modules_free(struct mount *mount)
     handle_close_all(mount);
     retries_free(mount);
     inode_free_all(mount);
+    view_nodes_free(mount->view_nodes);
     lease_free(mount->lease);
     statfs_cache_free(mount->statfs_cache);
     lifetimes_free(mount->lifetimes);

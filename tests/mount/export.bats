@@ -4,24 +4,10 @@
 # Hosts without quorumfs use the tree through servers for NFS and Samba, as docs/operations.md says.
 
 load ../lib/mounts
-
-smb()
-{
-    timeout 20 smbclient -N -p "$PORT" //127.0.0.1/q -c "$1"
-}
+load ../lib/samba
 
 @test "a Samba client writes, renames, removes, and reads another host's writes" {
-    read -r PORT <<<"$(free_ports 1)"
-    mkdir "$T/samba"
-    {
-        printf '[global]\ninterfaces = 127.0.0.1\nbind interfaces only = yes\nsmb ports = %d\n' "$PORT"
-        printf 'disable netbios = yes\nmap to guest = Bad User\nload printers = no\ndisable spoolss = yes\n'
-        printf '%s directory = %s\n' lock "$T/samba" state "$T/samba" cache "$T/samba" pid "$T/samba"
-        printf 'private dir = %s\nncalrpc dir = %s/rpc\nlog file = %s/log\n' "$T/samba" "$T/samba" "$T/samba"
-        printf '[q]\npath = %s\nguest ok = yes\nread only = no\nforce user = root\n' "$A"
-    } >"$T/samba/conf"
-    in_background smbd -F -s "$T/samba/conf"
-    wait_for 20 smb ls
+    start_samba "$A"
     echo text >"$T/text"
     smb "lcd $T; put text new; mkdir d; rename new d/f"
     sync "$B"

@@ -45,6 +45,7 @@ struct retry;
 struct stream;
 struct tasks;
 struct timer;
+struct view_nodes;
 struct watched;
 
 struct mount {
@@ -70,6 +71,7 @@ struct mount {
     struct lifetimes *lifetimes;
     struct replay *replay; /* NULL: inotify=off */
     struct statfs_cache *statfs_cache;
+    struct view_nodes *view_nodes;
 
     /* Tables and lists, each maintained by the file of the same name. */
     struct inode *inodes;          /* by ino */

@@ -12,7 +12,7 @@
  *     OWN_NODEID     temporary     slot       ino       face
  *
  * Most files only ever use slot 0. A file without a name has a temporary nodeid, which it keeps as a further kinode
- * when it gets a name.
+ * when it gets a name. Temporary nodeids with the face of a directory belong to the view of the past (view/view.h).
  */
 #ifndef QUORUMFS_KINODE_H
 #define QUORUMFS_KINODE_H

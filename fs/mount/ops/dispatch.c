@@ -2,14 +2,15 @@
  *
  * The table of operations for libfuse. Chooses the handler of each kernel request, in one place:
  *
- *   ops_replayer   requests of a replay worker (ops_replay.c)
- *   own_files      requests about the mount's own files (own/own.c)
- *   ops_unnamed    requests about a file that has no name yet (ops_unnamed.c)
- *   ops_tree       all other requests
+ *   view_operations  requests in the view of the past (view/view.c)
+ *   ops_replayer     requests of a replay worker (ops_replay.c)
+ *   own_files        requests about the mount's own files (own/own.c)
+ *   ops_unnamed      requests about a file that has no name yet (ops_unnamed.c)
+ *   ops_tree         all other requests
  *
  * The first matching table that implements the operation gets the request. The exception is an operation on a node
- * of the mount's own files: it always goes to own_files, and is refused if own_files lacks it. So no handler has to
- * check who a request is for, or whether the mount is read-only.
+ * of the view or of the mount's own files: it is refused if their table lacks it. So no handler has to check who a
+ * request is for, or whether the mount is read-only.
  */
 #include "fs/mount/ops/dispatch.h"
 
@@ -23,6 +24,7 @@
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/own/own.h"
 #include "fs/mount/replay/replay.h"
+#include "fs/mount/view/view.h"
 
 /* Background requests (RELEASE, read-ahead) that the kernel keeps in flight. */
 #define BACKGROUND_MAX 64u
@@ -68,15 +70,23 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 #define OF_OWN(op) (own_operations(nodeid)->op != NULL ? own_operations(nodeid)->op : own_files.op)
 
 /* An operation on `nodeid`. */
-#define BY_NODE(op)                                                        \
-    (inode_is_own(nodeid)                                ? OF_OWN(op)      \
-     : IS_FOR_WORKER(op)                                 ? ops_replayer.op \
-     : ops_unnamed.op != NULL && is_unnamed(req, nodeid) ? ops_unnamed.op  \
+#define BY_NODE(op)                                                           \
+    (view_has(nodeid)                                    ? view_operations.op \
+     : inode_is_own(nodeid)                              ? OF_OWN(op)         \
+     : IS_FOR_WORKER(op)                                 ? ops_replayer.op    \
+     : ops_unnamed.op != NULL && is_unnamed(req, nodeid) ? ops_unnamed.op     \
                                                          : ops_tree.op)
 
 /* An operation on a name in `parent`. Workers use names in the folder of our own files, too. */
-#define BY_NAME(op) \
-    (IS_FOR_WORKER(op) ? ops_replayer.op : inode_is_own(parent) ? own_files.op : ops_tree.op)
+#define BY_NAME(op)                              \
+    (view_has(parent)       ? view_operations.op \
+     : IS_FOR_WORKER(op)    ? ops_replayer.op    \
+     : inode_is_own(parent) ? own_files.op       \
+                            : ops_tree.op)
+
+/* The error for an operation that the chosen table lacks. */
+#define BY_NODE_REFUSAL (view_has(nodeid) ? EROFS : EPERM)
+#define BY_NAME_REFUSAL (view_has(parent) ? EROFS : EPERM)
 
 /* A read-only mount refuses operations that change the tree. A replay changes nothing. */
 #define READS   true
@@ -84,18 +94,18 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 
 /* Defines on_OP for libfuse: an operation that READS or CHANGES the tree, on a node (BY_NODE) or a name in a directory
  * (BY_NAME), with these parameters and arguments. */
-#define HAND_ON(op, does, who, parameters, ...)   \
-    static void on_##op parameters                \
-    {                                             \
-        __typeof__(ops_tree.op) answer = who(op); \
-        if (!does) {                              \
-            return;                               \
-        }                                         \
-        if (answer != NULL) {                     \
-            answer(req, __VA_ARGS__);             \
-        } else {                                  \
-            (void)fuse_reply_err(req, EPERM);     \
-        }                                         \
+#define HAND_ON(op, does, who, parameters, ...)       \
+    static void on_##op parameters                    \
+    {                                                 \
+        __typeof__(ops_tree.op) answer = who(op);     \
+        if (!does) {                                  \
+            return;                                   \
+        }                                             \
+        if (answer != NULL) {                         \
+            answer(req, __VA_ARGS__);                 \
+        } else {                                      \
+            (void)fuse_reply_err(req, who##_REFUSAL); \
+        }                                             \
     }
 
 #define NODE(...) (fuse_req_t req, fuse_ino_t nodeid, __VA_ARGS__, struct fuse_file_info * fi)
@@ -173,20 +183,33 @@ static void on_create_or_tmpfile(fuse_req_t req, fuse_ino_t parent, const char *
     }
 }
 
-/* The folder of the mount's own files appears in the root but is not part of the tree. Each replay worker identifies
- * itself by looking up a name in that folder. */
+/* OWN_NAME is not part of the tree. In the root it is the folder of the mount's own files, and each replay worker
+ * identifies itself by looking up a name there. In any other directory it leads only to the view of the past. */
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    bool is_folder = parent == FUSE_ROOT_ID && strcmp(name, OWN_NAME) == 0;
+    bool is_folder = strcmp(name, OWN_NAME) == 0;
+    if (view_has(parent)) {
+        view_operations.lookup(req, parent, name);
+        return;
+    }
     if (is_worker(req) && ops_replay_lookup(req, parent, name)) {
         return;
     }
-    if (inode_is_own(parent) || is_folder) {
+    if (parent == OWN_NODEID && strcmp(name, VIEW_MOMENTS_NAME) == 0) {
+        view_enter(req, FUSE_ROOT_ID);
+    } else if (inode_is_own(parent) || (is_folder && parent == FUSE_ROOT_ID)) {
         replay_greeted(task_mount(req), name, fuse_req_ctx(req)->pid);
         own_files.lookup(req, parent, name);
+    } else if (is_folder) {
+        view_enter(req, parent);
     } else {
         ops_lookup(req, parent, name);
     }
+}
+
+static void on_readlink(fuse_req_t req, fuse_ino_t nodeid)
+{
+    (view_has(nodeid) ? view_operations.readlink : ops_readlink)(req, nodeid);
 }
 
 int64_t dispatch_birth_ns(struct mount *mount, uint64_t nodeid)
@@ -203,7 +226,7 @@ const struct fuse_lowlevel_ops dispatch_table = {
     .forget_multi = ops_forget_multi,
     .getattr = on_getattr,
     .setattr = on_setattr,
-    .readlink = ops_readlink,
+    .readlink = on_readlink,
     .mknod = on_mknod,
     .mkdir = on_mkdir,
     .unlink = on_unlink,

@@ -12,6 +12,7 @@
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
+#include "fs/mount/view/view_node.h"
 
 const struct fuse_lowlevel_ops ops_tree = {
     .getattr = ops_getattr,
@@ -49,24 +50,15 @@ struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)
 {
     enum face face = FACE_FILE;
     struct inode *inode = inode_of_nodeid(task_mount(req), nodeid, &face);
-    if (inode == NULL) {
+    if (view_has(nodeid)) {
+        (void)fuse_reply_err(req, EROFS); /* the second node of a link or rename */
+    } else if (inode == NULL) {
         (void)fuse_reply_err(req, inode_is_own(nodeid) ? EPERM : ESTALE);
     }
     if (out_face != NULL) {
         *out_face = face;
     }
     return inode;
-}
-
-void ops_reply_xattr(fuse_req_t req, const void *bytes, size_t len, size_t size)
-{
-    if (size == 0) {
-        (void)fuse_reply_xattr(req, len);
-    } else if (size < len) {
-        (void)fuse_reply_err(req, ERANGE);
-    } else {
-        (void)fuse_reply_buf(req, bytes, len);
-    }
 }
 
 bool ops_name_fits(fuse_req_t req, const char *name)

@@ -45,8 +45,8 @@ struct rename_task {
     unsigned flags;
 };
 
-/* Returns the inode of a request. NULL: the request was answered with ESTALE (unknown nodeid) or EPERM (one of the
- * mount's own files). */
+/* Returns the inode of a request. NULL: the request was answered with ESTALE (unknown nodeid), EPERM (one of the
+ * mount's own files) or EROFS (a node of the past). */
 struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face);
 
 /* Answers LOOKUP, MKDIR, MKNOD or SYMLINK with the entry of task->inode, and raises its lookup count. Ends the task,
@@ -67,9 +67,6 @@ bool ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t node
  * report it to their watchers. */
 void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
                               uint64_t nodeid);
-
-/* Answers GETXATTR or LISTXATTR. `size` is that of the caller's buffer; 0 asks only for the length. */
-void ops_reply_xattr(fuse_req_t req, const void *bytes, size_t len, size_t size);
 
 /* True if the name is not too long. Otherwise answers ENAMETOOLONG. */
 bool ops_name_fits(fuse_req_t req, const char *name);

@@ -11,6 +11,7 @@
 #include "common/limits.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/replay/replay.h"
+#include "fs/mount/view/view_node.h"
 
 /* For a smaller file, sending the data is cheaper than the extra log entry: a new file is published at close anyway. */
 #define COPY_BYTES_MIN (64u * KIB)
@@ -66,7 +67,7 @@ void ops_copy_file_range(fuse_req_t req, fuse_ino_t nodeid_from, off_t offset_fr
                          struct fuse_file_info *fi_to, size_t len, int flags)
 {
     (void)flags;
-    if (inode_is_own(nodeid_from) || inode_is_own(nodeid_to)) {
+    if (view_has(nodeid_from) || inode_is_own(nodeid_from) || inode_is_own(nodeid_to)) {
         (void)fuse_reply_err(req, EOPNOTSUPP);
         return;
     }

@@ -20,6 +20,7 @@
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/replay/replay.h"
+#include "fs/mount/view/view_node.h"
 
 /* The size of one page of a listing, as requested from the replica. */
 #define PAGE_BYTES (64u * KIB)
@@ -166,8 +167,12 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
 
 static void forget(struct mount *mount, fuse_ino_t nodeid, uint64_t count)
 {
-    inode_forget(mount, nodeid, count);
-    unnamed_forgotten(mount, nodeid);
+    if (view_has(nodeid)) {
+        view_node_forget(mount, nodeid, count);
+    } else {
+        inode_forget(mount, nodeid, count);
+        unnamed_forgotten(mount, nodeid);
+    }
 }
 
 void ops_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t count)

@@ -16,6 +16,7 @@
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/nodes/virtual.h"
+#include "fs/mount/tasks/xattr.h"
 
 /* The interval between queries of the feature level: replicas may be upgraded while the mount runs. */
 #define LEVEL_MS 1000u
@@ -208,7 +209,7 @@ static void unnamed_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name
 {
     const Wire__XattrOp *xattr = find(ops_inode(req, nodeid, NULL), name);
     if (xattr != NULL) {
-        ops_reply_xattr(req, xattr->value.data, xattr->value.len, size);
+        xattr_reply(req, size, xattr->value.data, xattr->value.len);
     } else {
         (void)fuse_reply_err(req, ENODATA);
     }
@@ -221,13 +222,10 @@ static void unnamed_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
     struct buffer names = {0};
     enum err err = ERR_OK;
     for (size_t n = 0; err == ERR_OK && (xattr = unnamed_xattr(inode, n)) != NULL; n++) {
-        err = buffer_append(&names, xattr->name.data, xattr->name.len);
-        if (err == ERR_OK) {
-            err = buffer_append_u8(&names, 0);
-        }
+        err = xattr_list_add(req, &names, xattr->name.data, xattr->name.len);
     }
     if (err == ERR_OK) {
-        ops_reply_xattr(req, names.data, names.len, size);
+        xattr_reply(req, size, names.data, names.len);
     } else {
         (void)fuse_reply_err(req, ENOMEM);
     }

@@ -27,10 +27,9 @@
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/virtual.h"
+#include "fs/mount/tasks/xattr.h"
 
-#define SPACE_USER    "user."
-#define SPACE_TRUSTED "trusted."
-#define CAPABILITY    "security.capability"
+#define SPACE_USER "user."
 
 /* The most bytes of attributes that are cached for one node. */
 #define CACHED_XATTRS_BYTES_MAX 8192u
@@ -38,7 +37,7 @@
 /* ERR_OK if attributes of this name can be stored; otherwise ERR_INVALID or ERR_UNSUPPORTED. */
 static enum err check_name(const char *name)
 {
-    static const char *const spaces[] = {SPACE_USER, SPACE_TRUSTED, "security."};
+    static const char *const spaces[] = {SPACE_USER, XATTR_TRUSTED, "security."};
     for (size_t i = 0; i < sizeof spaces / sizeof spaces[0]; i++) {
         if (strncmp(name, spaces[i], strlen(spaces[i])) == 0) {
             return name[strlen(spaces[i])] != '\0' ? ERR_OK : ERR_INVALID;
@@ -72,10 +71,9 @@ static struct xattr_task *xattr_of(struct task *task)
 
 /* ---- replies ---- */
 
-/* Replies with a value or a list. Size 0 asks for the length only. */
 static void reply_bytes(struct task *task, const void *bytes, size_t len)
 {
-    ops_reply_xattr(task->req, bytes, len, xattr_of(task)->size);
+    xattr_reply(task->req, xattr_of(task)->size, bytes, len);
     task_end(task);
 }
 
@@ -149,8 +147,8 @@ static enum err append_bytes(struct buffer *xattrs, const ProtobufCBinaryData *b
 static bool is_capability(struct task *task)
 {
     const struct xattr_task *xattr = xattr_of(task);
-    return xattr->name_len == strlen(CAPABILITY) &&
-           memcmp(xattr->name, CAPABILITY, xattr->name_len) == 0;
+    return xattr->name_len == strlen(XATTR_CAPABILITY) &&
+           memcmp(xattr->name, XATTR_CAPABILITY, xattr->name_len) == 0;
 }
 
 static void reply_value(struct task *task, const struct buffer *xattrs)
@@ -168,14 +166,6 @@ static void reply_value(struct task *task, const struct buffer *xattrs)
     task_fail(task, ERR_XATTR_NONE);
 }
 
-/* Only root sees the names of `trusted.*` attributes. The kernel leaves that to each filesystem. */
-static bool is_hidden(const struct task *task, const ProtobufCBinaryData *name)
-{
-    size_t len = strlen(SPACE_TRUSTED);
-    return name->len > len && memcmp(name->data, SPACE_TRUSTED, len) == 0 &&
-           !process_is_admin(fuse_req_ctx(task->req)->pid);
-}
-
 /* Names, each with its NUL. */
 static void reply_names(struct task *task, const struct buffer *xattrs)
 {
@@ -184,12 +174,7 @@ static void reply_names(struct task *task, const struct buffer *xattrs)
     for (size_t at = 0; at < xattrs->len && err == ERR_OK;) {
         const ProtobufCBinaryData name = next_bytes(xattrs, &at);
         (void)next_bytes(xattrs, &at);
-        if (!is_hidden(task, &name)) {
-            err = buffer_append(&out, name.data, name.len);
-            if (err == ERR_OK) {
-                err = buffer_append_u8(&out, 0);
-            }
-        }
+        err = xattr_list_add(task->req, &out, name.data, name.len);
     }
     reply_done(task, err, &out);
     buffer_done(&out);
@@ -272,7 +257,8 @@ static void get_stored(struct task *task)
 {
     /* Pending local writes remove the file's capabilities when they are published. */
     static const struct buffer none;
-    bool is_over = task->inode->publish != NULL && strcmp(xattr_of(task)->name, CAPABILITY) == 0;
+    bool is_over =
+        task->inode->publish != NULL && strcmp(xattr_of(task)->name, XATTR_CAPABILITY) == 0;
     if (is_over || !has_stored(task)) {
         reply_stored(task, &none);
     } else if (are_known(task->inode)) {

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Replies to GETXATTR and LISTXATTR.
+ */
+#ifndef QUORUMFS_XATTR_H
+#define QUORUMFS_XATTR_H
+
+#define FUSE_USE_VERSION 314
+#include <fuse_lowlevel.h>
+
+#include "common/buffer.h"
+
+#define XATTR_TRUSTED    "trusted."
+#define XATTR_CAPABILITY "security.capability"
+
+/* Replies with a value or a list, or with ERANGE. `size` is that of the caller's buffer; 0 asks for the length only. */
+void xattr_reply(fuse_req_t req, size_t size, const void *bytes, size_t len);
+
+/* Appends a name and its NUL to a list, unless the caller may not see the name. ERR_MEMORY. */
+enum err xattr_list_add(fuse_req_t req, struct buffer *list, const void *name, size_t len);
+
+#endif

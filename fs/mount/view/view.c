@@ -1,0 +1,252 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The table of operations for the view of the past, and the operations on its files.
+ */
+#include "fs/mount/view/view.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+
+#include "fs/mount/view/view_task.h"
+
+/* An open file. */
+struct view_file {
+    struct view_node *node; /* one reference */
+    struct caller *caller;  /* the opener; one reference, or NULL */
+};
+
+static struct view_file *file_of(const struct fuse_file_info *fi)
+{
+    return (struct view_file *)(uintptr_t)fi->fh;
+}
+
+/* ---- names and attributes ---- */
+
+static void view_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    /* The kernel asks for these only to open a file handle (NFS) whose inode it has forgotten. */
+    if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
+        (void)fuse_reply_err(req, ESTALE);
+        return;
+    }
+    struct view_task *view = view_task_new(req, parent, name);
+    if (view != NULL) {
+        (view->node->key.kind == VIEW_PAST ? view_past_look_up : view_moments_look_up)(view);
+    }
+}
+
+static void list(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset, bool plus)
+{
+    struct view_task *view = view_task_new(req, nodeid, "");
+    if (view != NULL) {
+        view->size = size;
+        view->offset = (uint64_t)offset;
+        view->plus = plus;
+        (view->node->key.kind == VIEW_PAST ? view_past_list : view_moments_list)(view);
+    }
+}
+
+static void view_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
+                         struct fuse_file_info *fi)
+{
+    (void)fi;
+    list(req, nodeid, size, offset, false /* plus */);
+}
+
+static void view_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
+                             struct fuse_file_info *fi)
+{
+    (void)fi;
+    list(req, nodeid, size, offset, true /* plus */);
+}
+
+static void reply_attr(struct task *task, const Wire__Attr *attr)
+{
+    const struct stat stat = view_stat(task->mount, view_of(task)->node, attr);
+    (void)fuse_reply_attr(task->req, &stat, VIEW_CACHE_SECONDS);
+    task_end(task);
+}
+
+static void attr_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    if (view_task_accept(task, err, answer)) {
+        reply_attr(task, answer->attr);
+    }
+}
+
+static void view_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    struct view_task *view = view_task_new(req, nodeid, "");
+    (void)fi;
+    if (view != NULL && view->node->key.kind == VIEW_PAST) {
+        task_call(&view->task, REQUEST_LOOKUP(AT_VIEW(view->node)), attr_answered);
+    } else if (view != NULL) {
+        reply_attr(&view->task, NULL);
+    }
+}
+
+static void target_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    char target[PATH_BYTES_MAX];
+    if (!view_task_accept(task, err, answer)) {
+        return;
+    }
+    if (answer->data.len == 0 || answer->data.len >= sizeof target) {
+        task_fail(task, ERR_MALFORMED);
+        return;
+    }
+    memcpy(target, answer->data.data, answer->data.len);
+    target[answer->data.len] = '\0';
+    (void)fuse_reply_readlink(task->req, target);
+    task_end(task);
+}
+
+static void view_readlink(fuse_req_t req, fuse_ino_t nodeid)
+{
+    struct view_task *view = view_task_new(req, nodeid, "");
+    if (view != NULL) {
+        task_call(&view->task, REQUEST_LOOKUP(AT_VIEW(view->node)), target_answered);
+    }
+}
+
+/* ---- open files ---- */
+
+static void file_free(struct mount *mount, struct view_file *file)
+{
+    view_node_unref(mount, file->node);
+    caller_unref(file->caller);
+    free(file);
+}
+
+/* Without `keep_cache` the kernel drops the file's pages at each open. */
+static void open_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    if (!view_task_accept(task, err, answer)) {
+        return;
+    }
+    struct view_file *file = malloc(sizeof *file);
+    if (file == NULL) {
+        task_fail(task, ERR_MEMORY);
+        return;
+    }
+    *file = (struct view_file){.node = view_of(task)->node, .caller = caller_ref(task->caller)};
+    view_node_ref(task->mount, file->node);
+    const struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)file, .noflush = 1};
+    if (fuse_reply_open(task->req, &fi) != 0) {
+        file_free(task->mount, file);
+    }
+    task_end(task);
+}
+
+/* Reads no bytes, to learn that the moment still exists and that the replica lets this user read the file. */
+static void view_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    if (handle_may_change(fi->flags)) {
+        (void)fuse_reply_err(req, EROFS);
+        return;
+    }
+    struct view_task *view = view_task_new(req, nodeid, "");
+    if (view != NULL) {
+        task_call(&view->task, REQUEST_DATA(AT_VIEW(view->node), .bytes_max = 0), open_answered);
+    }
+}
+
+static void read_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    if (view_task_accept(task, err, answer)) {
+        (void)fuse_reply_buf(task->req, (const char *)answer->data.data, answer->data.len);
+        task_end(task);
+    }
+}
+
+/* The kernel takes a short reply for the end of the file. It asks for at most max_write, which fits into one answer. */
+static void view_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
+                      struct fuse_file_info *fi)
+{
+    struct view_task *view = view_task_new(req, nodeid, "");
+    if (view == NULL) {
+        return;
+    }
+    caller_unref(view->task.caller);
+    view->task.caller = caller_ref(file_of(fi)->caller);
+    task_call(&view->task,
+              REQUEST_DATA(AT_VIEW(view->node), .offset = (uint64_t)offset, .bytes_max = size),
+              read_answered);
+}
+
+static void view_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    (void)nodeid;
+    file_free(task_mount(req), file_of(fi));
+    (void)fuse_reply_err(req, 0);
+}
+
+/* ---- operations without an effect ---- */
+
+static void view_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    (void)nodeid, (void)fi;
+    (void)fuse_reply_err(req, 0);
+}
+
+static void view_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi)
+{
+    (void)datasync;
+    view_flush(req, nodeid, fi);
+}
+
+static void view_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
+                      struct fuse_pollhandle *handle)
+{
+    (void)nodeid, (void)fi;
+    if (handle != NULL) {
+        fuse_pollhandle_destroy(handle);
+    }
+    (void)fuse_reply_poll(req, POLLIN | POLLRDNORM);
+}
+
+/* Nobody gets an exclusive lock, so shared locks never conflict and need no record. SQLite and Samba take them. */
+static void view_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int operation)
+{
+    (void)nodeid, (void)fi;
+    (void)fuse_reply_err(req, (operation & LOCK_EX) != 0 ? EROFS : 0);
+}
+
+static void view_setlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
+                       struct flock *lock, int sleep)
+{
+    (void)sleep;
+    view_flock(req, nodeid, fi, lock->l_type == F_WRLCK ? LOCK_EX : LOCK_SH);
+}
+
+static void view_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
+                       struct flock *lock)
+{
+    (void)nodeid, (void)fi;
+    lock->l_type = F_UNLCK;
+    (void)fuse_reply_lock(req, lock);
+}
+
+const struct fuse_lowlevel_ops view_operations = {
+    .lookup = view_lookup,
+    .getattr = view_getattr,
+    .readlink = view_readlink,
+    .readdir = view_readdir,
+    .readdirplus = view_readdirplus,
+    .getxattr = view_getxattr,
+    .listxattr = view_listxattr,
+    .open = view_open,
+    .read = view_read,
+    .release = view_release,
+    .flush = view_flush,
+    .fsync = view_fsync,
+    .fsyncdir = view_fsync,
+    .poll = view_poll,
+    .flock = view_flock,
+    .setlk = view_setlk,
+    .getlk = view_getlk,
+};

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Begins the tasks of the view, and builds their replies: attributes, entries and listings.
+ */
+#include "fs/mount/view/view_task.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/mount/files/shown.h"
+
+/* ---- tasks ---- */
+
+static void ended(struct task *task)
+{
+    view_node_unref(task->mount, view_of(task)->node);
+    buffer_done(&view_of(task)->path);
+}
+
+struct view_task *view_task_new(fuse_req_t req, fuse_ino_t nodeid, const char *name)
+{
+    struct view_node *node = view_node_get(task_mount(req), nodeid);
+    if (node == NULL && view_has(nodeid)) {
+        (void)fuse_reply_err(req, ESTALE);
+        return NULL;
+    }
+    size_t name_bytes = strlen(name) + 1;
+    struct view_task *view = task_new(req, NULL, sizeof *view + name_bytes);
+    if (view == NULL) {
+        return NULL;
+    }
+    memcpy(view->name, name, name_bytes);
+    view->task.ended = ended;
+    view->node = node;
+    if (node != NULL) {
+        view_node_ref(view->task.mount, node);
+    }
+    return view;
+}
+
+bool view_task_accept(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    bool is_other = err == ERR_OK && (!answer->past || answer->attr == NULL ||
+                                      answer->attr->ino != view_of(task)->node->key.ino);
+    if (is_other || err_errno(err) == ENOENT || err == ERR_NOT_DIR) {
+        err = ERR_STALE;
+    }
+    if (err != ERR_OK) {
+        task_fail(task, err);
+    }
+    return err == ERR_OK;
+}
+
+/* ---- attributes and entries ---- */
+
+/* An old program with a hole must not run with privileges, and an old device file must not open a device. */
+static void disarm(struct stat *stat)
+{
+    if (!S_ISDIR(stat->st_mode)) {
+        stat->st_mode &= ~(mode_t)(S_ISUID | S_ISGID);
+    }
+    stat->st_rdev = 0;
+}
+
+struct stat view_stat(const struct mount *mount, const struct view_node *node,
+                      const Wire__Attr *attr)
+{
+    struct stat stat = {.st_mode = S_IFDIR | 0555, .st_blksize = 4096};
+    if (attr != NULL) {
+        const struct inode inode = {.ino = attr->ino, .attr = *attr};
+        shown_stat(mount, &inode, node->key.face, &stat);
+        disarm(&stat);
+    } else {
+        /* The kernel keeps a listing until the time of its directory changes, and moments come and go. */
+        (void)clock_gettime(CLOCK_REALTIME, &stat.st_mtim);
+        stat.st_atim = stat.st_mtim;
+        stat.st_ctim = stat.st_mtim;
+    }
+    if (S_ISDIR(stat.st_mode)) {
+        stat.st_nlink = 1; /* unknown: the replica also counts subdirectories that it leaves out */
+    }
+    stat.st_ino = view_node_st_ino(node, node->key.ino, node->key.face);
+    return stat;
+}
+
+bool view_fill_entry(struct view_task *view, const struct view_key *key, const char *name,
+                     const char *path, const Wire__Attr *attr, struct fuse_entry_param *out)
+{
+    struct mount *mount = view->task.mount;
+    struct view_node *node = view_node_look_up(mount, key, name, path);
+    if (node == NULL) {
+        return false;
+    }
+    /* Stored attributes belong to a directory, not to the file that shows its data. */
+    node->has_xattrs = attr != NULL && attr->has_xattrs && strcmp(name, DATA_NAME) != 0;
+    *out = (struct fuse_entry_param){.ino = node->nodeid,
+                                     .generation = view_node_generation(mount),
+                                     .attr = view_stat(mount, node, attr),
+                                     .attr_timeout = VIEW_CACHE_SECONDS,
+                                     .entry_timeout = VIEW_CACHE_SECONDS};
+    return true;
+}
+
+void view_reply_entry(struct view_task *view, const struct fuse_entry_param *entry)
+{
+    if (fuse_reply_entry(view->task.req, entry) != 0) {
+        view_node_forget(view->task.mount, entry->ino, 1); /* The caller has been killed. */
+    }
+    task_end(&view->task);
+}
+
+/* ---- listings ---- */
+
+/* The st_ino of "..". Above the view it is the nodeid. */
+static uint64_t parent_st_ino(const struct view_node *node)
+{
+    const struct view_node *parent = node->parent;
+    return parent != NULL ? view_node_st_ino(parent, parent->key.ino, FACE_DIR) : node->key.parent;
+}
+
+bool view_list_begin(struct view_task *view, struct view_list *out)
+{
+    const struct view_node *node = view->node;
+    *out = (struct view_list){.view = view, .bytes = malloc(view->size)};
+    if (out->bytes == NULL) {
+        task_fail(&view->task, ERR_MEMORY);
+        return false;
+    }
+    if (view->offset == 0) {
+        view_list_add_name(out, ".", view_node_st_ino(node, node->key.ino, FACE_DIR), S_IFDIR, 1);
+    }
+    if (view->offset < VIEW_COOKIE_PARENT) {
+        view_list_add_name(out, "..", parent_st_ino(node), S_IFDIR, VIEW_COOKIE_PARENT);
+    }
+    return true;
+}
+
+bool view_list_has_room(struct view_list *list, const char *name)
+{
+    const struct view_task *view = list->view;
+    size_t need = view->plus ? fuse_add_direntry_plus(view->task.req, NULL, 0, name, NULL, 0)
+                             : fuse_add_direntry(view->task.req, NULL, 0, name, NULL, 0);
+    list->is_full = list->is_full || need > view->size - list->len;
+    return !list->is_full;
+}
+
+void view_list_add(struct view_list *list, const char *name, const struct fuse_entry_param *entry,
+                   uint64_t cookie)
+{
+    const struct view_task *view = list->view;
+    char *end = list->bytes + list->len;
+    size_t room = view->size - list->len;
+    if (!view_list_has_room(list, name)) {
+        return;
+    }
+    list->len +=
+        view->plus
+            ? fuse_add_direntry_plus(view->task.req, end, room, name, entry, (off_t)cookie)
+            : fuse_add_direntry(view->task.req, end, room, name, &entry->attr, (off_t)cookie);
+}
+
+void view_list_add_name(struct view_list *list, const char *name, uint64_t st_ino, mode_t type,
+                        uint64_t cookie)
+{
+    const struct fuse_entry_param entry = {.attr = {.st_ino = st_ino, .st_mode = type}};
+    view_list_add(list, name, &entry, cookie);
+}
+
+/* If the caller has been killed, the lookup counts stay too high. Those nodes go when the table needs their room. */
+void view_list_end(struct view_list *list)
+{
+    struct task *task = &list->view->task;
+    if (list->len == 0 && list->is_full) {
+        task_fail(task, ERR_INVALID); /* An empty reply would say that nothing follows. */
+    } else {
+        (void)fuse_reply_buf(task->req, list->bytes, list->len);
+        task_end(task);
+    }
+    free(list->bytes);
+}

@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of fs/mount/view/view_node.c: how long the nodes of the past stay in their table.
+ */
+#include "fs/mount/view/view_node.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "common/limits.h"
+#include "tests/lib/mount_fixture.h"
+
+/* More nodes with the longest path than the table holds. */
+#define TOO_MANY (VIEW_NODES_BYTES_MAX / PATH_BYTES_MAX)
+
+static struct mount_fixture fixture;
+static struct mount *const mount = &fixture.mount;
+static char long_path[PATH_BYTES_MAX];
+
+static int setup(void **state)
+{
+    (void)state;
+    memset(long_path, 'p', sizeof long_path - 1);
+    mount_fixture_open(&fixture);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    mount_fixture_close(&fixture);
+    return 0;
+}
+
+/* Returns the nodeid; 0: refused. */
+static uint64_t look_up(uint64_t parent, uint64_t ino)
+{
+    const struct view_key key = {.parent = parent, .zxid = 7, .ino = ino, .kind = VIEW_PAST};
+    struct view_node *dir = view_node_get(mount, parent);
+    if (dir != NULL) {
+        view_node_ref(mount, dir);
+    }
+    const struct view_node *node = view_node_look_up(mount, &key, "name", long_path);
+    view_node_unref(mount, dir);
+    return node != NULL ? node->nodeid : 0;
+}
+
+static bool is_known(uint64_t nodeid)
+{
+    return view_node_get(mount, nodeid) != NULL;
+}
+
+static void a_node_goes_with_its_last_lookup_and_its_nodeid_is_not_used_again(void **state)
+{
+    (void)state;
+    uint64_t nodeid = look_up(1, 2);
+    assert_true(view_has(nodeid));
+    assert_int_equal(look_up(1, 2), nodeid);
+    view_node_forget(mount, nodeid, 1);
+    assert_true(is_known(nodeid));
+    view_node_forget(mount, nodeid, 1);
+    assert_false(is_known(nodeid));
+    view_node_forget(mount, nodeid, 1);
+    assert_int_not_equal(look_up(1, 2), nodeid);
+}
+
+static void a_forgotten_directory_goes_with_its_last_child(void **state)
+{
+    (void)state;
+    uint64_t top = look_up(1, 2);
+    uint64_t dir = look_up(top, 3);
+    uint64_t file = look_up(dir, 4);
+    view_node_forget(mount, dir, 1);
+    assert_true(is_known(dir));
+    view_node_forget(mount, file, 1);
+    assert_false(is_known(dir));
+    assert_true(is_known(top));
+}
+
+static void a_full_table_keeps_open_files_their_ancestors_and_recent_nodes(void **state)
+{
+    (void)state;
+    uint64_t dir = look_up(1, 2);
+    uint64_t open = look_up(dir, 3);
+    uint64_t idle = look_up(dir, 4);
+    uint64_t busy = look_up(dir, 5);
+    view_node_ref(mount, view_node_get(mount, open));
+    for (uint64_t i = 0; i < TOO_MANY; i++) {
+        assert_int_not_equal(look_up(1, 100 + i), 0);
+        assert_int_equal(look_up(dir, 5), busy);
+    }
+    assert_false(is_known(idle));
+    assert_true(is_known(open));
+    assert_true(is_known(dir));
+}
+
+static void a_table_full_of_open_files_refuses_until_one_is_closed(void **state)
+{
+    (void)state;
+    struct view_node *last = NULL;
+    uint64_t count = 0;
+    for (uint64_t nodeid = 0; count < TOO_MANY && (nodeid = look_up(1, count)) != 0; count++) {
+        last = view_node_get(mount, nodeid);
+        view_node_ref(mount, last);
+    }
+    assert_in_range(count, TOO_MANY / 2, TOO_MANY - 1);
+    view_node_unref(mount, last);
+    assert_int_not_equal(look_up(1, count), 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_node_goes_with_its_last_lookup_and_its_nodeid_is_not_used_again),
+        TEST(a_forgotten_directory_goes_with_its_last_child),
+        TEST(a_full_table_keeps_open_files_their_ancestors_and_recent_nodes),
+        TEST(a_table_full_of_open_files_refuses_until_one_is_closed),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
