@@ -84,11 +84,11 @@ static bool state_load(struct tree *tree)
     const uint8_t *row = NULL;
     uint8_t format = 0;
 
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return false;
     }
-    row = tree->value.data;
-    format = state_check(&tree->value);
+    row = tree->scratch.value.data;
+    format = state_check(&tree->scratch.value);
     tree->index = get_be64(row + STATE_INDEX);
     tree->term = get_be64(row + STATE_TERM);
     tree->time_ns = (int64_t)get_be64(row + STATE_TIME);
@@ -106,7 +106,7 @@ static bool state_load(struct tree *tree)
 /* Writes the rows of an empty tree, which are the same on every replica. */
 static void found(struct tree *tree)
 {
-    struct node *root = tree->at.node;
+    struct node *root = tree->scratch.at.node;
 
     node_init(root, NULL, 0);
     root->attr = (struct node_attr){
@@ -131,8 +131,8 @@ struct tree *tree_new(const struct kv *kv)
     }
     tree->kv = *kv;
     tree->absent = absent;
-    place_init(&tree->at);
-    place_init(&tree->to);
+    place_init(&tree->scratch.at);
+    place_init(&tree->scratch.to);
     if (!state_load(tree)) {
         found(tree);
     }
@@ -156,24 +156,24 @@ void tree_free(struct tree *tree)
     histories_done(tree);
     wire_free(tree->command != NULL ? &tree->command->base : NULL);
     free(tree->absent);
-    free(tree->parts);
-    buffer_done(&tree->grants);
-    buffer_done(&tree->value);
-    buffer_done(&tree->large);
-    buffer_done(&tree->data);
-    buffer_done(&tree->list);
-    buffer_done(&tree->names);
-    buffer_done(&tree->links);
-    buffer_done(&tree->link_bytes);
-    buffer_done(&tree->linked);
-    buffer_done(&tree->charges);
-    buffer_done(&tree->part);
-    buffer_done(&tree->acl);
-    buffer_done(&tree->gone_acls);
-    place_done(&tree->at);
-    place_done(&tree->to);
+    free(tree->output.parts);
+    buffer_done(&tree->output.grants);
+    buffer_done(&tree->scratch.value);
+    buffer_done(&tree->scratch.large);
+    buffer_done(&tree->scratch.data);
+    buffer_done(&tree->scratch.list);
+    buffer_done(&tree->zk_quota_memory.names);
+    buffer_done(&tree->links.names);
+    buffer_done(&tree->links.bytes);
+    buffer_done(&tree->links.row);
+    buffer_done(&tree->zk_quota_memory.charges);
+    buffer_done(&tree->scratch.part);
+    buffer_done(&tree->scratch.acl);
+    buffer_done(&tree->output.gone_acls);
+    place_done(&tree->scratch.at);
+    place_done(&tree->scratch.to);
     buffer_done(&tree->path_cache.path);
-    node_done(&tree->walker);
+    node_done(&tree->scratch.walker);
     tree_event_done(tree);
     free(tree);
 }
@@ -212,11 +212,11 @@ uint64_t tree_durable_index(struct tree *tree)
 {
     struct row_key key = key_of_state();
 
-    if (!tree->kv.get_durable(tree->kv.context, key.bytes, key.len, &tree->value)) {
+    if (!tree->kv.get_durable(tree->kv.context, key.bytes, key.len, &tree->scratch.value)) {
         return 0;
     }
-    (void)state_check(&tree->value);
-    return get_be64((const uint8_t *)tree->value.data + STATE_INDEX);
+    (void)state_check(&tree->scratch.value);
+    return get_be64((const uint8_t *)tree->scratch.value.data + STATE_INDEX);
 }
 
 bool tree_has_quotas(const struct tree *tree)
@@ -243,10 +243,10 @@ void tree_members_set(struct tree *tree, uint64_t index, const uint8_t *data, si
 {
     struct row_key key = key_of_members();
 
-    buffer_clear(&tree->value);
-    CHECK(buffer_append_be64(&tree->value, index) == ERR_OK);
-    CHECK(buffer_append(&tree->value, data, len) == ERR_OK);
-    row_put(tree, &key, tree->value.data, tree->value.len);
+    buffer_clear(&tree->scratch.value);
+    CHECK(buffer_append_be64(&tree->scratch.value, index) == ERR_OK);
+    CHECK(buffer_append(&tree->scratch.value, data, len) == ERR_OK);
+    row_put(tree, &key, tree->scratch.value.data, tree->scratch.value.len);
 }
 
 bool tree_members_get(struct tree *tree, uint64_t *out_index, struct buffer *out)
@@ -268,7 +268,7 @@ enum err tree_lookup(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct node_attr *out,
                      struct node_attr *parent_attr)
 {
-    struct place *place = &tree->at;
+    struct place *place = &tree->scratch.at;
     enum err err = place_find(tree, at, who, place);
 
     if (parent_attr != NULL) {
@@ -294,7 +294,7 @@ enum err tree_lookup_moved(struct tree *tree, const struct tree_address *at,
 {
     enum err err = tree_lookup(tree, at, who, out, /* parent */ NULL);
 
-    *out_moved = err == ERR_OK ? tree->at.moved : 0;
+    *out_moved = err == ERR_OK ? tree->scratch.at.moved : 0;
     return err;
 }
 
@@ -314,7 +314,7 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
                    const struct tree_identity *who, uint64_t offset, uint64_t bytes_max,
                    struct node_attr *out_attr, struct buffer *out)
 {
-    struct place *place = &tree->at;
+    struct place *place = &tree->scratch.at;
     const struct node_attr *attr = NULL;
     enum err err = find_readable(tree, at, who, place);
 
@@ -341,14 +341,14 @@ enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, tree_xattr_fn *each, void *arg,
                      struct node_attr *out_attr, struct buffer *out_holder)
 {
-    struct place *place = &tree->at;
+    struct place *place = &tree->scratch.at;
     const uint8_t *holder = NULL;
     size_t holder_len = 0;
     enum err err = find_readable(tree, at, who, place);
 
     buffer_clear(out_holder);
     if (err == ERR_ACCESS && place_find(tree, at, who, place) == ERR_OK &&
-        xattr_get(tree, &place->node->attr, POSIX_ACL_ACCESS, &tree->acl)) {
+        xattr_get(tree, &place->node->attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
         *out_attr = place->node->attr;
         xattrs_each(tree, out_attr, XATTRS_ACLS, each, arg);
         return ERR_OK;
@@ -367,14 +367,14 @@ enum err tree_writer(struct tree *tree, const struct tree_address *at,
 {
     const uint8_t *writer = NULL;
     size_t len = 0;
-    enum err err = find_readable(tree, at, who, &tree->at);
+    enum err err = find_readable(tree, at, who, &tree->scratch.at);
 
     buffer_clear(out);
     *out_time_ns = 0;
     if (err != ERR_OK) {
         return err;
     }
-    writer = node_writer(tree->at.node, &len, out_time_ns);
+    writer = node_writer(tree->scratch.at.node, &len, out_time_ns);
     return buffer_append(out, writer, len);
 }
 
@@ -409,7 +409,7 @@ enum err tree_children(struct tree *tree, const struct tree_address *at,
                        const struct tree_identity *who, uint64_t cookie, tree_child_fn *each,
                        void *arg, struct node_attr *out_attr, bool *out_end)
 {
-    struct place *place = &tree->at;
+    struct place *place = &tree->scratch.at;
     struct children children = {.tree = tree, .each = each, .arg = arg};
     enum err err = place_find(tree, at, who, place);
 
@@ -484,7 +484,7 @@ bool tree_was_named(const struct tree_moment *then, uint64_t ino, uint64_t moved
 
 enum err tree_path(struct tree *tree, uint64_t ino, struct buffer *out)
 {
-    struct place *place = &tree->at;
+    struct place *place = &tree->scratch.at;
     uint64_t steps = 0;
     size_t len = 0;
     uint8_t *to = NULL;

@@ -58,7 +58,7 @@ enum err access_check_search(struct tree *tree, const struct node_attr *attr,
 enum err access_check(struct tree *tree, const struct node_attr *attr,
                       const struct tree_identity *who, unsigned wanted)
 {
-    const struct buffer *acl = &tree->acl;
+    const struct buffer *acl = &tree->scratch.acl;
     unsigned granted = attr->mode;
 
     if (access_is_free(who)) {
@@ -66,7 +66,7 @@ enum err access_check(struct tree *tree, const struct node_attr *attr,
     }
     if (who->uid == attr->uid) {
         granted = attr->mode >> 6;
-    } else if (attr->has_xattrs && xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->acl)) {
+    } else if (attr->has_xattrs && xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
         return posix_acl_grants(acl->data, acl->len, attr->gid, who, wanted) ? ERR_OK : ERR_ACCESS;
     } else if (access_in_group(who, attr->gid)) {
         granted = attr->mode >> 3;
@@ -92,7 +92,7 @@ enum err access_check_removal(struct tree *tree, const struct node_attr *parent,
 /* Search permission on this directory and all above. */
 static enum err check_ancestors(struct tree *tree, uint64_t dir, const struct tree_identity *who)
 {
-    struct node *node = &tree->walker;
+    struct node *node = &tree->scratch.walker;
     enum err err = ERR_OK;
 
     for (uint64_t steps = 0; err == ERR_OK; steps++) {
@@ -121,8 +121,8 @@ enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tr
     }
     err = check_ancestors(tree, parent, who);
     if (err != ERR_OK) {
-        CHECK(node_load(tree, ino, &tree->walker));
-        count = link_names(tree, &tree->walker);
+        CHECK(node_load(tree, ino, &tree->scratch.walker));
+        count = link_names(tree, &tree->scratch.walker);
     }
     for (size_t i = 1; i < count && err != ERR_OK; i++) {
         err = check_ancestors(tree, link_name_at(tree, i)->parent, who);

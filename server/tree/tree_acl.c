@@ -159,9 +159,9 @@ static struct tree_guard load(struct tree *tree, const struct node_attr *attr)
     struct row_key key = key_of_acl(attr->ino);
 
     if (attr->has_acl) {
-        CHECK(past_row_get(tree, attr, &key, &tree->acl));
-        guard.acl = tree->acl.data;
-        guard.acl_len = tree->acl.len;
+        CHECK(past_row_get(tree, attr, &key, &tree->scratch.acl));
+        guard.acl = tree->scratch.acl.data;
+        guard.acl_len = tree->scratch.acl.len;
     }
     return guard;
 }
@@ -213,12 +213,12 @@ bool tree_refused_by_mode(const struct tree *tree, uint64_t *out_ino)
 
 void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_change *change)
 {
-    change->acl_at = tree->gone_acls.len;
+    change->acl_at = tree->output.gone_acls.len;
     if (attr->has_acl) {
         struct tree_guard guard = load(tree, attr);
-        CHECK(buffer_append(&tree->gone_acls, guard.acl, guard.acl_len) == ERR_OK);
+        CHECK(buffer_append(&tree->output.gone_acls, guard.acl, guard.acl_len) == ERR_OK);
     }
-    change->acl_len = tree->gone_acls.len - change->acl_at;
+    change->acl_len = tree->output.gone_acls.len - change->acl_at;
 }
 
 /* ---- setting ---- */
@@ -252,7 +252,7 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
     }
     if (!attr->native && !lets_all_read(list, len)) {
         attr->mode &= ~MODE_READ;
-    } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->acl)) {
+    } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
         attr->mode |= MODE_READ; /* not if there is a POSIX ACL: only users may open that */
     }
 }
@@ -260,7 +260,7 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
 enum err tree_acl(struct tree *tree, const struct tree_address *at, const struct tree_identity *who,
                   struct node_attr *out_attr, struct buffer *out, bool *out_of_mode)
 {
-    struct place *place = &tree->at;
+    struct place *place = &tree->scratch.at;
     enum err err = place_find(tree, at, who, place);
     struct tree_guard guard;
 

@@ -94,11 +94,11 @@ static bool decode(struct tree *tree, const struct row_key *key, struct saved_an
 {
     const uint8_t *row = NULL;
 
-    if (!row_get(tree, key, &tree->value)) {
+    if (!row_get(tree, key, &tree->scratch.value)) {
         return false;
     }
-    row = tree->value.data;
-    CHECK_OP(tree->value.len, >=, ANSWER_PARTS);
+    row = tree->scratch.value.data;
+    CHECK_OP(tree->scratch.value.len, >=, ANSWER_PARTS);
     CHECK_OP(row[ANSWER_VERSION_OF_FORMAT], ==, ANSWER_FORMAT);
     *out = (struct saved_answer){
         .sequence = get_be64(row + ANSWER_SEQUENCE),
@@ -126,12 +126,12 @@ enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence
         return ERR_ANSWER_LOST;
     }
     *out_found = out->sequence == sequence;
-    if (*out_found && (tree->value.data[ANSWER_FLAGS] & FLAG_NOTE) != 0) {
-        out->note =
-            tree_event_name(tree, (struct node_name){.len = tree->value.len - ANSWER_PARTS,
-                                                     .bytes = tree->value.data + ANSWER_PARTS});
+    if (*out_found && (tree->scratch.value.data[ANSWER_FLAGS] & FLAG_NOTE) != 0) {
+        out->note = tree_event_name(
+            tree, (struct node_name){.len = tree->scratch.value.len - ANSWER_PARTS,
+                                     .bytes = tree->scratch.value.data + ANSWER_PARTS});
     } else if (*out_found) {
-        decode_parts(tree, &tree->value, out);
+        decode_parts(tree, &tree->scratch.value, out);
     }
     return ERR_OK;
 }
@@ -173,8 +173,8 @@ void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_an
     size_t len = ANSWER_PARTS + part_count * PART_BYTES + saved->note.len;
     uint8_t *row = NULL;
 
-    buffer_clear(&tree->value);
-    row = buffer_reserve(&tree->value, len);
+    buffer_clear(&tree->scratch.value);
+    row = buffer_reserve(&tree->scratch.value, len);
     CHECK(row != NULL);
     row[ANSWER_VERSION_OF_FORMAT] = ANSWER_FORMAT;
     row[ANSWER_FLAGS] = flags_of(saved->has_node, saved->created) | lock_flags[saved->lock_space];
@@ -211,10 +211,10 @@ void tree_answers_drop(struct tree *tree, uint64_t session)
 {
     struct row_key key = key_of_answer(session, 0);
 
-    buffer_clear(&tree->list);
-    row_scan(tree, &key, 9, gather_key, &tree->list);
-    for (size_t i = 0; i < tree->list.len; i += 8) {
-        key = key_of_answer(session, get_be64(tree->list.data + i));
+    buffer_clear(&tree->scratch.list);
+    row_scan(tree, &key, 9, gather_key, &tree->scratch.list);
+    for (size_t i = 0; i < tree->scratch.list.len; i += 8) {
+        key = key_of_answer(session, get_be64(tree->scratch.list.data + i));
         row_remove(tree, &key);
     }
 }
@@ -228,7 +228,7 @@ static bool load_now(struct tree *tree, uint64_t ino, uint64_t zxid, struct node
 /* Fills in the results of the parts, with the current attributes of their nodes. */
 static void fill_in_parts(struct apply *apply, const struct saved_answer *saved)
 {
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
 
     for (size_t i = 0; i < saved->part_count; i++) {
         struct tree_part *part = &saved->parts[i];
@@ -249,7 +249,7 @@ static void fill_in_parts(struct apply *apply, const struct saved_answer *saved)
 static void fill_in(struct apply *apply, const struct saved_answer *saved)
 {
     struct tree_result *out = apply->out;
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
 
     out->err = saved->err;
     out->zxid = saved->zxid;
@@ -298,7 +298,7 @@ static bool is_in_use(const struct tree *tree, const struct node_attr *attr, uin
 /* Undoes a create or a link, if its name still exists and is not in use. */
 static bool undo_create(struct apply *apply, const struct saved_answer *saved)
 {
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
 
     place_init(at);
     if (saved->err != ERR_OK || !saved->created ||

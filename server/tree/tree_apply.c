@@ -81,7 +81,7 @@ static enum err apply_once(struct apply *apply, const Wire__Command *command, en
         .removed = all && out->removed,
         .lock_space = out->err == ERR_OK && (all || out->queued) ? out->lock_space : 0,
         .part_count = out->part_count,
-        .parts = apply->tree->parts,
+        .parts = apply->tree->output.parts,
         .note = apply->note,
     };
     tree_answer_save(apply->tree, command->session, &saved);
@@ -146,9 +146,9 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
 static void forget_last_entry(struct tree *tree)
 {
     tree_event_clear(tree);
-    buffer_clear(&tree->grants);
-    buffer_clear(&tree->gone_acls);
-    tree->over = (struct tree_quota_excess){0};
+    buffer_clear(&tree->output.grants);
+    buffer_clear(&tree->output.gone_acls);
+    tree->output.over = (struct tree_quota_excess){0};
     tree->is_refused_by_mode = false;
 }
 
@@ -191,11 +191,11 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
         return false;
     }
     tree_state_store(tree);
-    out->change_count = tree->change_count;
-    out->changes = tree->changes;
-    out->acls = tree->gone_acls.data;
-    out->over = tree->over;
-    out->grant_count = tree->grants.len / sizeof(struct tree_grant);
-    out->grants = (const void *)tree->grants.data;
+    out->change_count = tree->output.change_count;
+    out->changes = tree->output.changes;
+    out->acls = tree->output.gone_acls.data;
+    out->over = tree->output.over;
+    out->grant_count = tree->output.grants.len / sizeof(struct tree_grant);
+    out->grants = (const void *)tree->output.grants.data;
     return true;
 }

@@ -206,7 +206,7 @@ static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 static void change(struct apply *apply, struct node *node, const Wire__SetattrOp *op)
 {
     struct tree *tree = apply->tree;
-    size_t first_change = tree->change_count;
+    size_t first_change = tree->output.change_count;
     bool only_finishes = !changes_anything(op);
 
     if (only_finishes && !op->closes && !(op->finishes && node->attr.unfinished)) {
@@ -222,11 +222,11 @@ static void change(struct apply *apply, struct node *node, const Wire__SetattrOp
     node->attr.azxid = apply->zxid;
     node_store(tree, node);
     tree_event_add_each(apply, CHANGE_ATTR, node, /* truncated */ false);
-    for (size_t i = first_change; i < tree->change_count; i++) {
-        tree->changes[i].only_finished = only_finishes;
-        tree->changes[i].only_times =
+    for (size_t i = first_change; i < tree->output.change_count; i++) {
+        tree->output.changes[i].only_finished = only_finishes;
+        tree->output.changes[i].only_times =
             !op->set_mode && !op->set_uid && !op->set_gid && !op->set_lifetime;
-        tree->changes[i].closed = op->closes;
+        tree->output.changes[i].closed = op->closes;
     }
 }
 
@@ -235,7 +235,7 @@ enum err tree_attr_set(struct apply *apply, const void *message)
     Wire__SetattrOp left = *(const Wire__SetattrOp *)message;
     const Wire__SetattrOp *op = &left;
     struct tree *tree = apply->tree;
-    struct place *at = &tree->at;
+    struct place *at = &tree->scratch.at;
     struct tree_address address = address_from_wire(op->at);
     enum err err = place_find(tree, &address, &apply->who, at);
 

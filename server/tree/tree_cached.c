@@ -3,7 +3,7 @@
  * Tests whether a node can be read without waiting for the disk, so that a read can be postponed until its rows are in
  * memory.
  *
- * Each step needs the node of the previous step. That node is left in tree->walker, with ino NONE if it does not exist.
+ * Each step needs the node of the previous step. That node is left in tree->scratch.walker, with ino NONE if it does not exist.
  */
 #include "server/tree/tree_cached.h"
 
@@ -14,7 +14,7 @@
 
 static bool step_down(struct tree *tree, uint64_t parent, const uint8_t *name, size_t name_len)
 {
-    struct node *node = &tree->walker;
+    struct node *node = &tree->scratch.walker;
     struct row_key key = key_of_child(parent, name, name_len);
     struct link_row link;
 
@@ -39,22 +39,22 @@ static bool step_to(struct tree *tree, uint64_t ino)
 {
     struct row_key key = ino == ROOT_INO ? key_of_root() : key_of_path(ino);
 
-    tree->walker.attr.ino = NONE;
+    tree->scratch.walker.attr.ino = NONE;
     if (!row_is_cached(tree, &key)) {
         return false;
     }
     if (ino == ROOT_INO) {
-        return node_load(tree, ino, &tree->walker);
+        return node_load(tree, ino, &tree->scratch.walker);
     }
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return true;
     }
-    if (tree->value.len != 0) {
-        return step_down(tree, get_be64(tree->value.data), tree->value.data + 8,
-                         tree->value.len - 8);
+    if (tree->scratch.value.len != 0) {
+        return step_down(tree, get_be64(tree->scratch.value.data), tree->scratch.value.data + 8,
+                         tree->scratch.value.len - 8);
     }
     key = key_of_linked(ino);
-    return row_is_cached(tree, &key) && node_load(tree, ino, &tree->walker);
+    return row_is_cached(tree, &key) && node_load(tree, ino, &tree->scratch.walker);
 }
 
 static bool path_is_cached(struct tree *tree, const struct tree_address *at)
@@ -64,9 +64,9 @@ static bool path_is_cached(struct tree *tree, const struct tree_address *at)
     size_t offset = 0;
     bool is_cached = step_to(tree, ROOT_INO);
 
-    while (is_cached && tree->walker.attr.ino != NONE &&
+    while (is_cached && tree->scratch.walker.attr.ino != NONE &&
            path_next((const char *)at->path, at->path_len, &offset, &name, &name_len)) {
-        is_cached = step_down(tree, tree->walker.attr.ino, (const uint8_t *)name, name_len);
+        is_cached = step_down(tree, tree->scratch.walker.attr.ino, (const uint8_t *)name, name_len);
     }
     return is_cached;
 }
@@ -75,8 +75,9 @@ static bool ino_is_cached(struct tree *tree, const struct tree_address *at)
 {
     bool is_cached = step_to(tree, at->ino);
 
-    while (is_cached && tree->walker.attr.ino != NONE && tree->walker.attr.ino != ROOT_INO) {
-        is_cached = step_to(tree, tree->walker.attr.parent);
+    while (is_cached && tree->scratch.walker.attr.ino != NONE &&
+           tree->scratch.walker.attr.ino != ROOT_INO) {
+        is_cached = step_to(tree, tree->scratch.walker.attr.parent);
     }
     return is_cached && (at->name_len != 0 ? step_down(tree, at->ino, at->name, at->name_len)
                                            : step_to(tree, at->ino));
@@ -122,5 +123,6 @@ bool tree_is_cached(struct tree *tree, const struct tree_address *at,
         return true;
     }
     return (is_path ? path_is_cached(tree, at) : ino_is_cached(tree, at)) &&
-           (tree->walker.attr.ino == NONE || extra_rows_are_cached(tree, &tree->walker.attr, rest));
+           (tree->scratch.walker.attr.ino == NONE ||
+            extra_rows_are_cached(tree, &tree->scratch.walker.attr, rest));
 }

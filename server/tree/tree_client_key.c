@@ -82,10 +82,10 @@ bool tree_client_key_get(struct tree *tree, uint64_t id, struct tree_client_key 
 {
     struct row_key key = key_of_id(id);
 
-    if (id == 0 || !row_get(tree, &key, &tree->value)) {
+    if (id == 0 || !row_get(tree, &key, &tree->scratch.value)) {
         return false;
     }
-    decode(id, tree->value.data, tree->value.len, out);
+    decode(id, tree->scratch.value.data, tree->scratch.value.len, out);
     return true;
 }
 
@@ -98,11 +98,11 @@ bool tree_client_key_find(struct tree *tree, const char *name, struct tree_clien
         return false;
     }
     key = key_of_name(name, len);
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return false;
     }
-    CHECK_OP(tree->value.len, ==, 8);
-    CHECK(tree_client_key_get(tree, get_be64(tree->value.data), out));
+    CHECK_OP(tree->scratch.value.len, ==, 8);
+    CHECK(tree_client_key_get(tree, get_be64(tree->scratch.value.data), out));
     return true;
 }
 
@@ -143,11 +143,11 @@ static void store(struct tree *tree, const struct tree_client_key *add)
     put_be64(fixed + KEY_ADDED, (uint64_t)add->added_ns);
     memcpy(fixed + KEY_SECRET, add->secret, KEY_SECRET_BYTES);
     fixed[KEY_NAME_LEN] = (uint8_t)name_len;
-    buffer_clear(&tree->value);
-    CHECK(buffer_append(&tree->value, fixed, sizeof(fixed)) == ERR_OK);
-    CHECK(buffer_append(&tree->value, add->name, name_len) == ERR_OK);
-    CHECK(buffer_append(&tree->value, add->path, add->path_len) == ERR_OK);
-    row_put(tree, &key, tree->value.data, tree->value.len);
+    buffer_clear(&tree->scratch.value);
+    CHECK(buffer_append(&tree->scratch.value, fixed, sizeof(fixed)) == ERR_OK);
+    CHECK(buffer_append(&tree->scratch.value, add->name, name_len) == ERR_OK);
+    CHECK(buffer_append(&tree->scratch.value, add->path, add->path_len) == ERR_OK);
+    row_put(tree, &key, tree->scratch.value.data, tree->scratch.value.len);
     put_be64(id, add->id);
     key = key_of_name(add->name, name_len);
     row_put(tree, &key, id, sizeof(id));
@@ -189,12 +189,12 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op, struct tree_clie
     struct tree *tree = apply->tree;
     struct row_key count = key_of_count();
     uint64_t before = row_count(tree, &count);
-    enum err err = place_find(tree, &at, &apply->who, &tree->at);
+    enum err err = place_find(tree, &at, &apply->who, &tree->scratch.at);
 
     if (err != ERR_OK) {
         return err;
     }
-    if (!node_shows_as_dir(&tree->at.node->attr)) {
+    if (!node_shows_as_dir(&tree->scratch.at.node->attr)) {
         return ERR_NOT_DIR;
     }
     if (before >= KEYS_MAX) {

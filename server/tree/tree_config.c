@@ -52,8 +52,9 @@ static bool is_stored(struct tree *tree, const Wire__ConfigOp *op)
 {
     struct row_key key = key_of_config();
 
-    return row_get(tree, &key, &tree->value) && tree->value.len == ENTRY_BYTES + op->members.len &&
-           memcmp(tree->value.data + ENTRY_BYTES, op->members.data, op->members.len) == 0;
+    return row_get(tree, &key, &tree->scratch.value) &&
+           tree->scratch.value.len == ENTRY_BYTES + op->members.len &&
+           memcmp(tree->scratch.value.data + ENTRY_BYTES, op->members.data, op->members.len) == 0;
 }
 
 static void store(const struct apply *apply, const Wire__ConfigOp *op)
@@ -61,10 +62,10 @@ static void store(const struct apply *apply, const Wire__ConfigOp *op)
     struct tree *tree = apply->tree;
     struct row_key key = key_of_config();
 
-    buffer_clear(&tree->value);
-    CHECK(buffer_append_be64(&tree->value, apply->zxid) == ERR_OK);
-    CHECK(buffer_append(&tree->value, op->members.data, op->members.len) == ERR_OK);
-    row_put(tree, &key, tree->value.data, tree->value.len);
+    buffer_clear(&tree->scratch.value);
+    CHECK(buffer_append_be64(&tree->scratch.value, apply->zxid) == ERR_OK);
+    CHECK(buffer_append(&tree->scratch.value, op->members.data, op->members.len) == ERR_OK);
+    row_put(tree, &key, tree->scratch.value.data, tree->scratch.value.len);
 }
 
 bool config_is_valid(const void *message)
@@ -88,10 +89,10 @@ enum err tree_config_set(struct apply *apply, const void *message)
     }
     store(apply, op);
     apply->who = ensemble;
-    if (place_find(tree, &at, &ensemble, &tree->at) == ERR_OK &&
-        file_may_be_written(tree->at.node)) {
+    if (place_find(tree, &at, &ensemble, &tree->scratch.at) == ERR_OK &&
+        file_may_be_written(tree->scratch.at.node)) {
         (void)tree_config_text(tree, &text);
-        tree_file_replace(apply, tree->at.node, &text);
+        tree_file_replace(apply, tree->scratch.at.node, &text);
         buffer_done(&text);
     }
     return ERR_OK;

@@ -327,11 +327,28 @@ static void fill_in(const struct place *at, struct node_name name, struct tree_r
     out->created = true;
 }
 
+/* Frees the name of the left-over node at tree->scratch.at, if the create will then succeed. */
+static enum err remove_left_over(struct apply *apply, const Wire__CreateOp *op,
+                                 struct node_name *whole, int64_t bytes)
+{
+    struct place *at = &apply->tree->scratch.at;
+    enum err err = access_check(apply->tree, &at->parent->attr, &apply->who, ACCESS_WRITE);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = check_room(apply, op, &at->parent->attr, *whole, bytes);
+    if (err != ERR_OK) {
+        return err;
+    }
+    tree_dir_drop_all(apply, at->node->attr.ino);
+    return find_free(apply, op, at, whole);
+}
+
 enum err tree_create(struct apply *apply, const void *message)
 {
     const Wire__CreateOp *op = message;
     struct tree *tree = apply->tree;
-    struct place *at = &tree->at;
+    struct place *at = &tree->scratch.at;
     struct node_name whole;
     Wire__CreateOp counting;
     char text[STATS_TEXT_BYTES];
@@ -350,15 +367,7 @@ enum err tree_create(struct apply *apply, const void *message)
     /* Not with long data: it is written over several turns, and nothing may change before it is complete. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
         is_left_over(tree, &at->node->attr)) {
-        err = access_check(apply->tree, &at->parent->attr, &apply->who, ACCESS_WRITE);
-        if (err == ERR_OK) {
-            err = check_room(apply, op, &at->parent->attr, whole, bytes);
-        }
-        if (err != ERR_OK) {
-            return err; /* nothing has changed yet */
-        }
-        tree_dir_drop_all(apply, at->node->attr.ino);
-        err = find_free(apply, op, at, &whole);
+        err = remove_left_over(apply, op, &whole, bytes);
     }
     if (err == ERR_OK && has_plain_data(op)) {
         err = zk_quota_count_all(tree, at->parent->attr.ino, whole, text, &counts);

@@ -48,14 +48,15 @@ static const uint8_t *chunk_load(struct tree *tree, const struct node *node, uin
         *out_len = whole;
         return node_inline_data(node);
     }
-    (void)past_row_get(tree, &node->attr, &key, &tree->large);
+    (void)past_row_get(tree, &node->attr, &key, &tree->scratch.large);
     if (node->attr.past_zxid != 0) {
-        tree->large.len = (size_t)least(tree->large.len, whole); /* an append keeps no chunk */
+        tree->scratch.large.len =
+            (size_t)least(tree->scratch.large.len, whole); /* an append keeps no chunk */
     }
-    CHECK_OP(tree->large.len, <=, whole);
-    CHECK(at != 0 || tree->large.len == whole);
-    *out_len = tree->large.len;
-    return tree->large.data;
+    CHECK_OP(tree->scratch.large.len, <=, whole);
+    CHECK(at != 0 || tree->scratch.large.len == whole);
+    *out_len = tree->scratch.large.len;
+    return tree->scratch.large.data;
 }
 
 /* Reads a whole chunk directly into `to`, which saves a copy. Returns the number of stored bytes. */
@@ -186,7 +187,7 @@ static void touch(struct data_patch *patch, size_t i)
 {
     uint64_t at = patch->at + (uint64_t)i * DATA_CHUNK_BYTES;
     size_t whole = chunk_bytes(patch->bytes, at);
-    uint8_t *to = patch->tree->data.data + (size_t)i * DATA_CHUNK_BYTES;
+    uint8_t *to = patch->tree->scratch.data.data + (size_t)i * DATA_CHUNK_BYTES;
     size_t known = 0;
 
     CHECK(i < PATCH_CHUNKS && whole != 0);
@@ -229,7 +230,8 @@ static void window_store(struct data_patch *patch)
         struct row_key key = key_of_chunk_at(patch->node, at);
         if (patch->is_loaded[i]) {
             save_chunk(patch, at);
-            row_put(tree, &key, tree->data.data + (at - patch->at), chunk_bytes(patch->bytes, at));
+            row_put(tree, &key, tree->scratch.data.data + (at - patch->at),
+                    chunk_bytes(patch->bytes, at));
         } else if (at >= patch->kept && at < patch->node->attr.data_bytes) {
             row_remove(tree, &key); /* it has become zeros */
         }
@@ -244,14 +246,14 @@ static void data_patch_end(struct data_patch *patch)
     bool is_inline = node_data_is_inline(patch->bytes);
 
     remove_chunks(tree, node, is_inline ? 0 : stored_chunks * DATA_CHUNK_BYTES);
-    node_set_inline_data(node, tree->data.data, is_inline ? (size_t)patch->bytes : 0);
+    node_set_inline_data(node, tree->scratch.data.data, is_inline ? (size_t)patch->bytes : 0);
     CHECK(tree->data_bytes >= node->attr.data_bytes);
     tree->data_bytes = tree->data_bytes - node->attr.data_bytes + patch->bytes;
     quota_charge_data(tree, &node->attr, (int64_t)patch->bytes - (int64_t)node->attr.data_bytes);
     node->attr.data_bytes = patch->bytes;
     node->attr.null_data = node->attr.null_data && patch->bytes == 0;
-    if (tree->data.capacity > WINDOW_KEPT_BYTES) {
-        buffer_done(&tree->data);
+    if (tree->scratch.data.capacity > WINDOW_KEPT_BYTES) {
+        buffer_done(&tree->scratch.data);
     }
 }
 
@@ -273,8 +275,8 @@ bool data_patch_next(struct data_patch *patch)
     }
     patch->len = (size_t)least(patch->bytes - patch->at, WINDOW_BYTES);
     memset(patch->is_loaded, 0, sizeof(patch->is_loaded));
-    buffer_clear(&patch->tree->data);
-    CHECK(buffer_reserve(&patch->tree->data, patch->len) != NULL);
+    buffer_clear(&patch->tree->scratch.data);
+    CHECK(buffer_reserve(&patch->tree->scratch.data, patch->len) != NULL);
     for (uint64_t at = 0; at < patch->len; at += DATA_CHUNK_BYTES) {
         if (must_change(patch, patch->at + at)) {
             touch(patch, (size_t)(at / DATA_CHUNK_BYTES));
@@ -307,5 +309,5 @@ void data_patch_write(struct data_patch *patch, uint64_t offset, const uint8_t *
     for (uint64_t i = offset / DATA_CHUNK_BYTES; i * DATA_CHUNK_BYTES < end; i++) {
         touch(patch, (size_t)i);
     }
-    memcpy(patch->tree->data.data + offset, data, (size_t)(end - offset));
+    memcpy(patch->tree->scratch.data.data + offset, data, (size_t)(end - offset));
 }

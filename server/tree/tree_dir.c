@@ -117,8 +117,8 @@ static void drop_at(struct apply *apply, struct place *at)
 void tree_dir_drop_all(struct apply *apply, uint64_t ino)
 {
     struct tree *tree = apply->tree;
-    struct buffer *list = &tree->list;
-    struct place *at = &tree->at;
+    struct buffer *list = &tree->scratch.list;
+    struct place *at = &tree->scratch.at;
     uint64_t names = 0;
     size_t count = 1;
 
@@ -233,7 +233,7 @@ bool remove_is_valid(const void *message)
 enum err tree_remove(struct apply *apply, const void *message)
 {
     const Wire__RemoveOp *op = message;
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
     enum err err = ERR_OK;
 
     if (op->owned) {

@@ -179,7 +179,7 @@ void ephemeral_moved(struct tree *tree, struct node *node, const struct node_att
 
 enum err ephemeral_remove(struct apply *apply, uint64_t ino)
 {
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
 
     place_init(at);
     at->has_node = node_load(apply->tree, ino, at->node);
@@ -226,8 +226,8 @@ static bool gather_unowned(void *arg, const uint8_t *key, size_t key_len, const 
 /* Assigns the unowned descendants of an owned directory to its session. */
 static void count_below(struct tree *tree, uint64_t ino, uint64_t session)
 {
-    struct buffer *inos = &tree->list;
-    struct node *node = &tree->walker;
+    struct buffer *inos = &tree->scratch.list;
+    struct node *node = &tree->scratch.walker;
 
     buffer_clear(inos);
     CHECK(buffer_append_be64(inos, ino) == ERR_OK);
@@ -254,8 +254,8 @@ void ephemerals_count(struct tree *tree)
     tree->owned_count = owned.len / 8;
     for (size_t i = 0; i < owned.len; i += 8) {
         uint64_t ino = get_be64(owned.data + i);
-        CHECK(node_load(tree, ino, &tree->walker));
-        uint64_t session = tree->walker.attr.owner;
+        CHECK(node_load(tree, ino, &tree->scratch.walker));
+        uint64_t session = tree->scratch.walker.attr.owner;
         count_one_more(tree, session);
         count_below(tree, ino, session);
     }

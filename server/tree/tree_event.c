@@ -21,42 +21,42 @@ void tree_event_reserve(struct tree *tree, size_t count)
 {
     struct tree_change *changes = NULL;
 
-    if (count > tree->change_capacity) {
-        changes = realloc(tree->changes, count * sizeof(*changes));
+    if (count > tree->output.change_capacity) {
+        changes = realloc(tree->output.changes, count * sizeof(*changes));
         CHECK(changes != NULL);
-        tree->changes = changes;
-        tree->change_capacity = count;
+        tree->output.changes = changes;
+        tree->output.change_capacity = count;
     }
 }
 
 void tree_event_clear(struct tree *tree)
 {
-    if (tree->result_names_start == NULL) {
-        obstack_init(&tree->result_names);
+    if (tree->output.names_start == NULL) {
+        obstack_init(&tree->output.names);
     } else {
-        obstack_free(&tree->result_names, tree->result_names_start);
+        obstack_free(&tree->output.names, tree->output.names_start);
     }
-    tree->result_names_start = obstack_alloc(&tree->result_names, 0);
-    tree->change_count = 0;
+    tree->output.names_start = obstack_alloc(&tree->output.names, 0);
+    tree->output.change_count = 0;
     /* Only the end of a large session needs more. */
-    if (tree->change_capacity > CHANGES_KEPT) {
-        free(tree->changes);
-        tree->changes = NULL;
-        tree->change_capacity = 0;
+    if (tree->output.change_capacity > CHANGES_KEPT) {
+        free(tree->output.changes);
+        tree->output.changes = NULL;
+        tree->output.change_capacity = 0;
     }
 }
 
 void tree_event_done(struct tree *tree)
 {
-    if (tree->result_names_start != NULL) {
-        obstack_free(&tree->result_names, NULL);
+    if (tree->output.names_start != NULL) {
+        obstack_free(&tree->output.names, NULL);
     }
-    free(tree->changes);
+    free(tree->output.changes);
 }
 
 struct node_name tree_event_name(struct tree *tree, struct node_name name)
 {
-    uint8_t *bytes = obstack_alloc(&tree->result_names, (int)name.len);
+    uint8_t *bytes = obstack_alloc(&tree->output.names, (int)name.len);
 
     if (name.len != 0) {
         memcpy(bytes, name.bytes, name.len);
@@ -71,11 +71,12 @@ static struct tree_change *add(struct apply *apply, enum change_kind kind, const
     struct tree *tree = apply->tree;
     struct tree_change *change = NULL;
 
-    if (tree->change_count == tree->change_capacity) {
-        tree_event_reserve(tree,
-                           tree->change_capacity != 0 ? tree->change_capacity * 2 : CHANGES_MIN);
+    if (tree->output.change_count == tree->output.change_capacity) {
+        tree_event_reserve(tree, tree->output.change_capacity != 0
+                                     ? tree->output.change_capacity * 2
+                                     : CHANGES_MIN);
     }
-    change = &tree->changes[tree->change_count++];
+    change = &tree->output.changes[tree->output.change_count++];
     *change = (struct tree_change){
         .kind = kind,
         .zxid = apply->zxid,
@@ -108,12 +109,12 @@ void tree_event_add_each(struct apply *apply, enum change_kind kind, const struc
 
 void tree_event_amend(struct tree *tree, const struct node *node, const struct node *parent)
 {
-    size_t at = tree->change_count;
+    size_t at = tree->output.change_count;
     struct tree_change *change = NULL;
 
     do { /* an update of a quota's counts may have been added since */
         CHECK(at > 0);
-        change = &tree->changes[--at];
+        change = &tree->output.changes[--at];
     } while (change->ino != node->attr.ino);
     change->attr = node->attr;
     change->parent_attr = parent->attr;

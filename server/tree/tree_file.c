@@ -63,7 +63,7 @@ enum err file_check_first(struct apply *apply, const Wire__WriteOp *op, struct s
 /* Finds the node to copy from and checks read permission. *out is NULL if the patch names none. */
 static enum err find_from(struct apply *apply, const Wire__WriteOp *op, const struct node **out)
 {
-    struct place *from = &apply->tree->to;
+    struct place *from = &apply->tree->scratch.to;
     struct tree_address address;
     enum err err = ERR_OK;
 
@@ -200,7 +200,7 @@ enum err tree_file_write(struct apply *apply, const void *message)
 {
     const Wire__WriteOp *op = message;
     struct tree *tree = apply->tree;
-    struct place *at = &tree->at;
+    struct place *at = &tree->scratch.at;
     struct tree_address address = address_from_wire(op->at);
     struct sources sources;
     struct lengths lengths;

@@ -163,7 +163,7 @@ bool history_is_border(struct tree *tree, uint64_t ino)
     return history != NULL && !history->is_removed;
 }
 
-/* Leaves tree->value alone, unlike node_parent: it runs in the middle of any write of a row. */
+/* Leaves tree->scratch.value alone, unlike node_parent: it runs in the middle of any write of a row. */
 struct history *history_of_dir(struct tree *tree, uint64_t dir)
 {
     struct buffer *row = &tree->histories.row;
@@ -245,7 +245,7 @@ enum err tree_history_find(struct tree *tree, struct node_name path,
 {
     const struct tree_address at = {.path = path.bytes, .path_len = path.len};
     struct history *history = NULL;
-    enum err err = history_find(tree, &at, who, &tree->at, &history, out_dir_len);
+    enum err err = history_find(tree, &at, who, &tree->scratch.at, &history, out_dir_len);
 
     *out = history != NULL ? history->shown : (struct tree_history){.ino = UINT64_MAX};
     return err;
@@ -440,7 +440,7 @@ bool history_is_valid(const void *message)
 enum err tree_history_set(struct apply *apply, const void *message)
 {
     const Wire__HistoryOp *op = message;
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
     struct tree_address address = address_from_wire(op->at);
     enum err err = place_find(apply->tree, &address, &apply->who, at);
 
@@ -490,8 +490,8 @@ void histories_end_entry(const struct apply *apply)
     if (tree->histories.added != NULL) {
         write_journals(apply);
     }
-    for (size_t i = 0; i < tree->change_count && tree->histories.count != 0; i++) {
-        const struct tree_change *change = &tree->changes[i];
+    for (size_t i = 0; i < tree->output.change_count && tree->histories.count != 0; i++) {
+        const struct tree_change *change = &tree->output.changes[i];
         uint64_t ino = change->replaced ? change->replaced_attr.ino : change->ino;
         if ((change->kind == CHANGE_REMOVED || change->replaced) && history_is_border(tree, ino)) {
             struct history *history = history_get(tree, ino);

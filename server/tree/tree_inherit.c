@@ -95,7 +95,8 @@ void inherit_forget_vacated(struct tree *tree, const struct node_attr *attr)
     row_remove(tree, &key);
     name = (struct node_name){.bytes = place.data + 8, .len = place.len - 8};
     key = key_of_vacated_name(get_be64(place.data), name);
-    if (row_get(tree, &key, &tree->value) && get_be64(tree->value.data) == attr->ino) {
+    if (row_get(tree, &key, &tree->scratch.value) &&
+        get_be64(tree->scratch.value.data) == attr->ino) {
         row_remove(tree, &key);
     }
     buffer_done(&place);
@@ -105,7 +106,7 @@ void inherit_note_vacated(const struct apply *apply, const struct node_attr *att
                           struct node_name name)
 {
     struct tree *tree = apply->tree;
-    struct buffer *row = &tree->value;
+    struct buffer *row = &tree->scratch.value;
     struct row_key key = key_of_vacated(attr->ino);
 
     inherit_forget_vacated(tree, attr);
@@ -129,18 +130,18 @@ void inherit_at_name(const struct apply *apply, struct node_attr *successor, uin
 {
     struct tree *tree = apply->tree;
     struct row_key key = key_of_vacated_name(parent, name);
-    struct node *old = &tree->walker;
+    struct node *old = &tree->scratch.walker;
 
     if (!tree->has_vacated || !may_inherit(apply, successor) ||
-        !row_get(tree, &key, &tree->value) ||
-        apply->now_ns - (int64_t)get_be64(tree->value.data + 8) > INHERIT_NS) {
+        !row_get(tree, &key, &tree->scratch.value) ||
+        apply->now_ns - (int64_t)get_be64(tree->scratch.value.data + 8) > INHERIT_NS) {
         return;
     }
-    CHECK(node_load(tree, get_be64(tree->value.data), old));
-    buffer_clear(&tree->acl);
+    CHECK(node_load(tree, get_be64(tree->scratch.value.data), old));
+    buffer_clear(&tree->scratch.acl);
     if (old->attr.has_acl) {
         key = key_of_acl(old->attr.ino);
-        CHECK(row_get(tree, &key, &tree->acl));
+        CHECK(row_get(tree, &key, &tree->scratch.acl));
     }
-    inherit_from(apply, successor, &old->attr, tree->acl.data, tree->acl.len);
+    inherit_from(apply, successor, &old->attr, tree->scratch.acl.data, tree->scratch.acl.len);
 }

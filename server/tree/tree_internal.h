@@ -8,12 +8,11 @@
 #ifndef QUORUMFS_TREE_INTERNAL_H
 #define QUORUMFS_TREE_INTERNAL_H
 
-#include <obstack.h>
-
 #include "common/wire.h"
 #include "server/tree/tree.h"
 #include "server/tree/tree_event.h"
 #include "server/tree/tree_link.h"
+#include "server/tree/tree_memory.h"
 #include "server/tree/tree_node.h"
 #include "server/tree/tree_past.h"
 #include "server/tree/tree_place.h"
@@ -64,41 +63,20 @@ struct tree {
     size_t quota_count;
     struct histories histories;
     struct tree_zk_quota zk_quota;
-    struct tree_quota_excess over; /* of this entry */
-    struct lock_front locks_held;  /* for the most recently scanned sets */
+    struct lock_front locks_held; /* for the most recently scanned sets */
     struct lock_front locks_waiting;
     struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* of the row 'M' 'z', ascending */
     size_t zxid_base_count;
 
-    /* Reusable scratch memory. */
-    uint8_t key[PAST_KEY_BYTES_MAX]; /* a full key, including its name */
-    struct buffer value;             /* of a small row that was just read */
-    struct buffer large;             /* of a 'D' row that was just read */
-    struct buffer data;              /* window of a patch, or new attributes of a node */
-    struct buffer part;              /* of a staged write */
-    struct buffer acl;               /* of the node just checked */
-    bool is_refused_by_mode;         /* tree_refused_by_mode */
-    uint64_t refused_by;
-    struct buffer gone_acls;  /* of the nodes that this entry has removed */
-    struct buffer list;       /* be64 inos of nodes to remove */
-    struct buffer names;      /* path components (tree_zk_quota.c) */
-    struct buffer links;      /* struct link_name each, from the last link_names */
-    struct buffer link_bytes; /* the bytes of these names */
-    struct buffer linked;     /* row of a hard-linked file met by a scan */
-    struct buffer charges;    /* of ZooKeeper's quotas by one change (tree_zk_quota.c) */
-    struct place at;
-    struct place to; /* of a rename */
+    struct tree_scratch scratch;
+    struct tree_output output;
+    struct link_memory links;
+    struct zk_quota_memory zk_quota_memory;
     struct path_cache path_cache;
     struct key_scope scope;
-    struct node walker;
-    struct tree_change *changes;
-    size_t change_count;
-    size_t change_capacity;
-    struct obstack result_names; /* names in the results of this entry, */
-    void *result_names_start;    /* start of those names; NULL before the first entry */
-    struct buffer grants;        /* struct tree_grant each, of this entry */
-    struct tree_part *parts;     /* of the newest transaction */
-    size_t part_capacity;
+    bool is_refused_by_mode; /* tree_refused_by_mode */
+    uint64_t refused_by;
+
     struct omap *draft;   /* rows of the transaction that is being applied, or NULL */
     uint64_t draft_bytes; /* of its long rows */
     uint64_t put_bytes;   /* total of all rows ever put: a measure of work */

@@ -253,9 +253,9 @@ void journal_write(const struct apply *apply, struct history *history)
     struct writer writer = {.apply = apply, .history = history};
     uint8_t dir[8];
 
-    for (size_t i = 0; i < tree->change_count; i++) {
-        if (is_listed(&tree->changes[i], history)) {
-            write_change(&writer, &tree->changes[i]);
+    for (size_t i = 0; i < tree->output.change_count; i++) {
+        if (is_listed(&tree->output.changes[i], history)) {
+            write_change(&writer, &tree->output.changes[i]);
         }
     }
     put_be64(dir, history->shown.ino);

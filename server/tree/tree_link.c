@@ -62,7 +62,7 @@ void link_child_attr(struct tree *tree, uint64_t parent, const uint8_t *row, siz
     struct link_row link;
 
     if (link_row_decode(row, len, &link)) {
-        link_load_attr(tree, &link, parent, &tree->linked, out);
+        link_load_attr(tree, &link, parent, &tree->links.row, out);
     } else {
         node_attr_decode(row, len, parent, out);
     }
@@ -89,8 +89,8 @@ static void add_link(struct tree *tree, uint64_t parent, const uint8_t *name, si
 {
     const struct link_name link = {.parent = parent, .name = {.len = len}};
 
-    CHECK(buffer_append(&tree->links, &link, sizeof(link)) == ERR_OK);
-    CHECK(buffer_append(&tree->link_bytes, name, len) == ERR_OK);
+    CHECK(buffer_append(&tree->links.names, &link, sizeof(link)) == ERR_OK);
+    CHECK(buffer_append(&tree->links.bytes, name, len) == ERR_OK);
 }
 
 /* The 'P' row of a name has all its information in the key. */
@@ -111,17 +111,17 @@ size_t link_names(struct tree *tree, const struct node *node)
     struct row_key key = key_of_path_in(node->attr.ino, ROOT_INO);
     size_t at = 0;
 
-    buffer_clear(&tree->links);
-    buffer_clear(&tree->link_bytes);
+    buffer_clear(&tree->links.names);
+    buffer_clear(&tree->links.bytes);
     if (node_is_linked(&node->attr)) {
         row_scan(tree, &key, 9, gather_name, tree);
     } else {
         add_link(tree, node->attr.parent, node->name.bytes, node->name.len);
     }
-    CHECK_OP(tree->links.len, ==, node->attr.links * sizeof(struct link_name));
+    CHECK_OP(tree->links.names.len, ==, node->attr.links * sizeof(struct link_name));
     for (size_t i = 0; i < node->attr.links; i++) { /* link_bytes no longer moves */
-        struct link_name *link = (struct link_name *)(void *)tree->links.data + i;
-        link->name.bytes = tree->link_bytes.data + at;
+        struct link_name *link = (struct link_name *)(void *)tree->links.names.data + i;
+        link->name.bytes = tree->links.bytes.data + at;
         at += link->name.len;
     }
     return (size_t)node->attr.links;
@@ -129,8 +129,8 @@ size_t link_names(struct tree *tree, const struct node *node)
 
 const struct link_name *link_name_at(const struct tree *tree, size_t i)
 {
-    CHECK_OP(i, <, tree->links.len / sizeof(struct link_name));
-    return (const struct link_name *)(const void *)tree->links.data + i;
+    CHECK_OP(i, <, tree->links.names.len / sizeof(struct link_name));
+    return (const struct link_name *)(const void *)tree->links.names.data + i;
 }
 
 void tree_names(struct tree *tree, uint64_t ino, tree_name_fn *each, void *arg)
@@ -142,11 +142,11 @@ void tree_names(struct tree *tree, uint64_t ino, tree_name_fn *each, void *arg)
         return;
     }
     size_t count = link_names(tree, &node);
-    struct buffer names = tree->links; /* each() may ask for the names of other nodes */
-    struct buffer bytes = tree->link_bytes;
+    struct buffer names = tree->links.names; /* each() may ask for the names of other nodes */
+    struct buffer bytes = tree->links.bytes;
 
-    tree->links = (struct buffer){0};
-    tree->link_bytes = (struct buffer){0};
+    tree->links.names = (struct buffer){0};
+    tree->links.bytes = (struct buffer){0};
     for (size_t i = 0; i < count; i++) {
         const struct link_name *name = (const struct link_name *)(const void *)names.data + i;
         CHECK(node_load_child(tree, name->parent, name->name.bytes, name->name.len, &node));
@@ -169,12 +169,12 @@ static struct link_name first_name(struct tree *tree, const struct row_key *from
 {
     struct link_name first;
 
-    buffer_clear(&tree->links);
-    buffer_clear(&tree->link_bytes);
+    buffer_clear(&tree->links.names);
+    buffer_clear(&tree->links.bytes);
     row_scan(tree, from, prefix_len, gather_first, tree);
-    CHECK_OP(tree->links.len, ==, sizeof(first));
+    CHECK_OP(tree->links.names.len, ==, sizeof(first));
     first = *link_name_at(tree, 0);
-    first.name.bytes = tree->link_bytes.data;
+    first.name.bytes = tree->links.bytes.data;
     return first;
 }
 
@@ -265,8 +265,8 @@ static void move_back(struct tree *tree, struct node *node)
     struct link_row link;
 
     key = key_of_child(last.parent, last.name.bytes, last.name.len);
-    CHECK(row_get(tree, &key, &tree->value));
-    CHECK(link_row_decode(tree->value.data, tree->value.len, &link));
+    CHECK(row_get(tree, &key, &tree->scratch.value));
+    CHECK(link_row_decode(tree->scratch.value.data, tree->scratch.value.len, &link));
     key = key_of_path_name(ino, last.parent, last.name);
     row_remove(tree, &key);
     key = key_of_linked(ino);
@@ -393,8 +393,8 @@ enum err tree_link(struct apply *apply, const void *message)
 {
     const Wire__LinkOp *op = message;
     struct tree *tree = apply->tree;
-    struct place *from = &tree->at;
-    struct place *to = &tree->to;
+    struct place *from = &tree->scratch.at;
+    struct place *to = &tree->scratch.to;
     struct tree_address from_at = address_from_wire(op->at);
     struct tree_address to_at = address_from_wire(op->to);
     enum err err = place_find(tree, &from_at, &apply->who, from);

@@ -227,11 +227,11 @@ static enum err check_access(struct apply *apply, uint64_t ino)
     if (apply->who.trusted) {
         return ino < apply->tree->next_ino ? ERR_OK : ERR_STALE;
     }
-    err = place_find(apply->tree, &address, &apply->who, &apply->tree->at);
+    err = place_find(apply->tree, &address, &apply->who, &apply->tree->scratch.at);
     if (err != ERR_OK) {
         return err;
     }
-    return access_check(apply->tree, &apply->tree->at.node->attr, &apply->who, ACCESS_READ);
+    return access_check(apply->tree, &apply->tree->scratch.at.node->attr, &apply->who, ACCESS_READ);
 }
 
 bool lock_is_valid(const void *message)

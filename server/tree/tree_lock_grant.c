@@ -28,7 +28,7 @@ static void give(struct apply *apply, struct lock_set set, struct tree_lock lock
     } else {
         lock_store(apply->tree, set, LOCK_HELD, &lock);
     }
-    CHECK(buffer_append(&apply->tree->grants, &told, sizeof(told)) == ERR_OK);
+    CHECK(buffer_append(&apply->tree->output.grants, &told, sizeof(told)) == ERR_OK);
 }
 
 /* ---- flock and semaphores: all locks of the set are on the same bytes ---- */

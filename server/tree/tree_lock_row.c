@@ -317,10 +317,10 @@ bool lock_load(struct tree *tree, struct lock_set set, enum lock_state state,
 {
     struct row_key key = key_of_lock(set, state, which);
 
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return false;
     }
-    decode(tree->value.data, tree->value.len, out);
+    decode(tree->scratch.value.data, tree->scratch.value.len, out);
     return true;
 }
 

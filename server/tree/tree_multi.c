@@ -133,7 +133,7 @@ static enum err resume(const struct apply *apply, const Wire__MultiOp *op, struc
         *out = (struct progress){.tried = 0};
         err = stage_find(apply, op->stage, op->stage_parts, &out->stage);
         if (err == ERR_OK) {
-            tree_event_reserve(tree, tree->change_count +
+            tree_event_reserve(tree, tree->output.change_count +
                                          (op->stage != 0 ? op->part_count : op->n_parts));
             draft_begin(tree);
         }
@@ -225,7 +225,7 @@ bool condition_is_valid(const void *message)
 enum err tree_multi_check(struct apply *apply, const void *message)
 {
     const Wire__CheckOp *op = message;
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
     struct tree_address address = address_from_wire(op->at);
     enum err err = place_find(apply->tree, &address, &apply->who, at);
 
@@ -246,7 +246,8 @@ enum err tree_multi_check(struct apply *apply, const void *message)
 /* True if the parts so far change more than one entry may. Below FEATURE_LINKS there is no limit. */
 static bool is_too_much(const struct tree *tree)
 {
-    return (tree->feature_level >= FEATURE_LINKS && tree->change_count > changes_max(tree)) ||
+    return (tree->feature_level >= FEATURE_LINKS &&
+            tree->output.change_count > changes_max(tree)) ||
            (tree->feature_level >= FEATURE_POSIX && tree->draft_bytes > MULTI_BYTES_MAX);
 }
 
@@ -274,15 +275,15 @@ static void take_result(const struct apply *apply, const Wire__Part *part,
 
 struct tree_part *tree_parts_reserve(struct tree *tree, size_t count)
 {
-    bool is_much = tree->part_capacity > MULTI_PARTS_MAX && count <= MULTI_PARTS_MAX;
+    bool is_much = tree->output.part_capacity > MULTI_PARTS_MAX && count <= MULTI_PARTS_MAX;
 
-    if (count > tree->part_capacity || is_much) {
-        free(tree->parts);
-        tree->parts = calloc(count, sizeof(*tree->parts));
-        CHECK(tree->parts != NULL);
-        tree->part_capacity = count;
+    if (count > tree->output.part_capacity || is_much) {
+        free(tree->output.parts);
+        tree->output.parts = calloc(count, sizeof(*tree->output.parts));
+        CHECK(tree->output.parts != NULL);
+        tree->output.part_capacity = count;
     }
-    return tree->parts;
+    return tree->output.parts;
 }
 
 bool multi_is_of_level(const Wire__MultiOp *op, uint32_t level)

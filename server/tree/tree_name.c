@@ -81,7 +81,7 @@ static bool compare(void *arg, const uint8_t *key, size_t key_len, const uint8_t
 bool node_load_short(struct tree *tree, uint64_t parent, const uint8_t *name, size_t name_len,
                      struct node *out)
 {
-    struct search search = {.name = name, .name_len = name_len, .found = &tree->link_bytes};
+    struct search search = {.name = name, .name_len = name_len, .found = &tree->links.bytes};
     uint64_t cookie = 0;
 
     if (tree->feature_level < FEATURE_POSIX || !take_cookie(name, name_len, &cookie)) {

@@ -382,16 +382,16 @@ bool node_load(struct tree *tree, uint64_t ino, struct node *out)
         out->name.len = 0;
         return true;
     }
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return false;
     }
-    if (tree->value.len == 0) {
+    if (tree->scratch.value.len == 0) {
         link_load_first(tree, ino, out);
         return true;
     }
-    CHECK(tree->value.len > 8);
-    CHECK(node_load_child(tree, get_be64(tree->value.data), tree->value.data + 8,
-                          tree->value.len - 8, out));
+    CHECK(tree->scratch.value.len > 8);
+    CHECK(node_load_child(tree, get_be64(tree->scratch.value.data), tree->scratch.value.data + 8,
+                          tree->scratch.value.len - 8, out));
     CHECK_OP(out->attr.ino, ==, ino);
     return true;
 }
@@ -404,15 +404,15 @@ bool node_parent(struct tree *tree, uint64_t ino, uint64_t *out_parent)
     if (ino == ROOT_INO) {
         return true;
     }
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return false;
     }
-    if (tree->value.len == 0) {
+    if (tree->scratch.value.len == 0) {
         *out_parent = link_first_parent(tree, ino);
         return true;
     }
-    CHECK(tree->value.len > 8);
-    *out_parent = get_be64(tree->value.data);
+    CHECK(tree->scratch.value.len > 8);
+    *out_parent = get_be64(tree->scratch.value.data);
     return true;
 }
 

@@ -154,7 +154,7 @@ typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t
                     size_t value_len);
 void row_scan(struct tree *tree, const struct row_key *from, size_t prefix_len, row_fn *each,
               void *arg);
-/* A counter stored in its own row; a count of 0 has no row. Overwrites tree->value. */
+/* A counter stored in its own row; a count of 0 has no row. Overwrites tree->scratch.value. */
 uint64_t row_count(struct tree *tree, const struct row_key *key);
 void row_count_set(struct tree *tree, const struct row_key *key, uint64_t count);
 uint64_t digest_with(uint64_t digest, const void *bytes, size_t len);

@@ -297,8 +297,8 @@ bool past_has_path(struct tree *tree, const struct history *history, const struc
 
     while (is_there && path_next((const char *)at->path, len, &dir_len, &name, &name_len)) {
         is_there = past_load_child(tree, &dir, (struct node_name){name_len, (const uint8_t *)name},
-                                   &tree->walker);
-        dir = tree->walker.attr;
+                                   &tree->scratch.walker);
+        dir = tree->scratch.walker.attr;
     }
     return is_there;
 }
@@ -367,7 +367,7 @@ bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t
                         tree_child_fn *each, void *arg)
 {
     const struct row_key from = key_of_children(dir->ino, *cookie + 1);
-    struct node *child = &tree->walker;
+    struct node *child = &tree->scratch.walker;
     struct cursor today;
     struct cursor kept;
 

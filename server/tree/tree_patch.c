@@ -32,7 +32,7 @@ struct patch {
 /* Copies the source node's data for the current window. */
 static void copy(struct data_patch *data, const struct node *from)
 {
-    struct buffer *bytes = &data->tree->part;
+    struct buffer *bytes = &data->tree->scratch.part;
     uint64_t end = data->at + data->len;
 
     end = end < from->attr.data_bytes ? end : from->attr.data_bytes;

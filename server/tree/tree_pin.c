@@ -31,7 +31,7 @@ enum err watched_path_check(struct tree *tree, struct node_name path,
                             const struct tree_identity *who, enum access wanted)
 {
     const char *text = (const char *)path.bytes;
-    struct place *at = &tree->at;
+    struct place *at = &tree->scratch.at;
     const char *name = NULL;
     size_t name_len = 0;
     size_t offset = 0;
@@ -211,8 +211,8 @@ static enum err pin_set(const struct apply *apply, const struct watched_path *at
     const struct row_key key = key_of_pin(at);
     uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX];
 
-    if (row_get(tree, &key, &tree->value)) {
-        memcpy(row, tree->value.data, PIN_KEY);
+    if (row_get(tree, &key, &tree->scratch.value)) {
+        memcpy(row, tree->scratch.value.data, PIN_KEY);
     } else if (has_room(tree, at->dir)) {
         put_be64(row + PIN_ZXID, apply->zxid);
         put_be64(row + PIN_TIME, (uint64_t)apply->now_ns);
@@ -238,7 +238,7 @@ enum err tree_rollout(struct apply *apply, const void *message)
     const struct row_key key = key_of_pin(&at);
     if (op->only.len != 0) {
         err = pin_set(apply, &at, op->only);
-    } else if (row_get(tree, &key, &tree->value)) {
+    } else if (row_get(tree, &key, &tree->scratch.value)) {
         row_remove(tree, &key);
     } else {
         return ERR_OK; /* No host needs to be woken. */

@@ -80,9 +80,9 @@ static void row_load(struct tree *tree, uint64_t ino, struct tree_quota *out)
     struct row_key key = key_of_quota(ino);
     const uint8_t *row = NULL;
 
-    CHECK(row_get(tree, &key, &tree->value));
-    row = tree->value.data;
-    CHECK_OP(tree->value.len, ==, QUOTA_ROW_BYTES);
+    CHECK(row_get(tree, &key, &tree->scratch.value));
+    row = tree->scratch.value.data;
+    CHECK_OP(tree->scratch.value.len, ==, QUOTA_ROW_BYTES);
     CHECK_OP(row[QUOTA_VERSION_OF_FORMAT], ==, QUOTA_FORMAT);
     *out = (struct tree_quota){
         .ino = ino,
@@ -258,7 +258,7 @@ enum err quota_count_below(struct tree *tree, const struct node_attr *attr, stru
                            struct buffer *linked)
 {
     struct counting counting = {
-        .tree = tree, .inos = &tree->list, .linked = linked, .bytes = attr->data_bytes};
+        .tree = tree, .inos = &tree->scratch.list, .linked = linked, .bytes = attr->data_bytes};
 
     buffer_clear(counting.inos);
     CHECK(buffer_append_be64(counting.inos, attr->ino) == ERR_OK);
@@ -291,8 +291,8 @@ static enum err count_once(struct tree *tree, const struct buffer *linked, struc
         qsort(inos, count, sizeof(*inos), compare_inos);
     }
     for (size_t i = 0; i < count; i += names) {
-        const struct node_attr *attr = &tree->walker.attr;
-        CHECK(node_load(tree, inos[i], &tree->walker));
+        const struct node_attr *attr = &tree->scratch.walker.attr;
+        CHECK(node_load(tree, inos[i], &tree->scratch.walker));
         for (names = 1; i + names < count && inos[i + names] == inos[i]; names++) {
         }
         if (names != attr->links) {
@@ -355,7 +355,7 @@ bool quota_is_valid(const void *message)
 enum err tree_quota_set(struct apply *apply, const void *message)
 {
     const Wire__QuotaOp *op = message;
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
     struct tree_address address = address_from_wire(op->at);
     enum err err = place_find(apply->tree, &address, &apply->who, at);
 

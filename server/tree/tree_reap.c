@@ -51,11 +51,11 @@ void reapable_removed(struct tree *tree, const struct node_attr *attr)
 /* Reads the age stored in a row. False: the row is missing or empty. */
 static bool get_age(struct tree *tree, struct row_key key, uint64_t *out_ms)
 {
-    if (!row_get(tree, &key, &tree->value) || tree->value.len == 0) {
+    if (!row_get(tree, &key, &tree->scratch.value) || tree->scratch.value.len == 0) {
         return false;
     }
-    CHECK_OP(tree->value.len, ==, 8);
-    *out_ms = get_be64(tree->value.data);
+    CHECK_OP(tree->scratch.value.len, ==, 8);
+    *out_ms = get_be64(tree->scratch.value.data);
     return true;
 }
 
@@ -142,7 +142,7 @@ enum err tree_reap(struct apply *apply, const void *message)
 {
     const Wire__ReapOp *op = message;
     struct tree *tree = apply->tree;
-    struct place *at = &tree->at;
+    struct place *at = &tree->scratch.at;
     uint64_t age_ms = tree->feature_level >= FEATURE_GUARDS ? age_raise(tree, op->age_ms) : 0;
 
     for (size_t i = 0; i < op->n_inos; i++) {
@@ -186,7 +186,7 @@ uint64_t tree_due(struct tree *tree, uint64_t after, size_t count_max, int64_t n
                   void (*each)(void *arg, uint64_t ino), void *arg)
 {
     struct row_key key = key_of_reapable(after + 1);
-    struct look look = {.inos = &tree->list, .count_max = count_max};
+    struct look look = {.inos = &tree->scratch.list, .count_max = count_max};
     bool is_age_due = tree->feature_level >= FEATURE_GUARDS && age_is_due(tree, (uint64_t)now);
     uint64_t last = 0;
 
@@ -194,9 +194,9 @@ uint64_t tree_due(struct tree *tree, uint64_t after, size_t count_max, int64_t n
     row_scan(tree, &key, 1, gather, &look);
     for (size_t i = 0; i < look.inos->len; i += 8) {
         last = get_be64(look.inos->data + i);
-        CHECK(node_load(tree, last, &tree->walker));
-        if (due_of(tree, &tree->walker.attr, now) != DUE_NOT ||
-            (is_age_due && tree->walker.attr.ttl_ms != 0)) {
+        CHECK(node_load(tree, last, &tree->scratch.walker));
+        if (due_of(tree, &tree->scratch.walker.attr, now) != DUE_NOT ||
+            (is_age_due && tree->scratch.walker.attr.ttl_ms != 0)) {
             each(arg, last);
             is_age_due = false;
         }

@@ -93,9 +93,9 @@ void removed_drop_all(struct tree *tree)
 {
     struct row_key key = key_of_removed(0);
 
-    buffer_clear(&tree->list);
-    row_scan(tree, &key, 1, gather, &tree->list);
-    for (size_t i = 0; i < tree->list.len; i += 8) {
-        tree_removed_drop(tree, get_be64(tree->list.data + i));
+    buffer_clear(&tree->scratch.list);
+    row_scan(tree, &key, 1, gather, &tree->scratch.list);
+    for (size_t i = 0; i < tree->scratch.list.len; i += 8) {
+        tree_removed_drop(tree, get_be64(tree->scratch.list.data + i));
     }
 }

@@ -78,8 +78,8 @@ static enum err check_replace(const struct node_attr *node, const struct node_at
 static enum err find_both(struct apply *apply, const Wire__RenameOp *op)
 {
     struct tree *tree = apply->tree;
-    struct place *from = &tree->at;
-    struct place *to = &tree->to;
+    struct place *from = &tree->scratch.at;
+    struct place *to = &tree->scratch.to;
     struct tree_address from_at = address_from_wire(op->from);
     struct tree_address to_at = address_from_wire(op->to);
     enum err err = place_find(tree, &from_at, &apply->who, from);
@@ -164,8 +164,8 @@ static enum err check_staged(struct tree *tree, const struct node *node, const s
 static enum err check(struct apply *apply, const Wire__RenameOp *op)
 {
     struct tree *tree = apply->tree;
-    struct place *from = &tree->at;
-    struct place *to = &tree->to;
+    struct place *from = &tree->scratch.at;
+    struct place *to = &tree->scratch.to;
     enum err err = ERR_OK;
 
     if (is_above(tree, from->node, to->parent->attr.ino)) {
@@ -240,7 +240,7 @@ static void move(struct apply *apply, struct place *from, struct place *to,
     inherit_note_vacated(apply, &from->node->attr, from->node->name);
     if (to->has_node) {
         inherit_from(apply, &from->node->attr, &to->node->attr,
-                     tree->gone_acls.data + change->acl_at, change->acl_len);
+                     tree->output.gone_acls.data + change->acl_at, change->acl_len);
         link_drop(apply, to->node);
     } else {
         inherit_at_name(apply, &from->node->attr, to->parent->attr.ino, to->name);
@@ -325,8 +325,8 @@ static enum err leave_whiteout(struct apply *apply, const Wire__RenameOp *op, ui
 static enum err rename_node(struct apply *apply, const void *message)
 {
     const Wire__RenameOp *op = message;
-    struct place *from = &apply->tree->at;
-    struct place *to = &apply->tree->to;
+    struct place *from = &apply->tree->scratch.at;
+    struct place *to = &apply->tree->scratch.to;
     struct tree_change *change = NULL; /* valid until the next change is added */
     struct node_name old_name;
     struct zk_quota_step steps[ZK_QUOTA_STEPS_MAX];

@@ -79,11 +79,12 @@ static struct sweep sweep_load(struct tree *tree)
 {
     const struct row_key key = {.len = 2, .bytes = {'Y', 's'}};
 
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return (struct sweep){.count = 0};
     }
-    CHECK_OP(tree->value.len, ==, 16);
-    return (struct sweep){get_be64(tree->value.data), get_be64(tree->value.data + 8)};
+    CHECK_OP(tree->scratch.value.len, ==, 16);
+    return (struct sweep){get_be64(tree->scratch.value.data),
+                          get_be64(tree->scratch.value.data + 8)};
 }
 
 static void sweep_store(struct tree *tree, const struct sweep *sweep)
@@ -183,8 +184,8 @@ static bool batch_get(struct tree *tree, uint64_t session, struct report_batch *
     const struct row_key key = key_of_kind('r', session);
 
     batch_clear(out);
-    if (row_get(tree, &key, &tree->value)) {
-        batch_add(out, session, tree->value.data, tree->value.len);
+    if (row_get(tree, &key, &tree->scratch.value)) {
+        batch_add(out, session, tree->scratch.value.data, tree->scratch.value.len);
     }
     batch_finish(out);
     return out->count != 0;

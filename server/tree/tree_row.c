@@ -34,10 +34,10 @@ static struct node_name whole(struct tree *tree, const struct row_key *key)
     if (key->name.len == 0) {
         return (struct node_name){.len = key->len, .bytes = key->bytes};
     }
-    CHECK_OP(key->len + key->name.len, <=, sizeof(tree->key));
-    memcpy(tree->key, key->bytes, key->len);
-    memcpy(tree->key + key->len, key->name.bytes, key->name.len);
-    return (struct node_name){.len = key->len + key->name.len, .bytes = tree->key};
+    CHECK_OP(key->len + key->name.len, <=, sizeof(tree->scratch.key));
+    memcpy(tree->scratch.key, key->bytes, key->len);
+    memcpy(tree->scratch.key + key->len, key->name.bytes, key->name.len);
+    return (struct node_name){.len = key->len + key->name.len, .bytes = tree->scratch.key};
 }
 
 bool row_get(struct tree *tree, const struct row_key *key, struct buffer *out)
@@ -144,11 +144,11 @@ void row_leave(struct tree *tree, const struct row_key *key)
 
 uint64_t row_count(struct tree *tree, const struct row_key *key)
 {
-    if (!row_get(tree, key, &tree->value)) {
+    if (!row_get(tree, key, &tree->scratch.value)) {
         return 0;
     }
-    CHECK_OP(tree->value.len, ==, 8);
-    return get_be64(tree->value.data);
+    CHECK_OP(tree->scratch.value.len, ==, 8);
+    return get_be64(tree->scratch.value.data);
 }
 
 void row_count_set(struct tree *tree, const struct row_key *key, uint64_t count)

@@ -25,10 +25,10 @@ static bool find_top(struct tree *tree, const struct tree_client_key *key, uint6
 
     *out = ROOT_INO;
     while (path_next(key->path, key->path_len, &offset, &name, &name_len)) {
-        if (!node_load_child(tree, *out, (const uint8_t *)name, name_len, &tree->walker)) {
+        if (!node_load_child(tree, *out, (const uint8_t *)name, name_len, &tree->scratch.walker)) {
             return false;
         }
-        *out = tree->walker.attr.ino;
+        *out = tree->scratch.walker.attr.ino;
     }
     return true;
 }
@@ -77,8 +77,8 @@ static bool is_inside(struct tree *tree, const struct key_scope *scope, uint64_t
     if (leads_to_top(tree, scope, ino)) {
         return true;
     }
-    if (node_load(tree, ino, &tree->walker)) {
-        count = link_names(tree, &tree->walker);
+    if (node_load(tree, ino, &tree->scratch.walker)) {
+        count = link_names(tree, &tree->scratch.walker);
     }
     for (size_t i = 1; i < count; i++) {
         if (leads_to_top(tree, scope, link_name_at(tree, i)->parent)) {

@@ -98,10 +98,10 @@ static bool load_any(struct tree *tree, uint64_t id, struct session_row *out)
 {
     struct row_key key = key_of_session(id);
 
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return false;
     }
-    decode(tree->value.data, tree->value.len, id, out);
+    decode(tree->scratch.value.data, tree->scratch.value.len, id, out);
     return true;
 }
 
@@ -217,9 +217,9 @@ enum err tree_session_open(struct apply *apply, const void *message)
     if (!key_is_there(tree, op->key)) {
         return ERR_KEY_REMOVED;
     }
-    if (row_get(tree, &opened_by, &tree->value)) {
-        CHECK_OP(tree->value.len, ==, sizeof(id));
-        CHECK(load(tree, get_be64(tree->value.data), &session));
+    if (row_get(tree, &opened_by, &tree->scratch.value)) {
+        CHECK_OP(tree->scratch.value.len, ==, sizeof(id));
+        CHECK(load(tree, get_be64(tree->scratch.value.data), &session));
         fill_in(&session, apply->out);
         apply->out->zxid = session.id;
         apply->out->replayed = true;
@@ -338,7 +338,7 @@ static bool drop_ephemerals(struct apply *apply, const struct session_row *sessi
     row_scan(tree, &key, 9, gather_ephemeral, &owned);
     bytes = PLANT(EPHEMERALS_STAY, 0, owned.is_more ? 8 * part : owned.inos.len);
     /* A directory is removed with its whole subtree, so check the number of changes each time. */
-    while (i < bytes && !(by_parts && tree->change_count >= part) &&
+    while (i < bytes && !(by_parts && tree->output.change_count >= part) &&
            staging_drop(apply, get_be64(owned.inos.data + i), part)) {
         /* The node may already have been removed with an ancestor. */
         tree_dir_drop_all(apply, get_be64(owned.inos.data + i));

@@ -43,11 +43,11 @@ static void stage_load(struct tree *tree, uint64_t session, uint64_t id, struct 
     const uint8_t *row = NULL;
 
     *out = (struct stage){.session = session, .id = id};
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return;
     }
-    row = tree->value.data;
-    CHECK_OP(tree->value.len, ==, STAGE_ROW_BYTES);
+    row = tree->scratch.value.data;
+    CHECK_OP(tree->scratch.value.len, ==, STAGE_ROW_BYTES);
     CHECK_OP(row[STAGE_VERSION_OF_FORMAT], ==, STAGE_FORMAT);
     out->part_count = get_be32(row + STAGE_PART_COUNT);
     out->highest = get_be32(row + STAGE_HIGHEST);
@@ -86,11 +86,11 @@ static uint64_t staged_load(struct tree *tree, uint64_t session)
 {
     struct row_key key = key_of_staged(session);
 
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return 0;
     }
-    CHECK_OP(tree->value.len, ==, 8);
-    return get_be64(tree->value.data);
+    CHECK_OP(tree->scratch.value.len, ==, 8);
+    return get_be64(tree->scratch.value.data);
 }
 
 static void staged_store(struct tree *tree, uint64_t session, uint64_t bytes)
@@ -113,10 +113,10 @@ static void append_bytes(struct buffer *row, const void *bytes, size_t len)
     CHECK(buffer_append(row, bytes, len) == ERR_OK);
 }
 
-/* Encodes the row of a part into tree->part and updates the stage's totals. */
+/* Encodes the row of a part into tree->scratch.part and updates the stage's totals. */
 static void part_encode(struct tree *tree, const Wire__StageOp *op, struct stage *stage)
 {
-    struct buffer *row = &tree->part;
+    struct buffer *row = &tree->scratch.part;
     uint32_t count = 0;
 
     buffer_clear(row);
@@ -170,20 +170,20 @@ static enum err add_part(struct apply *apply, const Wire__StageOp *op)
     if (err != ERR_OK) {
         return err;
     }
-    if (row_get(tree, &key, &tree->part)) {
+    if (row_get(tree, &key, &tree->scratch.part)) {
         return ERR_EXISTS;
     }
     stage_load(tree, apply->session, op->stage, &stage);
     staged = staged_load(tree, apply->session);
     part_encode(tree, op, &stage);
-    row_bytes = tree->part.len + STAGE_PART_BYTES;
+    row_bytes = tree->scratch.part.len + STAGE_PART_BYTES;
     if (row_bytes > STAGED_BYTES_MAX - staged) {
         return ERR_LIMIT;
     }
     stage.part_count++;
     stage.highest = op->part > stage.highest ? op->part : stage.highest;
     stage.row_bytes += row_bytes;
-    row_put(tree, &key, tree->part.data, tree->part.len);
+    row_put(tree, &key, tree->scratch.part.data, tree->scratch.part.len);
     stage_store(tree, &stage);
     staged_store(tree, apply->session, staged + row_bytes);
     return ERR_OK;
@@ -199,30 +199,30 @@ static void part_load(struct tree *tree, const struct stage *stage, uint32_t num
     const uint8_t *row = NULL;
     size_t at = PART_RANGES;
 
-    CHECK(row_get(tree, &key, &tree->part) && tree->part.len > PART_RANGES);
-    row = tree->part.data;
+    CHECK(row_get(tree, &key, &tree->scratch.part) && tree->scratch.part.len > PART_RANGES);
+    row = tree->scratch.part.data;
     CHECK_OP(row[PART_VERSION_OF_FORMAT], ==, PART_FORMAT);
     *out = (struct stage_part){.from = UINT64_MAX};
     for (uint32_t left = get_be32(row + PART_RANGE_COUNT); left > 0; left--) {
         uint64_t from = 0;
         size_t len = 0;
-        CHECK_OP(tree->part.len - at, >=, PART_RANGE_BYTES);
+        CHECK_OP(tree->scratch.part.len - at, >=, PART_RANGE_BYTES);
         from = get_be64(row + at);
         len = get_be32(row + at + 8);
         at += PART_RANGE_BYTES;
-        CHECK_OP(tree->part.len - at, >=, len);
+        CHECK_OP(tree->scratch.part.len - at, >=, len);
         at += len;
         out->from = from < out->from ? from : out->from;
         out->to = from + len > out->to ? from + len : out->to;
     }
     out->append_at = append_at;
-    out->append_to = append_at + (tree->part.len - at);
+    out->append_to = append_at + (tree->scratch.part.len - at);
 }
 
 /* Writes the loaded part. */
 static void part_patch(const struct tree *tree, struct data_patch *patch, uint64_t append_at)
 {
-    const uint8_t *row = tree->part.data;
+    const uint8_t *row = tree->scratch.part.data;
     size_t at = PART_RANGES;
 
     for (uint32_t left = get_be32(row + PART_RANGE_COUNT); left > 0; left--) {
@@ -232,7 +232,7 @@ static void part_patch(const struct tree *tree, struct data_patch *patch, uint64
         data_patch_write(patch, from, row + at, len);
         at += len;
     }
-    data_patch_write(patch, append_at, row + at, tree->part.len - at);
+    data_patch_write(patch, append_at, row + at, tree->scratch.part.len - at);
 }
 
 uint32_t stage_scan(struct tree *tree, const struct stage *stage, struct stage_part *parts,
@@ -243,7 +243,7 @@ uint32_t stage_scan(struct tree *tree, const struct stage *stage, struct stage_p
     for (; known < stage->part_count && loaded < bytes; known++) {
         part_load(tree, stage, known, known != 0 ? parts[known - 1].append_to : append_at,
                   &parts[known]);
-        loaded += tree->part.len + STAGE_PART_BYTES;
+        loaded += tree->scratch.part.len + STAGE_PART_BYTES;
     }
     return known;
 }
@@ -268,7 +268,8 @@ struct node_name stage_bytes(struct tree *tree, const struct stage *stage, uint3
 
     part_load(tree, stage, number, /* append_at */ 0, &part);
     len = (size_t)part.append_to;
-    return (struct node_name){.len = len, .bytes = tree->part.data + tree->part.len - len};
+    return (struct node_name){.len = len,
+                              .bytes = tree->scratch.part.data + tree->scratch.part.len - len};
 }
 
 /* ---- removal ---- */
@@ -288,7 +289,7 @@ static bool gather_key(void *arg, const uint8_t *key, size_t key_len, const uint
 /* Removes all rows that begin with this key. */
 static void remove_below(struct tree *tree, const struct row_key *prefix)
 {
-    struct buffer *keys = &tree->list;
+    struct buffer *keys = &tree->scratch.list;
 
     buffer_clear(keys);
     row_scan(tree, prefix, prefix->len, gather_key, keys);

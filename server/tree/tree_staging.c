@@ -58,25 +58,25 @@ static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t 
  * tombstones would get slower each time. Children may have been created before that position since. */
 static void gather_children(struct tree *tree, uint64_t dir, size_t count_max)
 {
-    struct gathering gathering = {.list = &tree->list, .left = count_max};
+    struct gathering gathering = {.list = &tree->scratch.list, .left = count_max};
     struct row_key known = key_of_dropped();
-    size_t before = tree->list.len;
+    size_t before = tree->scratch.list.len;
     struct row_key from;
     uint64_t cookie = 0;
     uint8_t row[16];
 
-    if (row_get(tree, &known, &tree->value) && get_be64(tree->value.data) == dir) {
-        cookie = get_be64(tree->value.data + 8);
+    if (row_get(tree, &known, &tree->scratch.value) && get_be64(tree->scratch.value.data) == dir) {
+        cookie = get_be64(tree->scratch.value.data + 8);
     }
     from = key_of_children(dir, cookie);
     row_scan(tree, &from, 9, gather, &gathering);
-    if (tree->list.len == before && cookie != 0) {
+    if (tree->scratch.list.len == before && cookie != 0) {
         from = key_of_children(dir, 0);
         row_scan(tree, &from, 9, gather, &gathering);
     }
     if (gathering.left == 0) {
         put_be64(row, dir);
-        put_be64(row + 8, ((struct leaving *)(void *)(tree->list.data + before))->cookie);
+        put_be64(row + 8, ((struct leaving *)(void *)(tree->scratch.list.data + before))->cookie);
         row_put(tree, &known, row, sizeof(row));
     }
 }
@@ -84,7 +84,7 @@ static void gather_children(struct tree *tree, uint64_t dir, size_t count_max)
 /* Removes a childless node and updates its directory. */
 static void drop(struct apply *apply, const struct leaving *leaving)
 {
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
 
     place_init(at);
     at->has_node = link_load_in(apply->tree, leaving->ino, leaving->parent, at->node);
@@ -95,22 +95,23 @@ static void drop(struct apply *apply, const struct leaving *leaving)
 
 static bool has_children(struct tree *tree, uint64_t ino)
 {
-    return node_load(tree, ino, &tree->walker) && tree->walker.attr.children != 0;
+    return node_load(tree, ino, &tree->scratch.walker) && tree->scratch.walker.attr.children != 0;
 }
 
 bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max)
 {
     struct tree *tree = apply->tree;
-    struct buffer *list = &tree->list;
+    struct buffer *list = &tree->scratch.list;
     struct row_key known = key_of_dropped();
 
-    if (!node_load(tree, ino, &tree->walker) || !tree->walker.attr.staging) {
+    if (!node_load(tree, ino, &tree->scratch.walker) || !tree->scratch.walker.attr.staging) {
         return true;
     }
     buffer_clear(list);
-    add(list, &(struct leaving){.ino = ino, .has_children = tree->walker.attr.children != 0});
+    add(list,
+        &(struct leaving){.ino = ino, .has_children = tree->scratch.walker.attr.children != 0});
     /* Depth-first, with the list as a stack: the children of the top node are pushed after it. */
-    while (tree->change_count < changes_max) {
+    while (tree->output.change_count < changes_max) {
         struct leaving *next = last_of(list);
         struct leaving leaving = *next;
         if (leaving.has_children) {
@@ -120,7 +121,7 @@ bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max)
         } else if (leaving.is_begun && has_children(tree, leaving.ino)) {
             next->has_children = true; /* There were more. */
         } else if (leaving.ino == ino) {
-            if (row_get(tree, &known, &tree->value)) {
+            if (row_get(tree, &known, &tree->scratch.value)) {
                 row_remove(tree, &known);
             }
             return true;

@@ -40,7 +40,7 @@ static void take_whole(struct node *node, const Wire__StampOp *op)
 enum err tree_stamp(struct apply *apply, const void *message)
 {
     const Wire__StampOp *op = message;
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
     struct tree_address address = address_from_wire(op->at);
     struct node_attr *attr = NULL;
     enum err err = apply->who.trusted ? ERR_OK : ERR_PERM;

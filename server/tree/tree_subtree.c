@@ -56,7 +56,7 @@ static struct level *deepest(const struct removal *removal)
 
 static struct place *load(const struct removal *removal, uint64_t ino)
 {
-    struct place *at = &removal->apply->tree->at;
+    struct place *at = &removal->apply->tree->scratch.at;
 
     place_init(at);
     at->has_node = node_load(removal->apply->tree, ino, at->node);
@@ -269,7 +269,7 @@ static enum err empty_top(struct removal *removal)
 static enum err remove_batch(struct removal *removal, const struct tree_address *top)
 {
     struct apply *apply = removal->apply;
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
     enum err err = place_find(apply->tree, top, &apply->who, at);
 
     if (err == ERR_OK && at->node->attr.children != 0) {

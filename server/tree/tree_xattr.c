@@ -59,18 +59,18 @@ static bool next(const struct buffer *row, size_t *at, struct xattr *out)
     return true;
 }
 
-/* Loads the node's row into tree->large, which is empty if there is none. */
+/* Loads the node's row into tree->scratch.large, which is empty if there is none. */
 static void load(struct tree *tree, const struct node_attr *attr)
 {
     struct row_key key = key_of_xattrs(attr->ino);
 
     if (!attr->has_xattrs) {
-        buffer_clear(&tree->large);
+        buffer_clear(&tree->scratch.large);
         return;
     }
-    CHECK(past_row_get(tree, attr, &key, &tree->large));
-    CHECK_OP(tree->large.len, >, XATTRS_FIRST);
-    CHECK_OP(tree->large.data[XATTRS_VERSION_OF_FORMAT], ==, XATTRS_FORMAT);
+    CHECK(past_row_get(tree, attr, &key, &tree->scratch.large));
+    CHECK_OP(tree->scratch.large.len, >, XATTRS_FIRST);
+    CHECK_OP(tree->scratch.large.data[XATTRS_VERSION_OF_FORMAT], ==, XATTRS_FORMAT);
 }
 
 static bool is_named(const struct xattr *xattr, const char *name)
@@ -97,12 +97,13 @@ static bool is_shown(const struct node_attr *attr, const struct xattr *xattr, en
            (view == XATTRS_OPEN && !is_in_space(xattr, SPACE_TRUSTED));
 }
 
-/* Updates an access ACL in tree->large from the node's current mode. */
+/* Updates an access ACL in tree->scratch.large from the node's current mode. */
 static void refresh(struct tree *tree, const struct node_attr *attr, const struct xattr *xattr)
 {
     if (is_named(xattr, POSIX_ACL_ACCESS)) {
-        posix_acl_show(tree->large.data + (xattr->value - tree->large.data), xattr->value_len,
-                       attr->mode, attr->kind == NODE_PLAIN && node_shows_as_dir(attr));
+        posix_acl_show(tree->scratch.large.data + (xattr->value - tree->scratch.large.data),
+                       xattr->value_len, attr->mode,
+                       attr->kind == NODE_PLAIN && node_shows_as_dir(attr));
     }
 }
 
@@ -113,7 +114,7 @@ void xattrs_each(struct tree *tree, const struct node_attr *attr, enum xattr_vie
     struct xattr xattr;
 
     load(tree, attr);
-    while (tree->large.len != 0 && next(&tree->large, &at, &xattr)) {
+    while (tree->scratch.large.len != 0 && next(&tree->scratch.large, &at, &xattr)) {
         refresh(tree, attr, &xattr);
         if (is_shown(attr, &xattr, view)) {
             each(arg, xattr.name, xattr.name_len, xattr.value, xattr.value_len);
@@ -129,7 +130,7 @@ bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name
 
     buffer_clear(out);
     load(tree, attr);
-    while (tree->large.len != 0 && next(&tree->large, &at, &xattr)) {
+    while (tree->scratch.large.len != 0 && next(&tree->scratch.large, &at, &xattr)) {
         if (is_named(&xattr, name)) {
             refresh(tree, attr, &xattr);
             CHECK(buffer_append(out, xattr.value, xattr.value_len) == ERR_OK);
@@ -172,18 +173,18 @@ static void add_counted(struct buffer *row, const struct xattr *xattr, struct ch
     change->bytes += xattr->name_len + xattr->value_len;
 }
 
-/* Copies the row from tree->large to tree->data, setting or removing one attribute. */
+/* Copies the row from tree->scratch.large to tree->scratch.data, setting or removing one attribute. */
 static struct change merge(struct tree *tree, const struct xattr *new, bool remove)
 {
     struct change change = {.was_there = false};
-    struct buffer *row = &tree->data;
+    struct buffer *row = &tree->scratch.data;
     size_t at = XATTRS_FIRST;
     struct xattr old;
     bool is_placed = remove;
 
     buffer_clear(row);
     CHECK(buffer_append_u8(row, XATTRS_FORMAT) == ERR_OK);
-    while (tree->large.len != 0 && next(&tree->large, &at, &old)) {
+    while (tree->scratch.large.len != 0 && next(&tree->scratch.large, &at, &old)) {
         int order = compare(&old, new);
         change.was_there = change.was_there || order == 0;
         if (!is_placed && order >= 0) {
@@ -207,7 +208,7 @@ static void replace(struct tree *tree, struct node_attr *attr, size_t count)
 
     past_keep(tree, attr, &key);
     if (count != 0) {
-        row_put(tree, &key, tree->data.data, tree->data.len);
+        row_put(tree, &key, tree->scratch.data.data, tree->scratch.data.len);
     } else {
         row_remove(tree, &key);
     }
@@ -249,20 +250,21 @@ void xattr_give_acl(struct tree *tree, struct node_attr *attr, const uint8_t *ac
 
     (void)posix_acl_mode(acl, len, &has_more);
     if (has_more) {
-        buffer_clear(&tree->acl);
-        CHECK(buffer_append(&tree->acl, acl, len) == ERR_OK);
-        give(tree, attr, POSIX_ACL_ACCESS, &tree->acl);
+        buffer_clear(&tree->scratch.acl);
+        CHECK(buffer_append(&tree->scratch.acl, acl, len) == ERR_OK);
+        give(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl);
     }
 }
 
 void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t umasked,
                        struct node_attr *attr)
 {
-    const struct buffer *acl = &tree->acl;
+    const struct buffer *acl = &tree->scratch.acl;
     uint32_t permissions = 0;
     bool has_more = false;
 
-    if (attr->kind == NODE_SYMLINK || !xattr_get(tree, dir, POSIX_ACL_DEFAULT, &tree->acl)) {
+    if (attr->kind == NODE_SYMLINK ||
+        !xattr_get(tree, dir, POSIX_ACL_DEFAULT, &tree->scratch.acl)) {
         return;
     }
     permissions = posix_acl_mode(acl->data, acl->len, &has_more);
@@ -345,14 +347,14 @@ static void take_mode(const struct apply *apply, struct node_attr *attr, uint32_
 
 static void changed(struct apply *apply, struct node *node, bool sets_acl)
 {
-    size_t first_change = apply->tree->change_count;
+    size_t first_change = apply->tree->output.change_count;
 
     node->attr.ctime_ns = apply->now_ns;
     node->attr.azxid = apply->zxid;
     node_store(apply->tree, node);
     tree_event_add_each(apply, CHANGE_ATTR, node, /* truncated */ false);
-    for (size_t i = first_change; i < apply->tree->change_count; i++) {
-        apply->tree->changes[i].only_xattr = !sets_acl;
+    for (size_t i = first_change; i < apply->tree->output.change_count; i++) {
+        apply->tree->output.changes[i].only_xattr = !sets_acl;
     }
     apply->out->ino = node->attr.ino;
     apply->out->has_attr = true;
@@ -411,7 +413,7 @@ static int compare_given(const void *a, const void *b)
     return order != 0 ? order : (one->number > other->number) - (one->number < other->number);
 }
 
-/* Builds the row of all given attributes in tree->data and returns their number. For a repeated name the last wins. */
+/* Builds the row of all given attributes in tree->scratch.data and returns their number. For a repeated name the last wins. */
 static size_t merge_given(struct tree *tree, Wire__XattrOp *const *ops, size_t count)
 {
     struct given *given = calloc(count, sizeof(*given));
@@ -422,11 +424,11 @@ static size_t merge_given(struct tree *tree, Wire__XattrOp *const *ops, size_t c
         given[i] = (struct given){.xattr = xattr_of(ops[i]), .number = i};
     }
     qsort(given, count, sizeof(*given), compare_given);
-    buffer_clear(&tree->data);
-    CHECK(buffer_append_u8(&tree->data, XATTRS_FORMAT) == ERR_OK);
+    buffer_clear(&tree->scratch.data);
+    CHECK(buffer_append_u8(&tree->scratch.data, XATTRS_FORMAT) == ERR_OK);
     for (size_t i = 0; i < count; i++) {
         if (i + 1 == count || compare(&given[i].xattr, &given[i + 1].xattr) != 0) {
-            add_counted(&tree->data, &given[i].xattr, &change);
+            add_counted(&tree->scratch.data, &given[i].xattr, &change);
         }
     }
     free(given);
@@ -462,7 +464,7 @@ enum err tree_xattr_set(struct apply *apply, const void *message)
 {
     const Wire__XattrOp *op = message;
     struct tree *tree = apply->tree;
-    struct place *at = &tree->at;
+    struct place *at = &tree->scratch.at;
     struct tree_address address = address_from_wire(op->at);
     struct xattr new = xattr_of(op);
     bool sets_mode = !op->remove && is_named(&new, POSIX_ACL_ACCESS);

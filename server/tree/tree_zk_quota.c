@@ -40,7 +40,7 @@ struct numbers {
 static void find_root(struct tree *tree)
 {
     struct tree_zk_quota *places = &tree->zk_quota;
-    struct node *node = &tree->walker;
+    struct node *node = &tree->scratch.walker;
 
     *places = (struct tree_zk_quota){.is_known = true};
     if (node_load_child(tree, ROOT_INO, (const uint8_t *)"zookeeper", 9, node)) {
@@ -77,14 +77,14 @@ void zk_quota_names_changed(struct tree *tree, uint64_t dir)
 
 static void push(struct tree *tree, const void *name, size_t len)
 {
-    CHECK(buffer_append(&tree->names, name, len) == ERR_OK);
-    CHECK(buffer_append_be16(&tree->names, (uint16_t)len) == ERR_OK);
+    CHECK(buffer_append(&tree->zk_quota_memory.names, name, len) == ERR_OK);
+    CHECK(buffer_append_be16(&tree->zk_quota_memory.names, (uint16_t)len) == ERR_OK);
 }
 
 /* The name that was pushed last; valid until the next push. */
 static bool pop(struct tree *tree, const uint8_t **out, size_t *out_len)
 {
-    struct buffer *names = &tree->names;
+    struct buffer *names = &tree->zk_quota_memory.names;
 
     if (names->len == 0) {
         return false;
@@ -102,12 +102,12 @@ static bool push_path(struct tree *tree, uint64_t ino, uint64_t top)
     for (uint64_t steps = 0; ino != top; steps++) {
         struct row_key key = key_of_path(ino);
         CHECK_OP(steps, <=, tree->node_count);
-        if (ino == ROOT_INO || !row_get(tree, &key, &tree->value)) {
+        if (ino == ROOT_INO || !row_get(tree, &key, &tree->scratch.value)) {
             return false;
         }
-        CHECK(tree->value.len > 8);
-        push(tree, tree->value.data + 8, tree->value.len - 8);
-        ino = get_be64(tree->value.data);
+        CHECK(tree->scratch.value.len > 8);
+        push(tree, tree->scratch.value.data + 8, tree->scratch.value.len - 8);
+        ino = get_be64(tree->scratch.value.data);
     }
     return true;
 }
@@ -118,14 +118,14 @@ static bool has_limits(struct tree *tree, const struct node_attr *attr)
 {
     struct row_key key = key_of_child(attr->ino, limits_name.bytes, limits_name.len);
 
-    return attr->children != 0 && row_get(tree, &key, &tree->value);
+    return attr->children != 0 && row_get(tree, &key, &tree->scratch.value);
 }
 
 /* Returns the directory of the deepest quota that covers a place; 0: there is none. Sets *out_is_whole if the whole
  * path exists below /zookeeper/quota, so that there may be quotas below the place too. */
 static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, bool *out_is_whole)
 {
-    struct node *node = &tree->walker;
+    struct node *node = &tree->scratch.walker;
     uint64_t at = root_of(tree);
     uint64_t found = 0;
     const uint8_t *next = NULL;
@@ -135,7 +135,7 @@ static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, boo
     if (at == 0 || name.len == 0) {
         return 0; /* the root lies under none */
     }
-    buffer_clear(&tree->names);
+    buffer_clear(&tree->zk_quota_memory.names);
     push(tree, name.bytes, name.len);
     CHECK(push_path(tree, dir, ROOT_INO));
     while (pop(tree, &next, &len)) {
@@ -208,12 +208,12 @@ static bool is_separator(char letter)
            letter == '\n'; /* a newline comes from echo in a mount */
 }
 
-/* Loads the named node of a quota's directory into tree->walker and parses its numbers. False: the node is missing or
+/* Loads the named node of a quota's directory into tree->scratch.walker and parses its numbers. False: the node is missing or
  * its text is invalid. */
 static bool load(struct tree *tree, uint64_t quota, const struct node_name *name,
                  struct numbers *out)
 {
-    struct node *node = &tree->walker;
+    struct node *node = &tree->scratch.walker;
     const char *text = NULL;
     size_t len = 0;
 
@@ -254,7 +254,7 @@ static int64_t sum(int64_t a, int64_t b)
 enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name name, char *text,
                             bool *out_is)
 {
-    struct node *node = &tree->walker;
+    struct node *node = &tree->scratch.walker;
     struct tree_quota counts = {.ino = ROOT_INO};
     uint64_t root = root_of(tree);
     const uint8_t *next = NULL;
@@ -262,7 +262,7 @@ enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name na
     bool is_there = true;
     enum err err = ERR_OK;
 
-    buffer_clear(&tree->names);
+    buffer_clear(&tree->zk_quota_memory.names);
     *out_is = root != 0 && dir != root && name.len == stats_name.len &&
               memcmp(name.bytes, stats_name.bytes, name.len) == 0 && push_path(tree, dir, root);
     if (!*out_is) {
@@ -289,12 +289,12 @@ struct charge {
 
 static struct charge *charge_at(const struct tree *tree, size_t i)
 {
-    return (struct charge *)(void *)tree->charges.data + i;
+    return (struct charge *)(void *)tree->zk_quota_memory.charges.data + i;
 }
 
 static size_t charge_count(const struct tree *tree)
 {
-    return tree->charges.len / sizeof(struct charge);
+    return tree->zk_quota_memory.charges.len / sizeof(struct charge);
 }
 
 /* Adds a step to the charges, of which there is one for each quota. */
@@ -315,12 +315,12 @@ static void add_step(struct tree *tree, const struct zk_quota_step *step)
             return;
         }
     }
-    CHECK(buffer_append(&tree->charges, &charge, sizeof(charge)) == ERR_OK);
+    CHECK(buffer_append(&tree->zk_quota_memory.charges, &charge, sizeof(charge)) == ERR_OK);
 }
 
 static void sum_up(struct tree *tree, const struct zk_quota_step *steps, size_t count)
 {
-    buffer_clear(&tree->charges);
+    buffer_clear(&tree->zk_quota_memory.charges);
     for (size_t i = 0; i < count && root_of(tree) != 0; i++) {
         add_step(tree, &steps[i]);
     }
@@ -331,7 +331,7 @@ static void sum_up_data(struct tree *tree, const struct node *node, int64_t byte
 {
     size_t count = root_of(tree) != 0 ? link_names(tree, node) : 0;
 
-    buffer_clear(&tree->charges);
+    buffer_clear(&tree->zk_quota_memory.charges);
     for (size_t i = 0; i < count; i++) {
         const struct link_name *name = link_name_at(tree, i);
         add_step(tree, &(struct zk_quota_step){name->parent, name->name, 0, bytes});
@@ -341,7 +341,7 @@ static void sum_up_data(struct tree *tree, const struct node *node, int64_t byte
 static void charge_one(struct apply *apply, const struct charge *charge)
 {
     struct tree *tree = apply->tree;
-    struct node *node = &tree->walker;
+    struct node *node = &tree->scratch.walker;
     struct numbers stats;
     struct data_patch patch;
     char text[STATS_TEXT_BYTES];
@@ -393,11 +393,11 @@ static enum err check_limit(struct tree *tree, uint64_t limits_ino, bool is_byte
     if (max <= -1 || wanted <= max) {
         return ERR_OK;
     }
-    tree->over = (struct tree_quota_excess){.limits = limits_ino,
-                                            .is_hard = hard > -1,
-                                            .is_bytes = is_bytes,
-                                            .max = max,
-                                            .wanted = wanted};
+    tree->output.over = (struct tree_quota_excess){.limits = limits_ino,
+                                                   .is_hard = hard > -1,
+                                                   .is_bytes = is_bytes,
+                                                   .max = max,
+                                                   .wanted = wanted};
     return hard > -1 ? ERR_QUOTA : ERR_OK;
 }
 
@@ -411,7 +411,7 @@ static enum err check_one(struct tree *tree, const struct charge *charge)
     if (charge->nodes < 0 || !load(tree, charge->quota, &limits_name, &limits)) {
         return ERR_OK;
     }
-    ino = tree->walker.attr.ino;
+    ino = tree->scratch.walker.attr.ino;
     if (!load(tree, charge->quota, &stats_name, &stats)) {
         return ERR_OK;
     }

@@ -43,7 +43,7 @@ struct zk_quota_step {
 
 /* Checks a change that consists of these steps. ERR_QUOTA: it exceeds a hard limit and the command enforces limits. A
  * removal is never refused. As in ZooKeeper, any change of length, even a reduction, is refused if the count is still
- * above a hard limit afterwards. Records an exceeded limit in tree->over. */
+ * above a hard limit afterwards. Records an exceeded limit in tree->output.over. */
 enum err zk_quota_check(struct apply *apply, const struct zk_quota_step *steps, size_t count);
 
 /* Like zk_quota_check, for data that grows by `bytes` at each name of the node. */

@@ -64,7 +64,7 @@ struct first_node {
  * nothing if the name is taken or the create fails. */
 static void make(const struct apply *apply, const struct first_node *first)
 {
-    struct place *at = &apply->tree->at;
+    struct place *at = &apply->tree->scratch.at;
     struct tree_result result = {.zxid = apply->zxid};
     struct apply own = *apply;
     Wire__Address address = WIRE__ADDRESS__INIT;

@@ -19,14 +19,14 @@ void zxid_bases_load(struct tree *tree)
     struct row_key key = key_of_zxid_bases();
 
     tree->zxid_base_count = 0;
-    if (!row_get(tree, &key, &tree->value)) {
+    if (!row_get(tree, &key, &tree->scratch.value)) {
         return;
     }
-    tree->zxid_base_count = tree->value.len / BASE_BYTES;
+    tree->zxid_base_count = tree->scratch.value.len / BASE_BYTES;
     CHECK_OP(tree->zxid_base_count, <=, ZXID_BASES_MAX);
-    CHECK_OP(tree->value.len % BASE_BYTES, ==, 0);
+    CHECK_OP(tree->scratch.value.len % BASE_BYTES, ==, 0);
     for (size_t i = 0; i < tree->zxid_base_count; i++) {
-        const uint8_t *row = tree->value.data + i * BASE_BYTES;
+        const uint8_t *row = tree->scratch.value.data + i * BASE_BYTES;
         tree->zxid_bases[i] = (struct zxid_base){.from = get_be64(row), .added = get_be64(row + 8)};
     }
 }

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The memory that a tree reuses instead of allocating it for each request, in one struct for each lifetime. Private to
+ * server/tree.
+ */
+#ifndef QUORUMFS_TREE_MEMORY_H
+#define QUORUMFS_TREE_MEMORY_H
+
+#include <obstack.h>
+
+#include "common/buffer.h"
+#include "server/tree/tree_node.h"
+#include "server/tree/tree_place.h"
+
+/* Working memory that all files share. A function may use a field only until it calls another function that uses the
+ * same field. */
+struct tree_scratch {
+    uint8_t key[PAST_KEY_BYTES_MAX]; /* a full key, including its name */
+    struct buffer value;             /* of a small row that was just read */
+    struct buffer large;             /* of a 'D' row that was just read */
+    struct buffer data;              /* window of a patch, or new attributes of a node */
+    struct buffer part;              /* of a staged write */
+    struct buffer acl;               /* of the node just checked */
+    struct buffer list;              /* be64 inos of nodes to remove */
+    struct place at;                 /* the node that a request addresses */
+    struct place to;    /* its second node: the target of a rename or link, the source of a copy */
+    struct node walker; /* the current node of a walk through the tree */
+};
+
+/* The memory that struct tree_result points into. It is filled while one entry is applied, and stays valid until the
+ * next entry begins. */
+struct tree_output {
+    struct tree_change *changes;
+    size_t change_count;
+    size_t change_capacity;
+    struct obstack names;    /* of the changes and the result */
+    void *names_start;       /* NULL before the first entry */
+    struct buffer gone_acls; /* of the removed nodes */
+    struct buffer grants;    /* struct tree_grant each */
+    struct tree_part *parts; /* of a transaction */
+    size_t part_capacity;
+    struct tree_quota_excess over;
+};
+
+/* The names of one hard-linked file (tree_link.c). Valid until the next call that lists or searches names. */
+struct link_memory {
+    struct buffer names; /* struct link_name each */
+    struct buffer bytes; /* of these names */
+    struct buffer row;   /* of a hard-linked file met by a scan */
+};
+
+/* Used only inside one call of tree_zk_quota.c. */
+struct zk_quota_memory {
+    struct buffer names;   /* the components of a path */
+    struct buffer charges; /* of one change */
+};
+
+#endif
