@@ -5,7 +5,7 @@
  * Checks (a violation calls sim_failed):
  *   1. Every replica shows an earlier state as the first replica showed it then, until the history says that it has
  *      expired.
- *   2. A history that keeps an hour drops nothing, whatever the clocks do.
+ *   2. A history that keeps a minute, longer than a run, drops nothing, whatever the clocks do.
  *   3. In the end, a history that keeps a second has dropped something, and a small one is within its size.
  */
 #include <inttypes.h>
@@ -25,7 +25,7 @@
 
 enum limit {
     LIMIT_NO_HISTORY,
-    LIMIT_HOUR,
+    LIMIT_MINUTE,
     LIMIT_SECOND,
     LIMIT_BYTES,
     LIMIT_COUNT,
@@ -35,6 +35,10 @@ static const struct tree_identity trusted = {.trusted = true};
 
 static enum limit limit_of(const struct sim *sim)
 {
+    /* Only a single replica puts a wrong date into the log: several agree on theirs. */
+    if (sim->founders == 1 && sim->rates.clock_every_us != 0) {
+        return LIMIT_MINUTE;
+    }
     return (enum limit)(sim->seed % LIMIT_COUNT);
 }
 
@@ -60,7 +64,7 @@ void sim_history_send(struct sim_client *client, const struct sim_write *write)
         sim_load_send(client, write,
                       OP(HISTORY, history,
                          WIRE(HistoryOp, history_op, .at = AT("/"),
-                              .keep_ms = limit == LIMIT_SECOND ? 1000 : 3600000,
+                              .keep_ms = limit == LIMIT_SECOND ? 1000 : 60000,
                               .bytes_max = limit == LIMIT_BYTES ? SMALL_BYTES : 0)));
     } else { /* The model ignores the data of a directory. */
         sim_load_send(client, write,
@@ -156,7 +160,7 @@ void sim_history_check_end(struct sim_node *node)
         return; /* No client has come to ask for it. */
     }
     bool has_dropped = history.since_zxid != tree_history_newest(tree, &history, unchanged);
-    if (limit == LIMIT_HOUR && has_dropped) {
+    if (limit == LIMIT_MINUTE && has_dropped) {
         sim_failed(node->sim, "a change has expired too early", node->id, history.since_zxid);
     }
     if ((limit == LIMIT_SECOND && !has_dropped) || history.bytes > history.bytes_max) {
