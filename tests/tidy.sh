@@ -301,6 +301,11 @@ scripts()
 check_scripts()
 {
     scripts >"$files"
+    # bats ignores the status of a negated command, unless it is the last one of its function.
+    # shellcheck disable=SC2016 # the dollars are awk's
+    find tests -name '*.bats' -print0 | xargs -0 awk '
+        negated && $0 != "}" { print FILENAME ":" FNR - 1 ": this check cannot fail: append || false" }
+        { negated = /^ *! / && !/\|\| |[\\|&]$/ && previous !~ /[\\|&]$/; previous = $0 }'
     if ! command -v shellcheck >/dev/null; then
         echo "shellcheck is missing"
         return

@@ -34,7 +34,7 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     goes_on x 200
     end_load x
     check_load 2 x
-    ! grep "event=state_diverged" "$T/1/log" "$T/2/log"
+    ! grep "event=state_diverged" "$T/1/log" "$T/2/log" || false
     # The replica refuses to start with the diverged tree.
     status=0
     "$QUORUMFS_BIN/quorumd" --config "$T/3/conf" --check 2>"$T/checked" || status=$?

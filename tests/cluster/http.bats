@@ -127,7 +127,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     jq -e '.data == null' <<<"$BODY"
     in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" lock /closed/lock -- sleep 30
     wait_for 10 eval "get 1 /status; jq -e '.sessions | length > 0' <<<\"\$BODY\""
-    ! grep -q closed <<<"$BODY"
+    ! grep -q closed <<<"$BODY" || false
     ! grep -q secret <<<"$BODY"
 }
 

@@ -137,7 +137,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     ctl 1 create /a # the leader would have changed the members by now
     [ "$(ctl 1 members | grep -c 'voter *yes')" = 3 ]
     [ "$(grep -c 'event=stranger_refused peer=2 reason="the replica of this id runs' "$T/1/log")" = 1 ]
-    ! grep member_wiped "$T"/?/log
+    ! grep member_wiped "$T"/?/log || false
     # The copy keeps reconnecting, but does not log each attempt.
     [ "$(wc -l <"$T/copy/log")" -lt 12 ]
 }

@@ -83,8 +83,8 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
     key=$(on_host 1 cat /etc/quorumfs/peer.key)
     [ ${#key} -eq 64 ]
     [ -s "$T/wire" ]
-    ! grep -qaF "$key" "$T/wire"
-    ! grep -qaF "${CODE//-/}" "$T/wire"
+    ! grep -qaF "$key" "$T/wire" || false
+    ! grep -qaF "${CODE//-/}" "$T/wire" || false
     [ "$(on_host 2 stat -c %a /etc/quorumfs/peer.key)" = 600 ]
 
     for i in 1 2 3; do

@@ -85,7 +85,7 @@ signal.setitimer(signal.ITIMER_REAL, 0)
         pid=$!
         sleep 0.3 # it is in the call
         kill -s "$signal" "$pid"
-        ! wait "$pid"
+        ! wait "$pid" || false
     done
     [ $SECONDS -lt "$end" ]
     kill -CONT "${PIDS[1]}"
