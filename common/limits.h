@@ -51,6 +51,8 @@
 #define REAP_MAX                1000u    /* nodes named in one ReapOp */
 
 /* Rollouts. */
+#define RELOAD_NODES_MAX       10000u         /* that watch -r --exec copies for each round */
+#define RELOAD_BYTES_MAX       (256ull * MIB) /* of their data */
 #define WATCHED_PATH_BYTES_MAX 1024u /* of a report or pin, below the directory with the history */
 #define REPORTS_KEPT_MAX       SESSIONS_MAX /* with more reports, those of absent hosts go early */
 #define PINS_MAX               128u         /* each reload of a host reads them all */

@@ -36,7 +36,7 @@ to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellch
     samba samba-vfs-modules smbclient nfs-ganesha-vfs libnfs-dev
     $uml kmod lintian rpm rpmlint systemd
     podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml
-    dnsmasq-base gnupg ansible-core plocate ${cross:+qemu-user}"
+    dnsmasq-base haproxy gnupg ansible-core plocate ${cross:+qemu-user}"
 to_soak="debootstrap qemu-user"
 
 case ${1:-test} in

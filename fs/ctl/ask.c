@@ -17,7 +17,7 @@
 #define READ_BYTES 65536u
 #define PAUSE_MS   100u
 
-bool ctl_connect_as(struct ctl *ctl, const struct client_options *wanted)
+bool ctl_client_new(struct ctl *ctl, const struct client_options *wanted, struct client **out)
 {
     struct client_options options = *wanted;
     struct buffer error = {0};
@@ -33,12 +33,7 @@ bool ctl_connect_as(struct ctl *ctl, const struct client_options *wanted)
     options.key = ctl->key_file != NULL ? &key : NULL;
     options.servers = ctl->servers;
     options.program = "quorumctl";
-    if (uv_loop_init(&ctl->loop) != 0) {
-        (void)ctl_fail(ctl, NULL, ERR_MEMORY);
-        return false;
-    }
-    ctl->loop_open = true;
-    enum err err = client_new(&ctl->loop, &options, &ctl->client, &error);
+    enum err err = client_new(&ctl->loop, &options, out, &error);
     if (err == ERR_INVALID) { /* The fsname of a mount may be anything. */
         (void)fprintf(stderr,
                       "quorumctl: the mount's list of servers is invalid: %s; use --server\n",
@@ -48,6 +43,16 @@ bool ctl_connect_as(struct ctl *ctl, const struct client_options *wanted)
     }
     buffer_done(&error);
     return err == ERR_OK;
+}
+
+bool ctl_connect_as(struct ctl *ctl, const struct client_options *options)
+{
+    if (uv_loop_init(&ctl->loop) != 0) {
+        (void)ctl_fail(ctl, NULL, ERR_MEMORY);
+        return false;
+    }
+    ctl->loop_open = true;
+    return ctl_client_new(ctl, options, &ctl->client);
 }
 
 bool ctl_connect(struct ctl *ctl, bool session)

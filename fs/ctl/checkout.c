@@ -15,6 +15,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <xxhash.h>
+
 #include "fs/ctl/subtree.h"
 
 #define NS_PER_S  1000000000
@@ -146,14 +148,53 @@ static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
     return buffer_printf(&checkout->path, "%s/copy", (const char *)checkout->folder.data);
 }
 
+/* Sets the stamp. ERR_TOO_BIG. */
+static enum err measure(const struct subtree *subtree, struct checkout *checkout)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < subtree->count; i++) {
+        const Wire__Attr *attr = &subtree->nodes[i].attr;
+        const uint64_t fields[] = {attr->ino, attr->mzxid, (uint64_t)attr->mtime_ns};
+        checkout->stamp = XXH3_64bits_withSeed(fields, sizeof fields, checkout->stamp);
+        bytes += attr->data_bytes;
+    }
+    return checkout->bytes_max != 0 && bytes > checkout->bytes_max ? ERR_TOO_BIG : ERR_OK;
+}
+
+/* Reads all nodes again. If none has changed, each had its copied state at the moment between the two passes. */
+static enum err verify(const struct subtree *copied)
+{
+    struct subtree now = {.ctl = copied->ctl, .top = copied->top, .nodes_max = copied->nodes_max};
+    enum err err = subtree_read(&now);
+
+    if (err == ERR_OK && now.count != copied->count) {
+        err = ERR_BAD_VERSION;
+    }
+    for (size_t i = 0; err == ERR_OK && i < now.count; i++) {
+        const struct subtree_node *a = &copied->nodes[i];
+        const struct subtree_node *b = &now.nodes[i];
+        if (!subtree_is_same_version(a, b) || a->attr.azxid != b->attr.azxid ||
+            a->attr.pzxid != b->attr.pzxid) {
+            err = ERR_BAD_VERSION;
+        }
+    }
+    subtree_done(&now);
+    return err;
+}
+
 enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
                        struct checkout *out)
 {
-    struct subtree subtree = {.ctl = ctl, .top = (const char *)path->data, .zxid = zxid};
+    struct subtree subtree = {
+        .ctl = ctl, .top = (const char *)path->data, .zxid = zxid, .nodes_max = out->nodes_max};
     enum err err = subtree_read(&subtree);
 
     if (err == ERR_OK && subtree.count == 0) {
         err = ERR_NO_NODE;
+    }
+    if (err == ERR_OK) {
+        err = measure(&subtree, out);
     }
     if (err == ERR_OK) {
         out->attr = subtree.nodes[0].attr;
@@ -161,6 +202,9 @@ enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid
     }
     if (err == ERR_OK) {
         err = write_nodes(&subtree, (const char *)out->path.data);
+    }
+    if (err == ERR_OK && out->is_strict && zxid == 0) {
+        err = verify(&subtree);
     }
     subtree_done(&subtree);
     return err;

@@ -11,17 +11,23 @@
 
 #include "fs/ctl/ctl.h"
 
+/* The caller may set the first three fields, and zeroes the rest. */
 struct checkout {
+    size_t nodes_max;     /* 0: SUBTREE_NODES_MAX */
+    uint64_t bytes_max;   /* of all data; 0: no limit */
+    bool is_strict;       /* a copy of today's state fails if any node changes meanwhile */
     struct buffer folder; /* in $TMPDIR or /tmp, with mode 0700; empty: there is none */
     struct buffer path;   /* of the copy, inside the folder; a C string */
     Wire__Attr attr;      /* of the node that was copied */
+    uint64_t stamp;       /* a hash of the inode numbers, versions and times of all nodes */
 };
 
 /* Copies the node at `path`, a C string, as it was after the entry `zxid`. With zxid 0 it copies today's state, which
- * may change meanwhile. *out must be zeroed, and needs checkout_done also after an error.
+ * may change meanwhile. *out needs checkout_done also after an error.
  *
  * ERR_NO_NODE: there is no such node. ERR_BAD_VERSION: today's state has changed; try again. ERR_IO: a local file could
- * not be written; reported on stderr. ERR_INVALID: the node is a device, a FIFO or a socket. Errors of subtree_read. */
+ * not be written; reported on stderr. ERR_INVALID: the node is a device, a FIFO or a socket. ERR_TOO_BIG: a
+ * limit is exceeded. Errors of subtree_read. */
 enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
                        struct checkout *out);
 

@@ -162,6 +162,9 @@ bool ctl_connect(struct ctl *ctl, bool session);
 /* Like ctl_connect, with full client options; servers and program are filled in here. */
 bool ctl_connect_as(struct ctl *ctl, const struct client_options *options);
 
+/* Makes a further client after ctl_connect, as ctl_connect_as does. The caller closes it. */
+bool ctl_client_new(struct ctl *ctl, const struct client_options *options, struct client **out);
+
 /* Starts a command on a node: resolves `argument` into ctl->path and connects. False: reported on
  * stderr. */
 bool ctl_open(struct ctl *ctl, const char *argument, bool session);

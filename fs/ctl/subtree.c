@@ -18,10 +18,15 @@
 /* The address that the last subtree_join has built in subtree->path. */
 #define AT_JOINED(subtree) AT_PAST((subtree)->path.data, (subtree)->path.len, (subtree)->zxid)
 
+static size_t room_of(const struct subtree *subtree)
+{
+    return (subtree->nodes_max != 0 ? subtree->nodes_max : SUBTREE_NODES_MAX) - subtree->count;
+}
+
 /* Takes over `path`, which is NULL if there was no memory for it. */
 static enum err add(struct subtree *subtree, char *path, const Wire__Attr *attr)
 {
-    if (path == NULL || subtree->count == SUBTREE_NODES_MAX) {
+    if (path == NULL || room_of(subtree) == 0) {
         enum err err = path == NULL ? ERR_MEMORY : ERR_TOO_BIG;
         free(path);
         return err;
@@ -114,7 +119,8 @@ static enum err visit(struct subtree *subtree, size_t index)
     if (err == ERR_OK && node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
         err = read_target(subtree, node);
     } else if (err == ERR_OK && !node->is_pastless && has_children(node)) {
-        err = list_read(subtree->ctl, AT_JOINED(subtree), &list);
+        bool fits = subtree->zxid != 0 || node->attr.children <= room_of(subtree);
+        err = fits ? list_read(subtree->ctl, AT_JOINED(subtree), &list) : ERR_TOO_BIG;
     }
     for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
         err = add_child(subtree, dir, &list.entries[i]);

@@ -20,12 +20,13 @@ struct subtree_node {
     bool is_pastless;
 };
 
-/* The caller sets the first four fields and zeroes the rest. */
+/* The caller sets the first five fields and zeroes the rest. */
 struct subtree {
     struct ctl *ctl;
     const char *top; /* a path of the tree; must outlive the subtree */
     uint64_t zxid;   /* 0: today, which may change between two directories */
     bool marks_pastless;
+    size_t nodes_max;           /* 0: SUBTREE_NODES_MAX */
     struct subtree_node *nodes; /* in the order of subtree_order; nodes[0] is the top */
     size_t count;
     size_t capacity;
@@ -33,7 +34,7 @@ struct subtree {
 };
 
 /* Reads all nodes. The count is 0 if the top does not exist. ERR_BAD_VERSION: a directory has vanished meanwhile.
- * ERR_TOO_BIG: more than SUBTREE_NODES_MAX nodes. ERR_MALFORMED: an invalid or repeated name. Errors of reads. */
+ * ERR_TOO_BIG: more than nodes_max nodes. ERR_MALFORMED: an invalid or repeated name. Errors of reads. */
 enum err subtree_read(struct subtree *subtree);
 
 /* Reports an error of subtree_read, with the path that caused it. Returns the command's exit code. */

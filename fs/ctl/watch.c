@@ -19,8 +19,16 @@
 
 #define DEBOUNCE_MS_DEFAULT 100u
 #define DEBOUNCE_MS_MAX     3600000u
+#define SPLAY_S_MAX         86400u
 #define WRITE_BYTES         4096u /* PIPE_BUF: fits into a pipe that polls as writable */
 #define WRITE_POLL_MS       50    /* how often the connection is serviced while stdout blocks */
+
+enum {
+    BACK = 1, /* options without a letter */
+    SPLAY,
+    NAME,
+    NO_COPY,
+};
 
 /* ---- the loop ---- */
 
@@ -51,6 +59,7 @@ static void on_signal(uv_signal_t *handle, int number)
     struct watching *watching = handle->data;
     (void)number;
     watching->stopped = true;
+    watching->ctl->interrupted = true;
 }
 
 static void on_progress(void *arg, uint64_t zxid)
@@ -292,23 +301,75 @@ static enum ctl_exit watch_path(struct watching *watching, uint64_t since_zxid,
     return code;
 }
 
+/* Patterns of `rollout only` are separated by commas, and tables by blanks. */
+static bool is_host_letter(char letter)
+{
+    return (unsigned char)letter > ' ' && letter != ',' && letter != '\x7f';
+}
+
+/* False: --name is invalid. The host name is always made valid. */
+static bool take_host(const struct ctl *ctl, char host[static HOST_NAME_BYTES_MAX + 1])
+{
+    const char *name = ctl->value[NAME];
+
+    if (name != NULL) {
+        (void)snprintf(host, HOST_NAME_BYTES_MAX + 1, "%s", name);
+    } else if (gethostname(host, HOST_NAME_BYTES_MAX + 1) != 0 || host[0] == '\0') {
+        (void)snprintf(host, HOST_NAME_BYTES_MAX + 1, "localhost");
+    }
+    for (char *letter = host; *letter != '\0'; letter++) {
+        if (!is_host_letter(*letter)) {
+            *letter = '_';
+        }
+    }
+    return name == NULL || (name[0] != '\0' && strcmp(name, host) == 0);
+}
+
+static enum ctl_exit take_reload_options(const struct ctl *ctl, struct reload_options *out)
+{
+    uint64_t splay_s = 0;
+
+    *out = (struct reload_options){.exec = ctl->value['e'],
+                                   .check = ctl->value['c'],
+                                   .debounce_ms = DEBOUNCE_MS_DEFAULT,
+                                   .copies = ctl->given['r'] && !ctl->given[NO_COPY],
+                                   .goes_back = ctl->given[BACK]};
+    if (ctl->given['d'] &&
+        parse_u64(ctl->value['d'], 0, DEBOUNCE_MS_MAX, &out->debounce_ms) != ERR_OK) {
+        return ctl_usage(ctl, "'%s' is not a number of milliseconds", ctl->value['d']);
+    }
+    if (ctl->given[SPLAY] && parse_u64(ctl->value[SPLAY], 0, SPLAY_S_MAX, &splay_s) != ERR_OK) {
+        return ctl_usage(ctl, "'%s' is not a number of seconds up to %u", ctl->value[SPLAY],
+                         SPLAY_S_MAX);
+    }
+    out->splay_ms = splay_s * 1000u;
+    if (!take_host(ctl, out->host)) {
+        return ctl_usage(ctl,
+                         "--name takes 1 to %u bytes without blanks, commas or control characters",
+                         HOST_NAME_BYTES_MAX);
+    }
+    if (out->exec == NULL && (out->check != NULL || ctl->given['d'])) {
+        return ctl_usage(ctl, "--check and --debounce require --exec");
+    }
+    if (out->exec == NULL &&
+        (out->goes_back || ctl->given[SPLAY] || ctl->given[NAME] || ctl->given[NO_COPY])) {
+        return ctl_usage(ctl, "--back, --splay, --name and --no-copy require --exec");
+    }
+    return CTL_OK;
+}
+
 static enum ctl_exit run(struct ctl *ctl, int argc, char **argv)
 {
     struct watching watching = {.ctl = ctl, .path = &ctl->path, .once = ctl->given['o']};
-    struct reload_options reload = {
-        .exec = ctl->value['e'], .check = ctl->value['c'], .debounce_ms = DEBOUNCE_MS_DEFAULT};
+    struct reload_options reload;
     uint64_t since_zxid = 0;
     (void)argc;
 
     if (ctl->given['s'] && parse_u64(ctl->value['s'], 0, UINT64_MAX - 1, &since_zxid) != ERR_OK) {
         return ctl_usage(ctl, "'%s' is not a zxid", ctl->value['s']);
     }
-    if (ctl->given['d'] &&
-        parse_u64(ctl->value['d'], 0, DEBOUNCE_MS_MAX, &reload.debounce_ms) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of milliseconds", ctl->value['d']);
-    }
-    if (reload.exec == NULL && (reload.check != NULL || ctl->given['d'])) {
-        return ctl_usage(ctl, "--check and --debounce require --exec");
+    if (take_reload_options(ctl, &reload) != CTL_OK) {
+        return CTL_USAGE;
     }
     return ctl_open(ctl, argv[0], /* session */ false) ? watch_path(&watching, since_zxid, &reload)
                                                        : ctl_failed(ctl);
@@ -336,16 +397,29 @@ const struct command command_watch = {
             "                         milliseconds (default 100), at most ten times as long\n"
             "  -c, --check CMD        run CMD before --exec; if it does not exit with 0, this\n"
             "                         version of the data is skipped\n"
+            "      --back             if the command fails, run it again with the last state\n"
+            "                         that worked\n"
+            "      --splay S          after a change, wait a random time of up to S seconds\n"
+            "      --name NAME        report as this host (default: the host name)\n"
+            "      --no-copy          with -r, make no copy for QUORUMFS_DIR\n"
             "\n"
             "The commands have in their environment QUORUMFS_FILE, a private file with the\n"
-            "data (not for a directory), QUORUMFS_PATH, QUORUMFS_ZXID and QUORUMFS_VERSION.\n"
-            "With --once --exec the exit status is that of the command.\n",
+            "data (not for a directory), and with -r QUORUMFS_DIR, a private copy of the\n"
+            "directory as of one moment; also QUORUMFS_PATH, QUORUMFS_ZXID, QUORUMFS_VERSION\n"
+            "and QUORUMFS_HOST. With --once --exec the exit status is that of the command.\n"
+            "\n"
+            "If PATH has a history, --exec reports each result to 'quorumctl rollout', obeys\n"
+            "'rollout only', and does not run for a state that the host already runs.\n",
     .options = {{'r', "recursive", false},
                 {'s', "since", true},
                 {'o', "once", false},
                 {'e', "exec", true},
                 {'d', "debounce", true},
-                {'c', "check", true}},
+                {'c', "check", true},
+                {BACK, "back", false},
+                {SPLAY, "splay", true},
+                {NAME, "name", true},
+                {NO_COPY, "no-copy", false}},
     .arguments_min = 1,
     .arguments_max = 1,
     .run = run,

@@ -46,6 +46,10 @@ struct reload_options {
     const char *exec;
     const char *check; /* NULL: none */
     uint64_t debounce_ms;
+    uint64_t splay_ms;
+    bool copies;    /* the commands get a copy of a directory */
+    bool goes_back; /* --back */
+    char host[HOST_NAME_BYTES_MAX + 1];
 };
 
 /* The client_watch callbacks for --exec. */

@@ -4,6 +4,7 @@
 # The recipes of docs/recipes.md. Their commands and settings are read from that page.
 
 load ../lib/ensemble
+load ../lib/recipes
 
 setup()
 {
@@ -21,40 +22,6 @@ two_hosts()
     start_ensemble 1
     mount_tree a 1
     mount_tree b 1
-}
-
-# recipe SECTION N [MOUNT]: prints the N-th code block of the section, with MOUNT and $T/etc substituted. Fails if there
-# is no such block.
-recipe()
-{
-    awk -v section="## $1" -v wanted="$2" '
-        /^## / { is_here = $0 == section }
-        is_here && /^    / { count += !in_block; if (count == wanted) print substr($0, 5) }
-        { in_block = /^    / }' "$BATS_TEST_DIRNAME/../../docs/recipes.md" |
-        sed "s|/mnt/q|${3:-$A}|g; s| /etc/| $T/etc/|g" | grep .
-}
-
-# follow SECTION N [MOUNT]: runs that block in this shell.
-follow()
-{
-    local commands
-    commands=$(recipe "$@")
-    eval "$commands"
-}
-
-# resolves NAME ADDRESS: dnsmasq resolves NAME to ADDRESS, or to nothing if ADDRESS is empty.
-resolves()
-{
-    python3 - "$PORT" "$@" <<'PYTHON'
-import socket, sys
-port, name, address = sys.argv[1:]
-question = b'\0\1\1\0\0\1' + bytes(6) + b''.join(bytes([len(part)]) + part.encode() for part in name.split('.')) + b'\0\0\1\0\1'
-with socket.socket(type=socket.SOCK_DGRAM) as server:
-    server.settimeout(1)
-    server.sendto(question, ('127.0.0.1', int(port)))
-    answer = server.recv(512)
-assert (answer[7], answer[7] and socket.inet_ntoa(answer[-4:])) == ((1, address) if address else (0, 0))
-PYTHON
 }
 
 @test "dnsmasq follows the host files that another host writes, changes and removes" {

@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps the host's newest report in the ensemble. See reload_report.h.
+ *
+ * The reporter has a client of its own, because a client that waits for a session cannot read. So the watch continues
+ * even if the ensemble refuses the session.
+ *
+ * Invariant: at most one report is on its way, so an older one never replaces a newer one.
+ */
+#include "fs/ctl/reload_report.h"
+
+#include <string.h>
+
+#include "fs/client/jitter.h"
+
+#define REFRESH_MS     (24u * 3600u * 1000u)
+#define RETRY_FIRST_MS 1000u /* doubles with each failure */
+#define LAST_WAIT_MS   2000u
+
+static void pump(struct reporter *reporter);
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct reporter *reporter = timer->data;
+
+    reporter->is_due = true;
+    pump(reporter);
+}
+
+/* Waits between half the time and all of it, so that the hosts do not all report at once. */
+static void send_later(struct reporter *reporter, uint64_t wait_ms)
+{
+    (void)uv_timer_start(&reporter->timer, on_timer, wait_ms - jitter_below(wait_ms / 2),
+                         /* repeat */ 0);
+}
+
+static void note_failure(struct reporter *reporter, enum err err)
+{
+    if (reporter->retry_ms == 0) {
+        (void)fprintf(stderr, "quorumctl: watch %s: cannot report: %s (%s); the watch continues\n",
+                      (const char *)reporter->ctl->path.data, err_text(err), err_name(err));
+    }
+    reporter->retry_ms = reporter->retry_ms == 0 ? RETRY_FIRST_MS : 2 * reporter->retry_ms;
+    reporter->retry_ms = reporter->retry_ms < REFRESH_MS ? reporter->retry_ms : REFRESH_MS;
+    send_later(reporter, reporter->retry_ms);
+}
+
+static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct reporter *reporter = arg;
+    (void)answer;
+
+    reporter->is_sending = false;
+    if (reporter->is_closing) {
+        return;
+    }
+    if (err == ERR_OK) {
+        reporter->retry_ms = 0;
+        send_later(reporter, REFRESH_MS);
+    } else if (err != ERR_SESSION_EXPIRED) {
+        note_failure(reporter, err);
+    } else {
+        reporter->is_due = true;
+    }
+    pump(reporter);
+}
+
+static void pump(struct reporter *reporter)
+{
+    const struct buffer *path = &reporter->ctl->path;
+    const struct report *report = &reporter->report;
+    const struct call_options options = {.done = on_answer, .arg = reporter};
+    struct client_status status;
+    enum err err = ERR_OK;
+
+    client_status(reporter->client, &status);
+    if (!reporter->is_due || reporter->is_sending || reporter->is_closing ||
+        status.state == CLIENT_LOST) {
+        return;
+    }
+    Wire__ReportOp *op =
+        WIRE(ReportOp, report_op, .at = AT_PATH(path->data, path->len),
+             .host = wire_bytes(reporter->host, strlen(reporter->host)), .zxid = report->zxid,
+             .refused = report->refused, .running_zxid = report->running_zxid,
+             .exit_status = report->exit_status,
+             .output = wire_bytes(report->output, report->output_len));
+    reporter->is_due = false;
+    reporter->is_sending =
+        client_call(reporter->client, REQUEST_OP(REPORT, report, op), &options, &err) != NULL;
+    if (!reporter->is_sending) {
+        note_failure(reporter, err);
+    }
+}
+
+/* The host counts as away until the new session has reported. */
+static void on_state(void *arg, enum client_state state)
+{
+    struct reporter *reporter = arg;
+
+    if (state == CLIENT_LOST) {
+        reporter->is_due = true;
+    } else if (state == CLIENT_READY) {
+        pump(reporter);
+    }
+}
+
+void reporter_send(struct reporter *reporter, const struct report *report)
+{
+    const struct client_options options = {
+        .session = true, .host = reporter->host, .state = on_state, .arg = reporter};
+
+    if (reporter->client == NULL) {
+        if (!ctl_client_new(reporter->ctl, &options, &reporter->client)) {
+            return;
+        }
+        (void)uv_timer_init(&reporter->ctl->loop, &reporter->timer);
+        reporter->timer.data = reporter;
+    }
+    reporter->report = *report;
+    reporter->is_due = true;
+    pump(reporter);
+}
+
+static void on_last_wait_over(uv_timer_t *timer)
+{
+    struct reporter *reporter = timer->data;
+
+    reporter->is_closing = true;
+}
+
+static void on_closed(void *arg)
+{
+    struct reporter *reporter = arg;
+
+    reporter->client = NULL;
+}
+
+void reporter_done(struct reporter *reporter)
+{
+    uv_loop_t *loop = &reporter->ctl->loop;
+    uv_timer_t limit = {.data = reporter};
+
+    if (reporter->client == NULL) {
+        return;
+    }
+    (void)uv_timer_init(loop, &limit);
+    (void)uv_timer_start(&limit, on_last_wait_over, LAST_WAIT_MS, /* repeat */ 0);
+    while (reporter->is_sending && !reporter->is_closing) {
+        (void)uv_run(loop, UV_RUN_ONCE);
+    }
+    reporter->is_closing = true;
+    uv_close((uv_handle_t *)&limit, NULL);
+    uv_close((uv_handle_t *)&reporter->timer, NULL);
+    client_close(reporter->client, on_closed, reporter);
+    do {
+        (void)uv_run(loop, UV_RUN_ONCE);
+    } while (reporter->client != NULL);
+}

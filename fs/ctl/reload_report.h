@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Sends the reports of watch --exec in the background (docs/rollout.md).
+ */
+#ifndef QUORUMFS_CTL_RELOAD_REPORT_H
+#define QUORUMFS_CTL_RELOAD_REPORT_H
+
+#include "common/limits.h"
+#include "fs/ctl/ctl.h"
+
+/* The result of a round; the fields are those of wire.proto's ReportOp. */
+struct report {
+    uint64_t zxid;
+    uint64_t running_zxid;
+    bool refused;
+    int exit_status;
+    size_t output_len;
+    uint8_t output[REPORT_OUTPUT_BYTES_MAX];
+};
+
+/* The caller sets the first two fields and zeroes the rest. The struct must not move. */
+struct reporter {
+    struct ctl *ctl; /* ctl->path is the watched path */
+    const char *host;
+    struct client *client; /* NULL before the first report */
+    uv_timer_t timer;
+    struct report report; /* the newest */
+    bool is_due;          /* it must be sent, or sent again */
+    bool is_sending;
+    bool is_closing;
+    uint64_t retry_ms; /* the last pause after a failure; 0: the last report has arrived */
+};
+
+/* Replaces the host's report. Returns at once. The reporter sends it again after a failure, with each new session and
+ * once a day. It writes one line to stderr when reports begin to fail. */
+void reporter_send(struct reporter *reporter, const struct report *report);
+
+/* Waits a moment for a report that is on its way, then ends the session. */
+void reporter_done(struct reporter *reporter);
+
+#endif

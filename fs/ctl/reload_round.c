@@ -1,0 +1,412 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides what a round of watch --exec does with a state. See reload_round.h.
+ *
+ * Invariants:
+ *   1. A host never takes a state newer than its pin: it asks for the pin after it has read today's state.
+ *   2. With a history every new state ends in a report, even if no command ran. `rollout wait` waits for that report.
+ *   3. `running_content` is set only while the last command has succeeded. A failed command may have installed half of
+ *      its state, so the next state runs even if it equals the last one that worked.
+ */
+#include "fs/ctl/reload_round.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/version.h"
+
+static const char *path_of(const struct rounds *rounds)
+{
+    return (const char *)rounds->watching->path->data;
+}
+
+static bool is_missing(enum err err)
+{
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR;
+}
+
+/* ---- reports ---- */
+
+static void report_send(struct rounds *rounds, uint64_t zxid)
+{
+    struct report *report = &rounds->report;
+
+    report->zxid = zxid;
+    if (rounds->has_history) {
+        reporter_send(&rounds->reporter, report);
+    }
+}
+
+static void report_success(struct rounds *rounds, uint64_t running_zxid)
+{
+    rounds->report = (struct report){.running_zxid = running_zxid};
+}
+
+/* Keeps the end of the text, from the start of a line if one fits. */
+static void report_refusal(struct rounds *rounds, int status, const uint8_t *text, size_t len)
+{
+    struct report *report = &rounds->report;
+    size_t from = 0;
+
+    while (len > 0 && text[len - 1] == '\n') {
+        len--;
+    }
+    if (len > sizeof report->output) {
+        from = len - sizeof report->output;
+        const uint8_t *newline = memchr(text + from - 1, '\n', len - from);
+        from = newline != NULL ? (size_t)(newline + 1 - text) : from;
+    }
+    report->refused = true;
+    report->exit_status = status;
+    report->output_len = len - from;
+    if (len > from) {
+        memcpy(report->output, text + from, len - from);
+    }
+}
+
+/* ---- reading ---- */
+
+static void take_rollout(struct rounds *rounds, const Wire__Answer *answer)
+{
+    const Wire__HostReport *own = answer->n_reports != 0 ? answer->reports[0] : NULL;
+    struct report *report = &rounds->report;
+
+    rounds->asked_zxid = answer->zxid;
+    rounds->pinned_zxid = answer->allowed_zxid;
+    rounds->is_waiting = own == NULL || own->state == WIRE__HOST_STATE__HOST_WAITING;
+    if (report->running_zxid > answer->zxid) {
+        report->running_zxid = 0; /* The ensemble was restored from an older copy. */
+    }
+    if (report->running_zxid == 0 && own != NULL) {
+        report->running_zxid = own->running_zxid; /* from before this process started */
+    }
+}
+
+/* Asks whether the path has a history, and which state this host may take. */
+static enum err ask_rollout(struct rounds *rounds)
+{
+    struct ctl *ctl = rounds->watching->ctl;
+    const char *host = rounds->options->host;
+    Wire__RolloutRead *read =
+        WIRE(RolloutRead, rollout_read, .at = AT_PATH(ctl->path.data, ctl->path.len),
+             .host = wire_bytes(host, strlen(host)));
+    Wire__Answer *answer = NULL;
+    /* An older replica ends the connection when it gets a request that it does not know. */
+    enum err err = rounds->has_level ? ERR_OK : ctl_require_level(ctl, FEATURE_HISTORY);
+
+    if (err == ERR_OK) {
+        rounds->has_level = true;
+        err = ctl_ask(ctl, REQUEST(ROLLOUT, rollout, read), &answer);
+    }
+    if (err == ERR_OK) {
+        rounds->has_history = true;
+        take_rollout(rounds, answer);
+    } else if (err == ERR_OLD_REPLICAS || err == ERR_NO_HISTORY || err == ERR_ACCESS) {
+        rounds->has_history = false;
+        rounds->pinned_zxid = 0;
+        err = ERR_OK;
+    }
+    ctl_free(answer);
+    return err;
+}
+
+/* True if the error would only recur, or if the directory changes too often for a copy. */
+static bool prevents_copy(enum err err)
+{
+    return err == ERR_ACCESS || err == ERR_TOO_BIG || err == ERR_IO || err == ERR_NAME_TOO_LONG ||
+           err == ERR_BAD_VERSION;
+}
+
+static void print_no_copy(const struct rounds *rounds, enum err err)
+{
+    (void)fprintf(stderr, "quorumctl: watch %s: the commands run without a copy in QUORUMFS_DIR: ",
+                  path_of(rounds));
+    if (err == ERR_TOO_BIG) {
+        (void)fprintf(stderr, "the directory has more than %u nodes or %u MiB\n", RELOAD_NODES_MAX,
+                      (unsigned)(RELOAD_BYTES_MAX / MIB));
+    } else {
+        (void)fprintf(stderr, "%s\n",
+                      err == ERR_BAD_VERSION ? "the directory keeps changing; give it a history"
+                                             : err_text(err));
+    }
+}
+
+/* Many commands need no copy, so they run even if there can be none. */
+static enum err add_copy(struct rounds *rounds, struct state *state)
+{
+    enum err err = rounds->options->copies
+                       ? state_copy(rounds->watching->ctl, state, rounds->has_history)
+                       : ERR_OK;
+
+    if (err != ERR_OK && !prevents_copy(err)) {
+        return err;
+    }
+    if (err != ERR_OK && err != rounds->copy_reported) {
+        print_no_copy(rounds, err);
+    }
+    rounds->copy_reported = err;
+    return ERR_OK;
+}
+
+/* Reads the node in the state that this host may take. With a history, *out_zxid is the moment even after an error. */
+static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t *out_zxid)
+{
+    struct ctl *ctl = rounds->watching->ctl;
+    enum err err = state_read(ctl, 0, out);
+    enum err asked = err == ERR_OK || is_missing(err) ? ask_rollout(rounds) : err;
+
+    *out_zxid = out->zxid;
+    if (asked != ERR_OK) {
+        return asked;
+    }
+    if (rounds->pinned_zxid != 0 || (rounds->has_history && is_missing(err))) {
+        *out_zxid = rounds->pinned_zxid != 0 ? rounds->pinned_zxid : rounds->asked_zxid;
+        state_done(out);
+        err = state_read(ctl, *out_zxid, out);
+    }
+    return err;
+}
+
+/* ---- commands ---- */
+
+/* One line on stderr about this version. */
+static void print_status(const struct rounds *rounds, const struct state *state, const char *what,
+                         int status, const char *then)
+{
+    (void)fprintf(stderr,
+                  "quorumctl: watch %s: version %u (zxid %" PRIu64
+                  "): %s exited with status %d; %s\n",
+                  path_of(rounds), state->attr.version, state->zxid, what, status, then);
+}
+
+/* Returns the exit status. If it is not 0, the report is a refusal. */
+static int try_command(struct rounds *rounds, const struct state *state, const char *command)
+{
+    const struct shell *shell = &rounds->shell;
+    int status = shell_run(&rounds->shell, command, /* captures */ rounds->has_history);
+    struct buffer text = {0};
+
+    if (status != 0) {
+        state_explain(rounds->watching->ctl, state, shell->tail, shell->tail_len, &text);
+        report_refusal(rounds, status, text.data, text.len);
+    }
+    buffer_done(&text);
+    return status;
+}
+
+/* Makes sure that rounds->running can be used. The history replaces a state that a restart has lost, or that a command
+ * or a cleaner of /tmp has changed. */
+static bool find_running(struct rounds *rounds)
+{
+    struct state *running = &rounds->running;
+    uint64_t zxid = rounds->report.running_zxid;
+
+    if (state_is_intact(running)) {
+        return true;
+    }
+    state_done(running);
+    return rounds->has_history && zxid != 0 &&
+           state_read(rounds->watching->ctl, zxid, running) == ERR_OK &&
+           add_copy(rounds, running) == ERR_OK && running->content != 0;
+}
+
+static void go_back(struct rounds *rounds, const struct state *failed)
+{
+    struct state *running = &rounds->running;
+
+    if (!find_running(rounds) || !state_export(rounds->watching->ctl, running)) {
+        print_status(rounds, failed, "the command", rounds->status,
+                     "there is no earlier state to go back to");
+        return;
+    }
+    print_status(rounds, failed, "the command", rounds->status,
+                 "it runs again with the last state that worked");
+    int status = shell_run(&rounds->shell, rounds->options->exec, rounds->has_history);
+    state_unexport(running);
+    if (status == 0) {
+        rounds->running_content = running->content;
+    } else {
+        print_status(rounds, running, "the command", status, "going back has failed too");
+    }
+}
+
+/* Notes that the host runs this state. With --back the rounds take it over. */
+static void adopt(struct rounds *rounds, struct state *state)
+{
+    report_success(rounds, state->zxid);
+    rounds->running_content = state->content;
+    rounds->refused_version = 0;
+    rounds->status = 0;
+    if (rounds->options->goes_back) {
+        state_unexport(state);
+        state_done(&rounds->running);
+        rounds->running = *state;
+        *state = (struct state){0};
+    }
+}
+
+static enum round run_commands(struct rounds *rounds, struct state *state)
+{
+    const struct reload_options *options = rounds->options;
+    int status = options->check != NULL ? try_command(rounds, state, options->check) : 0;
+
+    if (status != 0) {
+        print_status(rounds, state, "the check", status, "this version is skipped");
+        rounds->refused_version =
+            rounds->has_history || state->attr.kind != WIRE__KIND__KIND_DIR ? state->version : 0;
+        return ROUND_SKIPPED;
+    }
+    if (rounds->watching->stopped) {
+        return ROUND_FAILED; /* Start no command after a signal. */
+    }
+    rounds->status = try_command(rounds, state, options->exec);
+    if (rounds->status == 0) {
+        adopt(rounds, state);
+        return ROUND_RAN;
+    }
+    rounds->running_content = 0;
+    rounds->refused_version = rounds->has_history ? state->version : 0;
+    if (options->goes_back) {
+        go_back(rounds, state);
+    } else {
+        print_status(rounds, state, "the command", rounds->status,
+                     "it runs again at the next change");
+    }
+    return ROUND_RAN;
+}
+
+/* ---- a round ---- */
+
+static enum round take_state(struct rounds *rounds, struct state *state)
+{
+    rounds->idle_reported = ERR_OK;
+    rounds->is_directory = state->attr.kind == WIRE__KIND__KIND_DIR || state->attr.children != 0;
+    if (state->version != 0 && state->version == rounds->refused_version) {
+        return ROUND_SKIPPED;
+    }
+    if (rounds->has_history && state->content != 0 && state->content == rounds->running_content) {
+        adopt(rounds, state);
+        return ROUND_RAN;
+    }
+    return state_export(rounds->watching->ctl, state) ? run_commands(rounds, state) : ROUND_FAILED;
+}
+
+/* The host keeps what it runs. It has no state to take, because of `err`. */
+static void stay(struct rounds *rounds, enum err err, uint64_t zxid)
+{
+    static const char gone[] = "the node does not exist";
+    uint64_t running_zxid = rounds->report.running_zxid;
+
+    if (rounds->idle_reported != err) {
+        (void)fprintf(stderr, "quorumctl: watch %s: %s\n", path_of(rounds),
+                      is_missing(err) ? "the node does not exist; waiting for it"
+                                      : "'rollout only' keeps this host at a state that no history "
+                                        "has; the host keeps its files until 'rollout all'");
+    }
+    rounds->idle_reported = err;
+    rounds->refused_version = 0;
+    report_success(rounds, running_zxid);
+    if (is_missing(err) && running_zxid != 0) {
+        report_refusal(rounds, 0, (const uint8_t *)gone, sizeof gone - 1);
+    }
+    report_send(rounds, is_missing(err) ? zxid : running_zxid);
+}
+
+static bool is_pinned_beyond_history(const struct rounds *rounds, enum err err)
+{
+    return rounds->pinned_zxid != 0 && (err == ERR_HISTORY_EXPIRED || err == ERR_NO_HISTORY);
+}
+
+/* True if the last round has dealt with the state at which this host must stay. */
+static bool is_at_pin(const struct rounds *rounds)
+{
+    return rounds->pinned_zxid != 0 && rounds->pinned_zxid == rounds->report.zxid &&
+           rounds->idle_reported == ERR_OK;
+}
+
+static enum round fail(const struct rounds *rounds, enum err err)
+{
+    if (!rounds->watching->stopped) {
+        (void)ctl_fail(rounds->watching->ctl, path_of(rounds), err);
+    }
+    return ROUND_FAILED;
+}
+
+static enum round round_with(struct rounds *rounds, struct state *state)
+{
+    struct watching *watching = rounds->watching;
+    uint64_t zxid = 0;
+    enum err err = read_allowed(rounds, state, &zxid);
+
+    if (is_missing(err) || is_pinned_beyond_history(rounds, err)) {
+        stay(rounds, is_missing(err) ? ERR_NO_NODE : err, zxid);
+        return ROUND_SKIPPED;
+    }
+    if (err != ERR_OK) {
+        return fail(rounds, err);
+    }
+    if (is_at_pin(rounds)) {
+        return ROUND_SKIPPED;
+    }
+    /* The state includes all changes up to its zxid: these need no further round. */
+    watching->pending = watching->pending && watching->changed_zxid > zxid;
+    err = add_copy(rounds, state);
+    enum round round = err == ERR_OK ? take_state(rounds, state) : fail(rounds, err);
+    /* The signal may have hit the command too. That must not make `rollout wait --undo` take a good change back. */
+    if (round != ROUND_FAILED && !(watching->stopped && rounds->report.refused)) {
+        report_send(rounds, zxid);
+    }
+    return round;
+}
+
+enum round round_run(struct rounds *rounds)
+{
+    struct state state = {0};
+    enum round round = round_with(rounds, &state);
+
+    state_done(&state);
+    return round;
+}
+
+/* ---- between rounds ---- */
+
+bool rounds_need_polls(const struct rounds *rounds)
+{
+    return rounds->report.zxid != 0 &&
+           (!rounds->has_history || (rounds->is_directory && !rounds->watching->ctl->given['r']));
+}
+
+void rounds_poll(struct rounds *rounds)
+{
+    struct report *report = &rounds->report;
+    /* No change that concerns the commands lies between the last round and this zxid. */
+    uint64_t zxid = client_watch_zxid(rounds->watching->watch);
+
+    if (ask_rollout(rounds) != ERR_OK || !rounds->has_history || !rounds->is_waiting ||
+        rounds->pinned_zxid != 0) {
+        return;
+    }
+    zxid = zxid > report->zxid && zxid <= rounds->asked_zxid ? zxid : report->zxid;
+    if (report->running_zxid == report->zxid) {
+        report->running_zxid = zxid;
+    }
+    report_send(rounds, zxid);
+}
+
+void rounds_init(struct rounds *rounds, struct watching *watching,
+                 const struct reload_options *options)
+{
+    *rounds = (struct rounds){
+        .watching = watching,
+        .options = options,
+        .shell = {.loop = &watching->ctl->loop},
+        .reporter = {.ctl = watching->ctl, .host = options->host},
+    };
+}
+
+void rounds_done(struct rounds *rounds)
+{
+    state_done(&rounds->running);
+    reporter_done(&rounds->reporter);
+    shell_done(&rounds->shell);
+}

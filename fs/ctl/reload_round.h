@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One round of watch --exec: reads the state that this host may take, runs the commands and reports the result.
+ */
+#ifndef QUORUMFS_CTL_RELOAD_ROUND_H
+#define QUORUMFS_CTL_RELOAD_ROUND_H
+
+#include "fs/ctl/reload_report.h"
+#include "fs/ctl/reload_shell.h"
+#include "fs/ctl/reload_state.h"
+#include "fs/ctl/watch.h"
+
+enum round {
+    ROUND_RAN,     /* rounds.status is the exit status of the command */
+    ROUND_SKIPPED, /* the check refused the state, or there is no state to take */
+    ROUND_FAILED,  /* reported on stderr; try again */
+};
+
+/* The state that lasts from round to round. */
+struct rounds {
+    struct watching *watching;
+    const struct reload_options *options;
+    struct shell shell;
+    struct reporter reporter;
+    bool has_level;       /* all replicas know histories */
+    bool has_history;     /* of the path, at the last look */
+    uint64_t asked_zxid;  /* the state of the ensemble at that look */
+    uint64_t pinned_zxid; /* this host must stay at that state; 0: it takes the newest */
+    bool is_waiting; /* the ensemble has no report of this host that covers the newest change */
+
+    struct report report;     /* of the last round */
+    int status;               /* of the last --exec */
+    uint64_t refused_version; /* of the last state, if it must not be tried again; else 0 */
+    uint64_t running_content; /* of the state that the host runs; 0: unknown */
+    struct state running;     /* with --back: the last state that worked */
+    bool is_directory;        /* the last state may have children */
+    enum err idle_reported;   /* the reason on stderr why there is no state to take */
+    enum err copy_reported;   /* the reason on stderr why there is no copy */
+};
+
+/* The struct must not move. */
+void rounds_init(struct rounds *rounds, struct watching *watching,
+                 const struct reload_options *options);
+void rounds_done(struct rounds *rounds);
+
+/* Runs one round. */
+enum round round_run(struct rounds *rounds);
+
+/* True if a report may become due without a change in the watch's stream: the path may get a history, or a directory
+ * without -r may change further down. */
+bool rounds_need_polls(const struct rounds *rounds);
+
+/* Sends such a report if it is due. Call it only while no change is pending. */
+void rounds_poll(struct rounds *rounds);
+
+#endif

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Runs the commands of watch --exec with /bin/sh, and can keep the end of their output.
+ */
+#ifndef QUORUMFS_CTL_RELOAD_SHELL_H
+#define QUORUMFS_CTL_RELOAD_SHELL_H
+
+#include "fs/ctl/ctl.h"
+
+#define SHELL_TAIL_BYTES 4096u
+
+/* Relays one output stream of the commands to the same stream of quorumctl. */
+struct shell_relay {
+    uv_poll_t poll; /* `data` is NULL while the relay is closed */
+    int ends[2];    /* of the pipe */
+    int to;
+};
+
+/* The caller sets `loop` and zeroes the rest. The struct must not move. */
+struct shell {
+    uv_loop_t *loop;
+    struct shell_relay relays[2];
+    size_t tail_len;
+    uint8_t tail[SHELL_TAIL_BYTES]; /* the end of the last command's output, if it was captured */
+};
+
+/* Runs a command to its end, even if a signal asks quorumctl to stop meanwhile. Returns its exit status as a shell
+ * does. With `captures` its output passes through pipes; else it inherits the output streams of quorumctl. */
+int shell_run(struct shell *shell, const char *command, bool captures);
+
+void shell_done(struct shell *shell);
+
+#endif

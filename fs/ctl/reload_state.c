@@ -1,0 +1,271 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads a state of the watched path, hashes it and hands it to commands. See reload_state.h.
+ */
+#include "fs/ctl/reload_state.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fts.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/check.h"
+#include "common/disk.h"
+#include "common/limits.h"
+#include "fs/ctl/subtree.h"
+
+#define COPY_TRIES 3u
+/* QUORUMFS_DIR if the copy has failed. An empty value would turn "$QUORUMFS_DIR/" into the root of the host. */
+#define NO_COPY "/dev/null/no-copy"
+
+/* ---- hashes ---- */
+
+/* Never 0. */
+static uint64_t hash_with(uint64_t hash, const void *bytes, size_t len)
+{
+    return XXH3_64bits_withSeed(bytes, len, hash) | 1u;
+}
+
+static uint64_t hash_of_data(const struct state *state)
+{
+    return hash_with(0, state->data.data, state->data.len);
+}
+
+/* 0: the file cannot be read. */
+static uint64_t hash_with_file(uint64_t hash, const char *path)
+{
+    uint8_t bytes[16 * KIB];
+    FILE *file = fopen(path, "re");
+    size_t len = 0;
+
+    if (file == NULL) {
+        return 0;
+    }
+    while ((len = fread(bytes, 1, sizeof bytes, file)) != 0) {
+        hash = hash_with(hash, bytes, len);
+    }
+    hash = ferror(file) == 0 ? hash : 0;
+    (void)fclose(file);
+    return hash;
+}
+
+static uint64_t hash_with_entry(uint64_t hash, const FTSENT *entry)
+{
+    const struct stat *status = entry->fts_statp;
+    char target[PATH_MAX];
+
+    if (entry->fts_info == FTS_NS || entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR) {
+        return 0;
+    }
+    const uint64_t fields[] = {entry->fts_info, status->st_mode, status->st_uid, status->st_gid};
+    hash = hash_with(hash_with(hash, fields, sizeof fields), entry->fts_name, entry->fts_namelen);
+    if (entry->fts_info == FTS_SL) {
+        ssize_t len = readlink(entry->fts_accpath, target, sizeof target);
+        return len >= 0 ? hash_with(hash, target, (size_t)len) : 0;
+    }
+    return entry->fts_info == FTS_F ? hash_with_file(hash, entry->fts_accpath) : hash;
+}
+
+static int by_name(const FTSENT **a, const FTSENT **b)
+{
+    return strcmp((*a)->fts_name, (*b)->fts_name);
+}
+
+/* Hashes the names, modes, owners and data of the copy as it is on the disk now. 0: it cannot be read. */
+static uint64_t hash_of_copy(const struct state *state)
+{
+    char *tops[] = {(char *)state->copy.path.data, NULL};
+    FTS *walk = fts_open(tops, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
+    uint64_t hash = hash_of_data(state);
+
+    if (walk == NULL) {
+        return 0;
+    }
+    for (const FTSENT *entry = NULL; hash != 0 && (entry = fts_read(walk)) != NULL;) {
+        hash = hash_with_entry(hash, entry);
+    }
+    (void)fts_close(walk);
+    return hash;
+}
+
+static void set_content(struct state *state, uint64_t content)
+{
+    const uint64_t fields[] = {state->attr.ino, state->attr.mzxid, (uint64_t)state->attr.mtime_ns,
+                               state->copy.stamp};
+
+    state->content = content;
+    state->version = content != 0 ? hash_with(content, fields, sizeof fields) : 0;
+}
+
+/* ---- reading ---- */
+
+static bool has_data(const struct state *state)
+{
+    return state->attr.kind != WIRE__KIND__KIND_DIR;
+}
+
+static bool has_copy(const struct state *state)
+{
+    return state->copy.path.len != 0;
+}
+
+enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out)
+{
+    Wire__Answer *answer = NULL;
+    enum err err =
+        ctl_read_data_at(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &out->data, &answer);
+
+    if (err == ERR_OK) {
+        out->zxid = zxid != 0 ? zxid : answer->zxid;
+        out->attr = *answer->attr;
+        out->attr.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&wire__attr__descriptor);
+        set_content(out, has_data(out) && out->attr.children == 0 ? hash_of_data(out) : 0);
+    }
+    ctl_free(answer);
+    return err;
+}
+
+static enum err copy_once(struct ctl *ctl, struct state *state, uint64_t zxid)
+{
+    state->copy = (struct checkout){
+        .nodes_max = RELOAD_NODES_MAX, .bytes_max = RELOAD_BYTES_MAX, .is_strict = true};
+    enum err err = checkout_make(ctl, &ctl->path, zxid, &state->copy);
+
+    if (err == ERR_OK &&
+        (state->copy.attr.ino != state->attr.ino || state->copy.attr.mzxid != state->attr.mzxid)) {
+        err = ERR_BAD_VERSION;
+    }
+    if (err != ERR_OK) {
+        checkout_done(&state->copy);
+    }
+    return err;
+}
+
+enum err state_copy(struct ctl *ctl, struct state *state, bool is_past)
+{
+    const struct subtree_node top = {.attr = state->attr};
+
+    if (!subtree_is_dir(&top)) {
+        return ERR_OK;
+    }
+    enum err err = is_past ? copy_once(ctl, state, state->zxid) : ERR_BAD_VERSION;
+    if (err == ERR_NO_NODE) {
+        err = copy_once(ctl, state, 0); /* An ephemeral directory has no past. */
+    }
+    for (unsigned i = 0; err == ERR_BAD_VERSION && !is_past && i < COPY_TRIES; i++) {
+        err = copy_once(ctl, state, 0);
+    }
+    state->copy_failed = err != ERR_OK;
+    set_content(state, err == ERR_OK ? hash_of_copy(state) : 0);
+    return err;
+}
+
+bool state_is_intact(const struct state *state)
+{
+    return state->content != 0 && (!has_copy(state) || hash_of_copy(state) == state->content);
+}
+
+/* ---- the private file ---- */
+
+/* Writes the data to a new private file in $TMPDIR. False: reported on stderr, and no file is left. */
+static bool make_file(const struct buffer *data, struct buffer *out_name)
+{
+    const char *folder = getenv("TMPDIR");
+    bool done = false;
+
+    folder = folder != NULL && folder[0] != '\0' ? folder : "/tmp";
+    if (buffer_printf(out_name, "%s/quorumctl-XXXXXX", folder) != ERR_OK) {
+        return false;
+    }
+    char *name = (char *)out_name->data;
+    int file = mkostemp(name, O_CLOEXEC); /* mode 0600 */
+    if (file >= 0) {
+        done = disk_write_all(file, data->data, data->len) == 0;
+        done = close(file) == 0 && done;
+    }
+    if (!done) {
+        (void)fprintf(stderr, "quorumctl: watch: %s: %s\n", name, strerror(errno));
+        if (file >= 0) {
+            (void)unlink(name);
+        }
+        buffer_clear(out_name);
+    }
+    return done;
+}
+
+/* ---- commands ---- */
+
+/* NULL removes the variable. */
+static void set_text(const char *name, const void *value)
+{
+    CHECK((value != NULL ? setenv(name, value, /* overwrite */ 1) : unsetenv(name)) == 0);
+}
+
+static void set_number(const char *name, uint64_t value)
+{
+    char text[24];
+
+    (void)snprintf(text, sizeof text, "%" PRIu64, value);
+    set_text(name, text);
+}
+
+bool state_export(const struct ctl *ctl, struct state *state)
+{
+    const char *no_copy = state->copy_failed ? NO_COPY : NULL;
+
+    if (has_data(state) && !make_file(&state->data, &state->file)) {
+        return false;
+    }
+    set_text("QUORUMFS_PATH", ctl->path.data);
+    set_number("QUORUMFS_ZXID", state->zxid);
+    set_number("QUORUMFS_VERSION", state->attr.version);
+    set_text("QUORUMFS_FILE", has_data(state) ? state->file.data : NULL);
+    set_text("QUORUMFS_DIR", has_copy(state) ? (const char *)state->copy.path.data : no_copy);
+    return true;
+}
+
+void state_unexport(struct state *state)
+{
+    if (state->file.len != 0) {
+        (void)unlink((const char *)state->file.data);
+    }
+    buffer_clear(&state->file);
+}
+
+/* The length of `name` if the bytes begin with it, else 0. */
+static size_t match(const uint8_t *bytes, size_t len, const struct buffer *name)
+{
+    return name->len != 0 && name->len <= len && memcmp(bytes, name->data, name->len) == 0
+               ? name->len
+               : 0;
+}
+
+void state_explain(const struct ctl *ctl, const struct state *state, const uint8_t *output,
+                   size_t len, struct buffer *out)
+{
+    for (size_t at = 0; at < len;) {
+        size_t name_len = match(output + at, len - at, &state->file) +
+                          match(output + at, len - at, &state->copy.path);
+        if (name_len != 0) {
+            (void)buffer_append(out, ctl->path.data, ctl->path.len);
+            at += name_len;
+        } else {
+            (void)buffer_append_u8(out, output[at++]);
+        }
+    }
+}
+
+void state_done(struct state *state)
+{
+    state_unexport(state);
+    buffer_done(&state->file);
+    buffer_done(&state->data);
+    checkout_done(&state->copy);
+    *state = (struct state){0};
+}

@@ -1,0 +1,292 @@
+# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
+# SPDX-License-Identifier: Apache-2.0
+#
+# quorumctl watch --exec: copies of directories, --back, --splay, reports and pins.
+
+load ../lib/ensemble
+
+setup()
+{
+    ensemble_setup
+    mkdir "$T/tmp"
+    export T TMPDIR=$T/tmp
+    start_ensemble 1
+    ctl 1 create --dir /config
+}
+
+teardown() { ensemble_teardown; }
+
+keep_history() { wait_for 10 ctl 1 history --keep 1d /config; }
+
+# Commands that append the state that they got to $T/HOST.runs. They fail if it has the word "bad".
+FILE='echo "$(cat "$QUORUMFS_FILE")" >>"$T/$QUORUMFS_HOST.runs"; ! grep -H bad "$QUORUMFS_FILE"'
+DIR='cd "$QUORUMFS_DIR" && echo $(cat *) >>"$T/$QUORUMFS_HOST.runs" && ! grep -r bad "$QUORUMFS_DIR"'
+
+# watch HOST ARGUMENT...: its pid is in $WATCHER.
+watch()
+{
+    in_background "$QUORUMFS_BIN/quorumctl" --server "${SERVER:-$(servers)}" watch --debounce 0 --name "$@" \
+        >>"$T/$1.out" 2>>"$T/$1.log"
+    WATCHER=$!
+}
+
+end_watch()
+{
+    kill "$WATCHER"
+    wait "$WATCHER"
+}
+
+# ran HOST STATES: the host has run exactly these, separated by commas.
+has_run() { [ "$(paste -s -d , "$T/$1.runs")" = "$2" ]; }
+ran() { wait_for 10 has_run "$@" || { cat "$T/$1.runs" && false; }; }
+
+applied_by() { ctl 1 rollout wait -n "$1" -w 20 /config; }
+refused() { run -3 ctl 1 rollout wait -w 20 /config; }
+
+@test "-r gives the commands a private copy of the directory, and leaves nothing behind" {
+    ctl 1 create -p -m 640 /config/sites/a text
+    watch web -r /config --check 'test -s "$QUORUMFS_DIR/sites/a"' \
+        --exec 'cd "$QUORUMFS_DIR"; echo $(stat -c %a .. sites/a) $(cat sites/a) ${QUORUMFS_FILE-none} >>"$T/web.runs"'
+    ran web "700 640 text none"
+    # Without a history each change runs the command, even if it changes no data.
+    ctl 1 set /config/sites/a text
+    ran web "700 640 text none,700 640 text none"
+    end_watch
+    [ -z "$(ls -A "$TMPDIR")" ]
+    [ ! -s "$T/web.log" ]
+}
+
+# The writer renames a file back and forth between two directories, with many files in between.
+copies_are_of_one_moment()
+{
+    local i
+    mount_tree a 1
+    mkdir "$T/a/config/"{a,m,z}
+    touch "$T/a/config/m/"{1..30}
+    echo 1 >"$T/a/config/a/token"
+    watch web -r /config --exec 'find "$QUORUMFS_DIR" -name token -size 1 >"$T/found" && wc -l <"$T/found" >>"$T/web.runs"'
+    ran web 1
+    python3 - "$T/a/config" <<'PYTHON'
+import os, sys, time
+for i in range(150):
+    os.rename(f'{sys.argv[1]}/{"az"[i % 2]}/token', f'{sys.argv[1]}/{"za"[i % 2]}/token')
+    time.sleep(0.03 if i % 10 == 0 else 0)
+PYTHON
+    wait_for 10 eval '[ "$(wc -l <"$T/web.runs")" -ge 2 ]'
+    end_watch
+    [ "$(sort -u "$T/web.runs")" = 1 ]
+}
+
+@test "the copy is of one moment without a history" {
+    copies_are_of_one_moment
+}
+
+@test "the copy is of one moment with a history" {
+    keep_history
+    copies_are_of_one_moment
+    [ ! -s "$T/web.log" ]
+}
+
+@test "a directory that cannot be copied still runs the command, with a path that cannot exist" {
+    local show='echo "${QUORUMFS_DIR-none}" >>"$T/$QUORUMFS_HOST.runs"'
+    ctl 1 create -m 600 /config/secret text
+    SERVER=127.0.0.1:${CLIENT_PORTS[1]} watch anyone -r /config --exec "$show"
+    ran anyone /dev/null/no-copy
+    grep "without a copy in QUORUMFS_DIR: permission denied" "$T/anyone.log"
+    "$QUORUMFS_TESTS/bench/bench_native" fill --server "$(servers)" --nodes 10000 --outstanding 256
+    watch large -r /fill --exec "$show"
+    watch none -r --no-copy /fill --exec "$show"
+    ran large /dev/null/no-copy
+    grep "more than 10000 nodes" "$T/large.log"
+    ran none none
+    [ ! -s "$T/none.log" ]
+}
+
+@test "--back runs the last state that worked, also without a history" {
+    ctl 1 create /config/a bad0
+    watch file --back /config/a --exec "$FILE"
+    watch dir --back -r /config --exec "$DIR"
+    ran file bad0
+    ran dir bad0
+    wait_for 10 grep "no earlier state" "$T/file.log"
+    ctl 1 set /config/a v1
+    ran file bad0,v1
+    ran dir bad0,v1
+    ctl 1 set /config/a bad1
+    ran file bad0,v1,bad1,v1
+    ran dir bad0,v1,bad1,v1
+    end_watch
+    [ -z "$(ls -d "$TMPDIR"/*/ 2>/dev/null)" ]
+}
+
+@test "--back takes the state from the history after a new start, or if its copy was damaged" {
+    keep_history
+    ctl 1 create /config/a v1
+    watch web --back -r /config --exec "$DIR"
+    applied_by 1
+    rm "$TMPDIR"/*/copy/a
+    ctl 1 set /config/a bad
+    refused
+    ran web v1,bad,v1
+    end_watch
+    watch web --back -r /config --exec "$DIR"
+    ran web v1,bad,v1,bad,v1
+}
+
+@test "a refusal has the end of the output, which still reaches the log" {
+    keep_history
+    ctl 1 create /config/a bad
+    # The background process keeps the pipes open.
+    watch web /config/a --exec 'sleep 60 & echo $! >"$T/pid"; seq 20000; echo "error in $QUORUMFS_FILE" >&2; exit 7'
+    wait_for 10 test -s "$T/pid"
+    OTHERS+=("$(cat "$T/pid")")
+    refused
+    run -3 ctl 1 --json rollout status /config
+    jq -e '.. | objects | select(.host == "web") |
+        .exit_status == 7 and (.output | contains("error in /config/a") and contains("20000") and length <= 400)' <<<"$output"
+    seq 20000 | cmp - "$T/web.out"
+    grep "^error in $TMPDIR/" "$T/web.log"
+}
+
+@test "an undone change needs no reload, and is checked again if it is written again" {
+    keep_history
+    ctl 1 create /config/a v1
+    watch web -r /config --check "$DIR" --exec 'echo reload >>"$T/web.runs"'
+    applied_by 1
+    ctl 1 set /config/a bad
+    refused
+    run -3 ctl 1 rollout wait --undo /config
+    applied_by 1
+    ctl 1 set /config/a bad
+    refused
+    ctl 1 set /config/a v2
+    applied_by 1
+    ctl 1 set /config/a v2
+    applied_by 1
+    has_run web v1,reload,bad,bad,v2,reload
+}
+
+@test "after a failed command the earlier state runs again, unless --back has done that" {
+    keep_history
+    ctl 1 create /config/a v1
+    watch plain /config/a --exec "$FILE"
+    watch back --back /config/a --exec "$FILE"
+    applied_by 2
+    ctl 1 set /config/a bad
+    ran plain v1,bad
+    ran back v1,bad,v1
+    ctl 1 set /config/a v1
+    applied_by 2
+    has_run plain v1,bad,v1
+    has_run back v1,bad,v1
+}
+
+@test "a removed file counts as refused, and a file that never existed does not" {
+    keep_history
+    watch web /config/a --exec "$FILE"
+    applied_by 1
+    ctl 1 create /config/a v1
+    applied_by 1
+    ctl 1 rm /config/a
+    run -3 ctl 1 rollout wait --undo -w 20 /config
+    [[ $output == *"the node does not exist"* ]]
+    applied_by 1
+    has_run web v1
+}
+
+@test "a pinned host keeps its state, also after a new start, until all hosts may take the change" {
+    keep_history
+    ctl 1 create /config/a v1
+    watch web1 -r /config --exec "$DIR"
+    watch web2 -r /config --exec "$DIR"
+    applied_by 2
+    ctl 1 rollout only web1 /config
+    ctl 1 set /config/a v2
+    applied_by 1
+    end_watch
+    watch web2 -r /config --exec "$DIR"
+    ran web2 v1,v1
+    ctl 1 rollout all /config
+    applied_by 2
+    has_run web1 v1,v2
+    has_run web2 v1,v1,v2
+}
+
+@test "a pinned host keeps its files if the history no longer has its state" {
+    keep_history
+    ctl 1 create /config/a v1
+    ctl 1 rollout only other /config
+    ctl 1 set /config/a v2
+    ctl 1 history --forget /config
+    watch web /config/a --exec "$FILE"
+    wait_for 10 grep "the host keeps its files" "$T/web.log"
+    [ ! -e "$T/web.runs" ]
+    ctl 1 rollout all /config
+    ran web v2
+}
+
+@test "a host with a read-only key reports again in a new session, and is away when its watch ends" {
+    local session
+    keep_history
+    ctl 1 create /config/a v1
+    ctl 1 key add web --path /config --read-only >"$T/web.key"
+    SERVER=127.0.0.1:${CLIENT_PORTS[1]} watch web --key "$T/web.key" /config/a --exec "$FILE"
+    applied_by 1
+    session=$(ctl 1 session ls | awk '/ web/ { print $1 }')
+    ctl 1 session kill "$session"
+    applied_by 1
+    has_run web v1
+    end_watch
+    ctl 1 --json rollout status /config | jq -e '[.. | objects | select(has("away")) | .away] == [1]'
+}
+
+@test "a report that the ensemble refuses does not stop the watch" {
+    local path
+    keep_history
+    printf -v path '/%0250d' {1..12}
+    ctl 1 create -p "/config$path" v1
+    watch web "/config$path" --exec "$FILE"
+    wait_for 10 grep "cannot report: .*the watch continues" "$T/web.log"
+    ctl 1 set "/config$path" v2
+    ran web v1,v2
+    [ "$(wc -l <"$T/web.log")" = 1 ]
+}
+
+@test "hosts report without a run when the path gets a history, or changes below a directory without -r" {
+    ctl 1 create -p /config/deep/a v1
+    watch web /config --exec 'echo run >>"$T/web.runs"'
+    ran web run
+    [ "$(ctl 1 session ls | wc -l)" = 1 ] # only the heading
+    keep_history
+    ctl 1 set /config/deep/a v2
+    applied_by 1
+    has_run web run
+}
+
+@test "--splay spreads the hosts after a change, but not at their start" {
+    local i
+    ctl 1 create /config/a v1
+    watch slow --splay 86400 /config/a --exec "$FILE"
+    ran slow v1
+    for i in {1..8}; do
+        watch "web$i" --splay 2 /config/a --exec "$FILE"' && date +%s.%N >"$T/$QUORUMFS_HOST.time"'
+        ran "web$i" v1
+    done
+    ctl 1 set /config/a v2
+    for i in {1..8}; do
+        ran "web$i" v1,v2
+    done
+    # Eight random times lie within a tenth of their range once in a million runs.
+    cat "$T"/web?.time | sort -n | awk 'NR == 1 { first = $1 } END { exit $1 - first < 0.2 }'
+}
+
+@test "wrong options name the cause" {
+    run -2 ctl 1 watch --back /config
+    [[ $output == *"require --exec"* ]]
+    run -2 ctl 1 watch --exec true --splay 1.5 /config
+    [[ $output == *"'1.5' is not a number of seconds"* ]]
+    for name in '' 'a b' a,b "$(printf '%065d' 0)"; do
+        run -2 ctl 1 watch --exec true --name "$name" /config
+        [[ $output == *"--name takes 1 to 64 bytes"* ]]
+    done
+}

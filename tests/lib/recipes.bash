@@ -1,0 +1,38 @@
+# shellcheck shell=bash
+# SPDX-License-Identifier: Apache-2.0
+#
+# Reads the commands and settings of docs/recipes.md: `load ../lib/recipes` after ../lib/ensemble.
+
+# recipe SECTION N [MOUNT]: prints the N-th block of that section, or fails. The block uses this mount, and has /etc,
+# /run and /var below $ROOT or $T.
+recipe()
+{
+    awk -v section="## $1" -v wanted="$2" '
+        /^## / { is_here = $0 == section }
+        is_here && /^    / { count += !in_block; if (count == wanted) print substr($0, 5) }
+        { in_block = /^    / }' "$BATS_TEST_DIRNAME/../../docs/recipes.md" |
+        sed "s|/mnt/q|${3:-$A}|g; s, /\(etc\|run\|var\)/, ${ROOT:-$T}/\1/,g" | grep .
+}
+
+# follow SECTION N [MOUNT]: runs that block in this shell.
+follow()
+{
+    local commands
+    commands=$(recipe "$@")
+    eval "$commands"
+}
+
+# resolves NAME ADDRESS: dnsmasq at $PORT resolves NAME to ADDRESS, or to nothing if ADDRESS is empty.
+resolves()
+{
+    python3 - "$PORT" "$@" <<'PYTHON'
+import socket, sys
+port, name, address = sys.argv[1:]
+question = b'\0\1\1\0\0\1' + bytes(6) + b''.join(bytes([len(part)]) + part.encode() for part in name.split('.')) + b'\0\0\1\0\1'
+with socket.socket(type=socket.SOCK_DGRAM) as server:
+    server.settimeout(1)
+    server.sendto(question, ('127.0.0.1', int(port)))
+    answer = server.recv(512)
+assert (answer[7], answer[7] and socket.inet_ntoa(answer[-4:])) == ((1, address) if address else (0, 0))
+PYTHON
+}

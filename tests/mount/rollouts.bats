@@ -1,0 +1,251 @@
+# shellcheck shell=bash disable=SC2016,SC2030,SC2031,SC2153,SC2317
+# SPDX-License-Identifier: Apache-2.0
+#
+# The recipes of docs/recipes.md that report back. Their commands and scripts are read from that page. Each host has a
+# folder $T/webN for its /etc, /run and /var.
+
+load ../lib/ensemble
+load ../lib/netns
+load ../lib/recipes
+
+setup()
+{
+    [ "$(id -u)" -eq 0 ] || skip "needs root"
+    ensemble_setup
+    A=$T/a
+    WATCHERS=() SERVERS=() LOADS=()
+    PATH=$T/bin:$QUORUMFS_BIN:$PATH
+    mkdir "$T/bin"
+    start_ensemble 1
+    mount_tree a 1
+    wait_for 10 has_histories
+    follow 'Reloads that report back' 1
+    recipe 'Reloads that report back' 2 | script reload-workers
+}
+
+teardown()
+{
+    [ -n "${T:-}" ] || return 0
+    [ ${#WATCHERS[@]} -eq 0 ] || kill "${WATCHERS[@]}" 2>/dev/null || true
+    [ ! -s "$T/web1/run/dnsmasq.pid" ] || end_process "$(cat "$T/web1/run/dnsmasq.pid")"
+    ensemble_teardown
+    netns_teardown
+}
+
+has_histories() { [ "$(ctl 1 --json status | jq .feature_level)" -ge 12 ]; }
+
+# script NAME: saves standard input as a command.
+script()
+{
+    cat >"$T/bin/$1"
+    chmod +x "$T/bin/$1"
+}
+
+# start_watch N COMMAND: host N runs this watch under its own name, and in its own network if it has one.
+start_watch()
+{
+    local network=()
+    [ -z "${NETNS:-}" ] || network=(nsenter --net="/run/netns/$NETNS-$1")
+    in_background env ROOT="$T/web$1" "${network[@]}" unshare --uts bash -c "hostname web$1; exec $2" >>"$T/web$1.log" 2>&1
+    WATCHERS[$1]=$!
+}
+
+# watch_as N SECTION
+watch_as() { start_watch "$1" "$(ROOT=$T/web$1 recipe "$2" 1)"; }
+
+# hosts_have N PATH
+hosts_have() { ctl 1 rollout wait -n "$1" -w 30 "$2"; }
+
+# ---- nginx ----
+
+nginx_site() { printf 'server { listen 80; %s return 200 %s; }\n' "${2:-}" "$1"; }
+
+serves_text() { [ "$(at_host "$1" curl -s http://127.0.0.1/)" = "$2" ]; }
+
+# start_host N TEXT: its nginx starts with the local files, which serve TEXT. It gets 100 requests a second.
+start_host()
+{
+    local network=(nsenter --net="/run/netns/$NETNS-$1")
+    in_background env ROOT="$T/web$1" "${network[@]}" nginx >>"$T/nginx.log" 2>&1
+    SERVERS[$1]=$!
+    wait_for 10 serves_text "$1" "$2"
+    in_background "${network[@]}" python3 "$BATS_TEST_DIRNAME/http_load.py" 100 >>"$T/answers$1"
+    LOADS[$1]=$!
+    watch_as "$1" 'nginx with includes'
+}
+
+stop_host()
+{
+    end_process "${LOADS[$1]}"
+    end_process "${WATCHERS[$1]}"
+    end_process "${SERVERS[$1]}"
+    unset "WATCHERS[$1]"
+}
+
+roll_out() { follow 'nginx with includes' 2; }
+
+# is_undone REASON HOSTS: a host refuses the change for this reason. Then the tree and all hosts have the files of before.
+is_undone()
+{
+    local i
+    run -3 roll_out
+    echo "$output"
+    [[ $output == *"$1"* ]]
+    hosts_have "$2" /config/nginx
+    sync "$A"
+    diff -r "$T/good" "$A/config/nginx"
+    for ((i = 1; i <= $2; i++)); do
+        diff -r "$T/good" "$T/web$i/etc/nginx"
+    done
+}
+
+@test "nginx on three hosts answers every request while three bad changes are refused and undone" {
+    local i site=$A/config/nginx/sites/main.conf
+    netns_setup 3
+    script nginx <<'SCRIPT'
+#!/bin/sh
+exec /usr/sbin/nginx -e "$ROOT/var/log/nginx/error.log" -c "$ROOT/etc/nginx/nginx.conf" \
+    -g "daemon off; pid $ROOT/run/nginx.pid;" "$@"
+SCRIPT
+    mkdir -p "$T/good/sites"
+    echo 'user root; events {} http { access_log off; include sites/*.conf; }' >"$T/good/nginx.conf"
+    nginx_site v1 >"$T/good/sites/main.conf"
+    cp -r "$T/good" "$A/config/nginx"
+    for i in 1 2 3; do
+        mkdir -p "$T/web$i/"{etc,run,var/log/nginx}
+        cp -r "$T/good" "$T/web$i/etc/nginx"
+        start_host "$i" v1
+    done
+    hosts_have 3 /config/nginx
+
+    nginx_site bad 'sevrer_name example.org;' >"$site"
+    is_undone 'unknown directive "sevrer_name" in /config/nginx/sites/main.conf:1' 3
+
+    stop_host 3
+    nginx_site v2 | tee "$T/good/sites/main.conf" >"$site"
+    roll_out
+    nginx_site bad 'include tls.conf;' >"$site"
+    is_undone '"/config/nginx/tls.conf" failed (2: No such file' 2
+
+    # The host returns with its old files, and takes the change that it has missed.
+    start_host 3 v1
+    hosts_have 3 /config/nginx
+    wait_for 10 serves_text 3 v2
+
+    # Only the second host has the port in use. The others serve the change until it is undone.
+    in_background nsenter --net="/run/netns/$NETNS-2" python3 -c \
+        'import socket, signal; s = socket.create_server(("", 8080)); print(flush=True); signal.pause()' >"$T/bound"
+    wait_for 10 test -s "$T/bound"
+    nginx_site v3 'listen 8080;' >"$site"
+    is_undone 'Address already in use' 3
+
+    for i in 1 2 3; do
+        wait_for 10 serves_text "$i" v2
+        stop_host "$i"
+    done
+    cut -d ' ' -f 2- "$T"/answers[123] | sort | uniq -c
+    [ "$(cut -d ' ' -f 2- "$T/answers1" | sort -u | xargs)" = "v1 v2 v3" ]
+    [ "$(cut -d ' ' -f 2- "$T/answers2" | sort -u | xargs)" = "v1 v2" ]
+    [ "$(cut -d ' ' -f 2- "$T/answers3" | sort -u | xargs)" = "v1 v2 v3" ]
+    cat "$T"/answers[123] | sort -n | awk 'NR == 1 { first = $1 } END { print NR / ($1 - first); exit NR < 200 * ($1 - first) }'
+}
+
+# ---- the other programs ----
+
+haproxy_config()
+{
+    printf 'defaults\n mode http\n timeout client 5s\nfrontend web\n bind 127.0.0.1:%d\n' "$PORT"
+    printf ' %s return status 200 content-type text/plain string %s\n' "${2:-http-request}" "$1"
+}
+
+answers() { [ "$(curl -s "http://127.0.0.1:$PORT/")" = "$1" ]; }
+
+@test "HAProxy loads a good configuration, and the host tells why it refuses a bad one" {
+    local config=$T/web1/etc/haproxy/haproxy.cfg
+    PORT=$(free_ports 1)
+    mkdir -p "$T/web1/"{etc/haproxy,run}
+    haproxy_config v1 >"$config"
+    in_background haproxy -W -f "$config" -p "$T/web1/run/haproxy.pid" >"$T/haproxy.log" 2>&1
+    wait_for 10 answers v1
+    haproxy_config v2 >"$A/config/haproxy.cfg"
+    watch_as 1 HAProxy
+    hosts_have 1 /config
+    wait_for 10 answers v2
+    haproxy_config v3 htpp-request >"$A/config/haproxy.cfg"
+    run -3 ctl 1 rollout wait -w 30 /config
+    [[ $output == *"[/config/haproxy.cfg:6]"*htpp-request* ]]
+    haproxy_config v2 | cmp - "$config"
+    haproxy_config v4 >"$A/config/haproxy.cfg"
+    hosts_have 1 /config
+    wait_for 10 answers v4
+}
+
+@test "dnsmasq runs again with its previous options if the new ones stop its start" {
+    PORT=$(free_ports 1)
+    mkdir -p "$T/web1/"{etc/dnsmasq.d,run}
+    script systemctl <<SCRIPT
+#!/bin/sh
+pid=\$(cat "\$ROOT/run/dnsmasq.pid" 2>/dev/null) && kill "\$pid" &&
+    while grep -qs '^State:.[^Z]' "/proc/\$pid/status"; do sleep 0.02; done
+rm -f "\$ROOT/run/dnsmasq.pid"
+exec dnsmasq --conf-file="\$ROOT/etc/dnsmasq.d/options.conf" --pid-file="\$ROOT/run/dnsmasq.pid" --port=$PORT \
+    --listen-address=127.0.0.1 --bind-interfaces --no-resolv --no-hosts --log-facility=/dev/null
+SCRIPT
+    echo 'address=/db.example/192.0.2.7' >"$A/config/dnsmasq.conf"
+    watch_as 1 'dnsmasq options'
+    hosts_have 1 /config
+    resolves db.example 192.0.2.7
+    printf 'address=/db.example/192.0.2.8\ninterface=missing0\n' >"$A/config/dnsmasq.conf"
+    run -3 ctl 1 rollout wait -w 30 /config
+    [[ $output == *"unknown interface missing0"* ]]
+    resolves db.example 192.0.2.7
+    echo 'address=/db.example/192.0.2.9' >"$A/config/dnsmasq.conf"
+    hosts_have 1 /config
+    resolves db.example 192.0.2.9
+}
+
+@test "a service that knows only SIGHUP gets one for each good change" {
+    mkdir -p "$T/web1/"{etc,run}
+    in_background bash -c 'trap "cat $0/etc/app.json >>$0/loaded" HUP; echo $$ >"$0/run/app.pid"
+        exec 9<> <(:); while :; do read -r -t 0.05 -u 9; done' "$T/web1"
+    wait_for 10 test -s "$T/web1/run/app.pid"
+    echo '{"v": 1}' >"$A/config/app.json"
+    watch_as 1 'A service that knows only SIGHUP'
+    wait_for 10 grep 1 "$T/web1/loaded"
+    echo '{"v": ' >"$A/config/app.json"
+    run -3 ctl 1 rollout wait --undo -w 30 /config
+    hosts_have 1 /config
+    echo '{"v": 2}' >"$A/config/app.json"
+    wait_for 10 grep 2 "$T/web1/loaded"
+    [ "$(jq -j .v "$T/web1/loaded")" = 12 ]
+}
+
+@test "the deploy script gives a folder to one host and then to all, and stops if the first one refuses it" {
+    local i
+    recipe 'Deploying and waiting' 1 | script deploy
+    mkdir "$T/new"
+    echo 1 | tee "$T/new/a" >"$T/new/b"
+    cp -r "$T/new" "$A/config/app"
+    for i in 1 2; do
+        start_watch "$i" "quorumctl --mount $A watch -r --debounce 0 /config/app \
+            --check 'cd \$QUORUMFS_DIR && echo \$QUORUMFS_HOST \$(cat a b) >>$T/checked && cmp a b' --exec true"
+    done
+    hosts_have 2 /config/app
+    : >"$T/checked"
+
+    echo 2 | tee "$T/new/a" >"$T/new/b"
+    deploy "$T/new"
+    echo 3 >"$T/new/a"
+    run -3 deploy "$T/new"
+    sync "$A"
+    [ "$(cat "$A/config/app/a")" = 2 ]
+    echo 3 >"$T/new/b"
+    deploy "$T/new"
+    diff - "$T/checked" <<'END'
+web1 2 2
+web2 2 2
+web1 3 2
+web1 3 3
+web2 3 3
+END
+}
