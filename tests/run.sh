@@ -31,9 +31,9 @@ kinds=${*:-unit raft fuzz kernel sim clients cluster mount mount@6.1 tidy}
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # most of the long ones wait for three quarters of their time
 # These files start first, so that no long one runs alone at the end.
 longest='kernel/debian tidy cluster/containers cluster/packages clients/differential clients/import mount/posix
-    mount/programs. mount/reading mount/remote cluster/turns mount/recipes mount/failover mount/files. cluster/health
+    mount/programs. mount/reading mount/remote cluster/turns mount/recipes mount/rollouts mount/failover mount/files. cluster/health
     mount/removed cluster/replica mount/lifetimes mount/inotify cluster/network cluster/pings cluster/members
-    mount/large. cluster/watch clients/words mount/counted mount/replay mount/locks cluster/lock. clients/kazoo
+    mount/large. cluster/watch cluster/reload clients/words mount/counted mount/replay mount/locks cluster/lock. clients/kazoo
     cluster/freeze cluster/disk cluster/damage mount/rights mount/examples clients/pipeline mount/mapped mount/publish
     mount/faces clients/config cluster/ensemble cluster/recover mount/recover cluster/faults mount/xattr sim/sim'
 

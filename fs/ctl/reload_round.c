@@ -182,14 +182,16 @@ static void print_status(const struct rounds *rounds, const struct state *state,
 /* Returns the exit status. If it is not 0, the report is a refusal. */
 static int try_command(struct rounds *rounds, const struct state *state, const char *command)
 {
-    const struct shell *shell = &rounds->shell;
     int status = shell_run(&rounds->shell, command, /* captures */ rounds->has_history);
+    struct buffer output = {0};
     struct buffer text = {0};
 
     if (status != 0) {
-        state_explain(rounds->watching->ctl, state, shell->tail, shell->tail_len, &text);
+        shell_tail(&rounds->shell, &output);
+        state_explain(rounds->watching->ctl, state, output.data, output.len, &text);
         report_refusal(rounds, status, text.data, text.len);
     }
+    buffer_done(&output);
     buffer_done(&text);
     return status;
 }

@@ -35,7 +35,7 @@ static void forward(int to, const uint8_t *bytes, size_t len)
 }
 
 /* False: the pipe is empty. */
-static bool relay_some(struct shell *shell, const struct shell_relay *relay)
+static bool relay_some(struct shell_relay *relay)
 {
     uint8_t bytes[SHELL_TAIL_BYTES];
     ssize_t count = read(relay->ends[0], bytes, sizeof bytes);
@@ -44,10 +44,10 @@ static bool relay_some(struct shell *shell, const struct shell_relay *relay)
         return false;
     }
     size_t len = (size_t)count;
-    size_t kept = shell->tail_len < sizeof bytes - len ? shell->tail_len : sizeof bytes - len;
-    memmove(shell->tail, shell->tail + shell->tail_len - kept, kept);
-    memcpy(shell->tail + kept, bytes, len);
-    shell->tail_len = kept + len;
+    size_t kept = relay->tail_len < sizeof bytes - len ? relay->tail_len : sizeof bytes - len;
+    memmove(relay->tail, relay->tail + relay->tail_len - kept, kept);
+    memcpy(relay->tail + kept, bytes, len);
+    relay->tail_len = kept + len;
     forward(relay->to, bytes, len);
     return true;
 }
@@ -55,7 +55,7 @@ static bool relay_some(struct shell *shell, const struct shell_relay *relay)
 static void on_readable(uv_poll_t *handle, int status, int events)
 {
     (void)status, (void)events;
-    (void)relay_some(handle->data, (const struct shell_relay *)(const void *)handle);
+    (void)relay_some(handle->data);
 }
 
 static bool relay_is_open(const struct shell_relay *relay)
@@ -66,10 +66,10 @@ static bool relay_is_open(const struct shell_relay *relay)
 static void drain(struct shell *shell)
 {
     for (size_t i = 0; i < 2; i++) {
-        const struct shell_relay *relay = &shell->relays[i];
+        struct shell_relay *relay = &shell->relays[i];
         bool has_more = relay_is_open(relay);
         for (unsigned reads = 0; has_more && reads < DRAIN_READS; reads++) {
-            has_more = relay_some(shell, relay);
+            has_more = relay_some(relay);
         }
     }
 }
@@ -90,7 +90,7 @@ static int relay_open(struct shell *shell, struct shell_relay *relay, int to)
         return to;
     }
     relay->to = to;
-    relay->poll.data = shell;
+    relay->poll.data = relay;
     (void)uv_poll_start(&relay->poll, UV_READABLE, on_readable);
     return relay->ends[1];
 }
@@ -142,7 +142,8 @@ int shell_run(struct shell *shell, const char *command, bool captures)
         stdio[fd].data.fd = captures ? relay_open(shell, &shell->relays[fd - 1], fd) : fd;
     }
     drain(shell);
-    shell->tail_len = 0;
+    shell->relays[0].tail_len = 0;
+    shell->relays[1].tail_len = 0;
     int result = uv_spawn(shell->loop, &process, &options);
     if (result != 0) {
         (void)fprintf(stderr, "quorumctl: watch: /bin/sh: %s\n", uv_strerror(result));
@@ -154,6 +155,17 @@ int shell_run(struct shell *shell, const char *command, bool captures)
     close_and_wait((uv_handle_t *)&process);
     drain(shell);
     return child.status;
+}
+
+void shell_tail(const struct shell *shell, struct buffer *out)
+{
+    for (size_t i = 0; i < 2; i++) {
+        const struct shell_relay *relay = &shell->relays[i];
+        (void)buffer_append(out, relay->tail, relay->tail_len);
+        if (relay->tail_len != 0 && relay->tail[relay->tail_len - 1] != '\n') {
+            (void)buffer_append_u8(out, '\n');
+        }
+    }
 }
 
 void shell_done(struct shell *shell)

@@ -14,19 +14,23 @@ struct shell_relay {
     uv_poll_t poll; /* `data` is NULL while the relay is closed */
     int ends[2];    /* of the pipe */
     int to;
+    size_t tail_len;
+    uint8_t tail[SHELL_TAIL_BYTES]; /* the end of the last command's output */
 };
 
 /* The caller sets `loop` and zeroes the rest. The struct must not move. */
 struct shell {
     uv_loop_t *loop;
     struct shell_relay relays[2];
-    size_t tail_len;
-    uint8_t tail[SHELL_TAIL_BYTES]; /* the end of the last command's output, if it was captured */
 };
 
 /* Runs a command to its end, even if a signal asks quorumctl to stop meanwhile. Returns its exit status as a shell
  * does. With `captures` its output passes through pipes; else it inherits the output streams of quorumctl. */
 int shell_run(struct shell *shell, const char *command, bool captures);
+
+/* Appends the captured end of the last command's standard output, then that of its standard error. Two pipes keep no
+ * order between them, and the errors matter most. */
+void shell_tail(const struct shell *shell, struct buffer *out);
 
 void shell_done(struct shell *shell);
 

@@ -133,11 +133,11 @@ PYTHON
     ran web v1,bad,v1,bad,v1
 }
 
-@test "a refusal has the end of the output, which still reaches the log" {
+@test "a refusal ends with the errors of the command, and all output still reaches the log" {
     keep_history
     ctl 1 create /config/a bad
     # The background process keeps the pipes open.
-    watch web /config/a --exec 'sleep 60 & echo $! >"$T/pid"; seq 20000; echo "error in $QUORUMFS_FILE" >&2; exit 7'
+    watch web /config/a --exec 'sleep 60 & echo $! >"$T/pid"; echo "error in $QUORUMFS_FILE" >&2; seq 20000; exit 7'
     wait_for 10 test -s "$T/pid"
     OTHERS+=("$(cat "$T/pid")")
     refused
@@ -276,6 +276,7 @@ PYTHON
     for i in {1..8}; do
         ran "web$i" v1,v2
     done
+    has_run slow v1
     # Eight random times lie within a tenth of their range once in a million runs.
     cat "$T"/web?.time | sort -n | awk 'NR == 1 { first = $1 } END { exit $1 - first < 0.2 }'
 }
