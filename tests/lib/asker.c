@@ -133,7 +133,7 @@ void asker_make_many_from(struct replica_fixture *fixture, struct client_conn *c
     asker_send(fixture, conn, &packet);
     replica_fixture_turn(fixture);
     while (!fixture->holding && replica_applied(fixture->replica, &term) < fixture->last) {
-        replica_fixture_turn(fixture); /* so large a transaction takes several turns */
+        replica_fixture_turn(fixture); /* a transaction this large takes several turns */
     }
     buffer_clear(&conn->bytes);
 }

@@ -9,8 +9,8 @@
 #include "server/zk/zk_numbers.h"
 #include "tests/lib/replica_fixture.h"
 
-#define ASKER_HEADER_BYTES 20u  /* of an answer: length, xid, zxid, code */
-#define ASKER_MANY         4090 /* names of asker_make_many: three pages */
+#define ASKER_HEADER_BYTES 20u  /* header of an answer: length, xid, zxid, code */
+#define ASKER_MANY         4090 /* nodes that asker_make_many creates: three pages */
 
 /* Connect and disconnect fixture->conn[at]. */
 struct client_conn *asker_come(struct replica_fixture *fixture, size_t at);
@@ -20,7 +20,7 @@ void asker_leave(struct replica_fixture *fixture, struct client_conn *conn);
 enum err asker_hand_in(struct replica_fixture *fixture, struct client_conn *conn,
                        const struct buffer *packet);
 
-/* Like the above, but the replica must accept the packet. Frees the packet. */
+/* Like asker_hand_in, but the replica must accept the packet. Frees the packet. */
 void asker_send(struct replica_fixture *fixture, struct client_conn *conn, struct buffer *packet);
 
 void asker_put_connect(struct jute_out *out);
@@ -28,20 +28,20 @@ void asker_put_connect(struct jute_out *out);
 struct client_conn *asker_attached_at(struct replica_fixture *fixture, size_t at);
 struct client_conn *asker_attached(struct replica_fixture *fixture);
 
-/* A CreateRequest, open to everybody. */
+/* Appends a CreateRequest whose ACL is open to everybody. */
 void asker_put_create(struct jute_out *out, const char *path, const char *data);
 /* Passes a request on one path to the replica, which must accept it. */
 void asker_ask(struct replica_fixture *fixture, struct client_conn *conn, int32_t type,
                const char *path);
 /* Creates ASKER_MANY nodes in an existing directory ("": the root), in one command. */
 void asker_make_many(struct replica_fixture *fixture, struct client_conn *conn, const char *dir);
-/* The same with names from this number on. */
+/* Like asker_make_many, with names numbered from `first`. */
 void asker_make_many_from(struct replica_fixture *fixture, struct client_conn *conn,
                           const char *dir, size_t first);
 
 /* Runs one turn without moving the clock. */
 void asker_turn_once(struct replica_fixture *fixture);
-/* The code of the first answer that came. */
+/* Returns the error code of the first answer that the client received. */
 int32_t asker_code(const struct client_conn *conn);
 
 #endif

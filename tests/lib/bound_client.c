@@ -86,7 +86,7 @@ static bool is_outside(uint64_t ino)
     return ino == bound.ino[OUT_DIR] || ino == bound.ino[OUT_FILE];
 }
 
-/* No attributes, inos or names of nodes outside. */
+/* Fails if the message reveals attributes, inos or names of nodes outside /in. */
 static void check_told(const ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;

@@ -43,10 +43,10 @@ extern struct bound {
     uint64_t key;
     bool is_read_only;
     uint64_t ino[NODES];
-    size_t event_count; /* sent to the bound client */
+    size_t event_count; /* events sent to the bound client */
     struct bound_event events[BOUND_EVENTS_MAX];
     enum err watch_err;
-    struct buffer changes; /* of WatchChanges: a line `kind path` each */
+    struct buffer changes; /* received WatchChanges: one line `kind path` per change */
 } bound;
 
 /* cmocka's setup and teardown. */

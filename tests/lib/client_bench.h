@@ -29,7 +29,7 @@
 /* The outcome of one call. */
 struct bench_call {
     struct call *call;
-    size_t done; /* how often it ended: finally 1 */
+    size_t done; /* how often the call has ended; must reach 1 */
     enum err err;
     bool has_answer;
     uint64_t grant;
@@ -67,7 +67,7 @@ struct bench {
         }                                                                      \
     } while (0)
 
-/* Waits short enough for tests and long enough for a slow machine. */
+/* These timeouts are short enough for tests and long enough for a slow machine. */
 static const struct client_timers bench_timers = {
     .connect_ms = 2000,
     .open_ms = 2000,

@@ -17,10 +17,11 @@ struct cpu_time {
     size_t count;
 };
 
-/* Adds the processes of a list such as "12,34", which it overwrites. False: see errno. */
+/* Adds the processes in `pids`, a list such as "12,34", and overwrites the list. Returns false and sets errno on
+ * failure. */
 bool cpu_time_add(struct cpu_time *time, char *pids);
 
-/* The sum over all their threads. The processes must still run. */
+/* Returns the CPU time of all threads of the added processes, which must still be running. */
 uint64_t cpu_time_ns(const struct cpu_time *time);
 
 #endif

@@ -28,7 +28,7 @@ struct fake_request {
     Wire__Request__BodyCase body;
     Wire__Op__BodyCase op;
     uint64_t cancel_sequence;
-    size_t connection; /* its connection, from 1 */
+    size_t connection; /* the connection it arrived on, counted from 1 */
 };
 
 struct fake_replica {
@@ -39,9 +39,9 @@ struct fake_replica {
 
     /* Behaviour, set by the test. */
     bool mute;       /* answers nothing at all */
-    bool answering;  /* requests: with OK */
+    bool answering;  /* answers requests with OK */
     bool confirming; /* pongs confirm their ping */
-    bool old;        /* does not know watches, nor feature level 7 */
+    bool old;        /* knows neither watches nor feature level 7 */
     uint64_t leader;
     uint8_t ensemble;  /* every byte of the ensemble's id */
     int32_t hello_err; /* not 0: sent as an answer instead of the Welcome */
@@ -50,15 +50,15 @@ struct fake_replica {
     bool restored;    /* has come back with an older copy of its data */
     uint64_t session; /* given to OpenSession with session 0 */
     uint32_t timeout_ms;
-    uint32_t ping_ms; /* the interval that it asks of clients */
-    uint64_t zxid;    /* of answers; goes up with each */
-    uint64_t mark;    /* of its newest entry; 0: not reported */
+    uint32_t ping_ms; /* the ping interval that it asks clients to use */
+    uint64_t zxid;    /* zxid in answers; grows with each answer */
+    uint64_t mark;    /* mark of its newest entry; 0: not reported */
 
     /* Records of the received messages. */
     size_t connections;
     size_t hellos;
     size_t opens;
-    uint64_t open_session; /* of the last OpenSession */
+    uint64_t open_session; /* session in the last OpenSession */
     uint64_t open_zxid_seen;
     uint64_t open_mark;
     uint64_t epoch;
@@ -69,9 +69,9 @@ struct fake_replica {
     size_t forget_nodes;
     size_t reclaim_messages;
     size_t reclaim_nodes;
-    uint64_t reclaim_batch; /* newest */
+    uint64_t reclaim_batch; /* batch of the last Reclaim */
     size_t watches;
-    uint64_t watch; /* of the newest Watch */
+    uint64_t watch; /* id in the last Watch */
     bool watch_has_since;
     uint64_t watch_zxid;
     uint32_t watch_skip;

@@ -113,7 +113,7 @@ void history_rows_expect_kept(struct tree_fixture *fixture, struct omap *before)
     omap_free(before);
 }
 
-/* The bytes of the rows that a row of a journal lists, all of which must exist. */
+/* Returns the total size of the rows that a journal row lists. All of them must exist. */
 static uint64_t listed_bytes(const struct omap *rows, struct journal_part *part, uint64_t *count)
 {
     struct row_key key;

@@ -9,7 +9,7 @@
 
 /* Copies the rows of all nodes below a history, before an entry. NULL: there is no history. */
 struct omap *history_rows_copy(struct tree_fixture *fixture);
-/* Fails the test if the entry has overwritten one of these rows without keeping it. Frees them. */
+/* Fails the test if the entry has overwritten a row of `before` without keeping a copy. Frees `before`. */
 void history_rows_expect_kept(struct tree_fixture *fixture, struct omap *before);
 /* Fails the test unless the journals list exactly the rows of the past, and the histories count their bytes. */
 void history_recount(struct tree_fixture *fixture);

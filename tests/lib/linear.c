@@ -74,10 +74,10 @@ static bool make_zone(const struct linear_op *ops, size_t count, struct zone *ou
     return true;
 }
 
-/* Zones sorted by their begin. */
+/* The zones must be sorted by their start. */
 static bool zones_fit(const struct zone *zones, size_t count, char *why, size_t why_bytes)
 {
-    const struct zone *forward = NULL; /* the newest one */
+    const struct zone *forward = NULL; /* the latest forward zone so far */
 
     for (size_t i = 0; i < count; i++) {
         const struct zone *zone = &zones[i];

@@ -21,7 +21,7 @@
 struct linear_op {
     bool is_write;
     uint64_t value; /* 0: the initial value, never written */
-    uint64_t begin; /* any clock that all share; 0 < begin <= end */
+    uint64_t begin; /* on a clock that all clients share; 0 < begin <= end */
     uint64_t end;   /* LINEAR_NEVER: unknown whether it took place (writes only) */
 };
 

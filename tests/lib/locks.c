@@ -23,7 +23,7 @@
 struct locks_fixture locks;
 
 static struct mount *const mount = &locks.fixture.mount;
-static fuse_interrupt_func_t interrupt; /* of the newest request, with its argument */
+static fuse_interrupt_func_t interrupt; /* interrupt callback of the newest request */
 static void *interrupted;
 
 /* ---- instead of libfuse ---- */

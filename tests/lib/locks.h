@@ -22,8 +22,8 @@
 struct locks_fixture {
     struct mount_fixture fixture;
     struct inode *file;
-    struct handle *handle;           /* of the file, for reading and writing */
-    int replies[LOCKS_REQUESTS_MAX]; /* errno, by request */
+    struct handle *handle;           /* `file`, open for reading and writing */
+    int replies[LOCKS_REQUESTS_MAX]; /* the errno of each reply, indexed by request */
     size_t requests;
 };
 extern struct locks_fixture locks;
@@ -34,7 +34,7 @@ int locks_teardown(void **state);
 
 /* ---- programs, whose locks all have the same owner ---- */
 
-/* A request that is not answered yet. */
+/* Returns a new, unanswered FUSE request. */
 fuse_req_t locks_request(void);
 
 /* Requests a lock on the whole file, with the other fields as given. Owner 0 means the usual owner. */
@@ -43,7 +43,7 @@ void locks_ask_for(struct handle *through, struct lock_wanted wanted);
 /* Requests a lock by fcntl and waits for it. The type NONE unlocks. */
 void locks_ask_through(struct handle *through, Wire__LockType type);
 
-/* Requests a write lock through the handle. */
+/* Requests a write lock through locks.handle. */
 void locks_ask(void);
 
 /* Take a lock as the first request, which is granted at once. An flock is a separate lock. */
@@ -53,11 +53,11 @@ void locks_take_flock(void);
 /* Sends a signal to the waiting program, which must have made the newest request. */
 void locks_interrupt(size_t request);
 
-/* One byte. */
+/* Writes one byte. */
 void locks_write_through(struct handle *through);
-void locks_write_x(void); /* through the handle */
+void locks_write_x(void); /* writes one byte through locks.handle */
 
-/* close(2) of one descriptor by the owner. */
+/* Simulates a close(2) of one descriptor by the lock owner. */
 void locks_close_through(struct handle *through);
 
 /* ---- the ensemble ---- */
@@ -67,13 +67,13 @@ void locks_answer(size_t index, enum err err, bool queued);
 /* Answers a publish. */
 void locks_commit(size_t index);
 
-/* The event for the ticket. */
+/* Delivers the event that grants LOCKS_TICKET. */
 void locks_grant(void);
 
 /* Makes the lease expire soon. */
 void locks_begin_lease(void);
 
-/* Lets the lease expire, which answers the request. */
+/* Runs the loop until the lease expires and the request is answered. */
 void locks_end_lease(size_t request);
 
 /* Completes the invalidations that were sent to the kernel. */
@@ -84,7 +84,7 @@ void locks_invalidate(void);
 void locks_expect_lock_op(size_t index, Wire__LockType type, uint64_t cancel);
 void locks_expect_give_back(size_t index);
 
-/* Lets the loop run until there are so many calls. */
+/* Runs the loop until the mount has made `count` calls. */
 void locks_wait_for_calls(size_t count);
 
 #endif

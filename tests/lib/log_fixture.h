@@ -13,22 +13,22 @@
 #define LOG_FIXTURE_SEGMENT      "/log/00000000000000000001.log"
 #define LOG_FIXTURE_SECTOR       512u
 #define LOG_FIXTURE_ENTRIES_MAX  4096u
-#define LOG_FIXTURE_FIRST_OFFSET LOG_FIXTURE_SECTOR /* of the first group */
+#define LOG_FIXTURE_FIRST_OFFSET LOG_FIXTURE_SECTOR /* where the first group starts */
 
 struct log_fixture {
     struct sim_disk *disk;
     const struct log_io *io; /* used in place of the disk's, if set after log_fixture_init */
     size_t segment_bytes;
-    bool give_up_damaged; /* of log_options */
+    bool give_up_damaged; /* passed on in log_options */
     struct log *log;      /* NULL: not open */
     struct log_state state;
-    struct buffer error; /* of the last log_fixture_try_open */
+    struct buffer error; /* message of the last log_fixture_try_open */
 };
 
 void log_fixture_init(struct log_fixture *fixture, uint64_t seed, size_t segment_bytes);
 /* Also fails if the log left a descriptor open. */
 void log_fixture_done(struct log_fixture *fixture);
-/* The same as a cmocka teardown; the state is the fixture. */
+/* log_fixture_done as a cmocka teardown; *state is the fixture. */
 int log_fixture_teardown(void **state);
 
 enum err log_fixture_try_open(struct log_fixture *fixture);
@@ -44,7 +44,7 @@ struct raft_entry *log_fixture_entry(uint64_t index, uint64_t term, size_t len);
 void log_fixture_check_entry(const struct raft_entry *entry, uint64_t index, uint64_t term,
                              size_t len);
 
-/* One call of log_append with entries of the same term and length. */
+/* Appends `count` entries of the same term and length in one call of log_append. */
 enum err log_fixture_try_append(struct log *log, uint64_t index, size_t count, uint64_t term,
                                 size_t len);
 void log_fixture_append(struct log_fixture *fixture, uint64_t index, size_t count, uint64_t term,

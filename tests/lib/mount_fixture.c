@@ -32,7 +32,7 @@ void mount_fixture_open(struct mount_fixture *fixture)
     mount->loop = &fixture->loop;
     mount->root_ino = 1;
     mount->names_promised = true;
-    /* Opaque to all but the functions below, which look at `current`. */
+    /* These pointers are opaque to the mount. The stand-ins below use `current` instead. */
     mount->client = (struct client *)(void *)fixture;
     mount->device = (struct device *)(void *)fixture;
     mount->inval = (struct inval *)(void *)fixture;
@@ -117,7 +117,7 @@ static void note_write(struct fixture_call *call, const Wire__WriteOp *write)
     assert_int_equal(buffer_append(&call->append, write->append.data, write->append.len), ERR_OK);
 }
 
-/* A mount makes no other transactions by itself. */
+/* Records a SetattrOp followed by a WriteOp, the only transaction that a mount makes by itself. */
 static void note_rights_and_write(struct fixture_call *call, const Wire__MultiOp *multi)
 {
     assert_int_equal(multi->n_parts, 2);

@@ -29,28 +29,28 @@ struct fixture_call {
     uint64_t ino;
     bool truncate;
     size_t ranges;
-    struct buffer range;  /* the first one */
+    struct buffer range;  /* the first range */
     struct buffer append; /* of a WriteOp */
     uint64_t stage;       /* of a WriteOp or StageOp */
-    uint32_t parts;       /* of a WriteOp: all; of a StageOp: which */
+    uint32_t parts;       /* WriteOp: the number of parts; StageOp: the part's number */
     bool if_version;
     struct rights rights;     /* of the SetattrOp before a WriteOp */
     bool owned;               /* of a RemoveOp */
-    Wire__LockType lock_type; /* of a LockOp, as the next two */
+    Wire__LockType lock_type; /* this field and the next two come from a LockOp */
     uint64_t lock_owner;
     uint64_t lock_cancel;
     uint64_t lock_ticket; /* of a LockRead */
     bool tell_me;
     uint64_t fence;
     uint64_t offset; /* of a DataRead */
-    uint32_t uid;    /* the caller; 0: none is named */
+    uint32_t uid;    /* the caller's uid; 0: the request names none */
 };
 
 /* One invalidation handed to the kernel. */
 struct fixture_pushed {
     uint64_t nodeid;
     bool attr_only;
-    char name[NAME_BYTES_SHOWN + 1]; /* empty: an inode */
+    char name[NAME_BYTES_SHOWN + 1]; /* empty if an inode is invalidated */
 };
 
 struct mount_fixture {
@@ -63,12 +63,12 @@ struct mount_fixture {
     size_t pushed_count;
     uint64_t inodes_given;
     uint64_t inodes_done;
-    bool inodes_missed; /* the kernel did not know one */
+    bool inodes_missed; /* the kernel did not know an invalidated inode */
     uint64_t names_given;
     uint64_t names_done;
     bool names_are_full; /* inval_name refuses */
-    uint64_t lasts_ms;   /* an invalidation of ino 4 */
-    size_t cuts;         /* of the connection */
+    uint64_t lasts_ms;   /* how long an invalidation of nodeid 4 has been running */
+    size_t cuts;         /* how often the FUSE connection was cut */
     size_t epochs;
     uint64_t attr_forgotten; /* the nodeid of the last device_forget_attr */
     uint64_t length_raised;  /* the bytes of the last inval_longer */
@@ -77,8 +77,9 @@ struct mount_fixture {
     /* The replica. */
     struct fixture_call call[FIXTURE_CALLS_MAX];
     size_t call_count;
-    enum err call_err;                                   /* not ERR_OK: calls are refused */
-    struct client_promise forgotten[FIXTURE_PUSHED_MAX]; /* zxid: the grant */
+    enum err call_err; /* not ERR_OK: calls are refused */
+    /* returned promises; zxid holds the grant */
+    struct client_promise forgotten[FIXTURE_PUSHED_MAX];
     size_t forgotten_count;
     struct client_status status; /* lease_until_ms 0: the lease has no end */
     enum err reclaim_err;
@@ -93,10 +94,10 @@ struct mount_fixture {
 void mount_fixture_open(struct mount_fixture *fixture);
 void mount_fixture_close(struct mount_fixture *fixture);
 
-/* A node in the root, last changed by `zxid`. */
+/* Returns the attributes of a node in the root that was last changed at `zxid`. */
 Wire__Attr fixture_attr(uint64_t ino, Wire__Kind kind, uint64_t zxid);
 
-/* A node that the kernel holds, with a promise. */
+/* Makes an inode that the kernel references and for which the mount has a promise. */
 struct inode *fixture_held(struct mount_fixture *fixture, uint64_t ino, Wire__Kind kind,
                            uint64_t zxid);
 

@@ -92,7 +92,7 @@ static void trace_message(struct ensemble *e, const struct raft_message *m)
         TRACE(e, " commit=%" PRIu64, m->commit);
     }
     if (m->context != 0) {
-        /* The numbers of a follower's requests start at random; the trace needs only their low end. */
+        /* A follower numbers its requests from a random start; the trace shows only the low digits. */
         TRACE(e, " context=%" PRIu64, read ? m->context % 1000 : m->context);
     }
     if (m->reject) {
@@ -577,7 +577,7 @@ struct raft_status ensemble_status(const struct ensemble *e, uint64_t id)
 
 /* ---- life ---- */
 
-/* The newest members on the disk, and those before them. */
+/* Finds the newest member list on the disk, and the list before it. */
 static void disk_members(const struct ensemble_node *node, struct raft_start *out)
 {
     for (size_t i = 0; i < node->entry_count; i++) {

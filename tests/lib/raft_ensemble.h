@@ -17,7 +17,7 @@
 
 #define ENSEMBLE_NODES_MAX 7u
 
-/* The save of one turn. */
+/* The data that one turn asks to save. */
 struct ensemble_save {
     struct ensemble_save *next;
     bool save_term;
@@ -46,11 +46,11 @@ struct ensemble_node {
     /* Not yet durable, oldest first. */
     struct ensemble_save *saves;
     struct ensemble_save **saves_end;
-    uint64_t lost_index; /* the node knows that it lost entries up to here; 0: none */
+    uint64_t lost_index; /* end of the entries that the node knows it has lost; 0: none */
     uint64_t lost_term;
     uint64_t first_index; /* earlier entries are compacted: only checks see them */
     uint64_t applied_index;
-    uint64_t snapshots; /* bit id: this peer needs a snapshot of this node */
+    uint64_t snapshots; /* bit set, by id, of the peers that need a snapshot */
     /* The finished reads. */
     struct raft_read *reads;
     size_t read_count;
@@ -68,7 +68,7 @@ struct ensemble {
     uint64_t now_ms;
     uint64_t seed;
     bool no_fetch;     /* fetches are answered with "not available" */
-    bool ignore_fetch; /* not answered at all */
+    bool ignore_fetch; /* fetches are not answered at all */
     bool no_apply;
     bool by_hand;        /* the test plays the other nodes: no rules are checked */
     struct buffer trace; /* if traced: one line per effect */
@@ -82,7 +82,7 @@ struct ensemble {
     uint64_t committed_count;
 };
 
-/* `count` nodes, all started, at time 1000 ms. The last `learners` of them do not vote. */
+/* Makes and starts `count` nodes, at time 1000 ms. The last `learners` nodes do not vote. */
 struct ensemble *ensemble_new(size_t count, size_t learners, uint64_t seed);
 /* Makes `count` voters. Node 1 leads term 2 and has entries 1 and 2. The others are down: the test writes their
  * messages. */
@@ -101,7 +101,7 @@ void ensemble_disk_lose(struct ensemble *e, uint64_t id, uint64_t last, bool kno
 
 /* Passes one event to the node and carries out its effects. */
 enum err ensemble_step(struct ensemble *e, uint64_t id, struct raft_event event);
-/* One event; its effects wait for ensemble_turn. */
+/* Passes one event to the node; its effects wait for ensemble_turn. */
 enum err ensemble_step_only(struct ensemble *e, uint64_t id, struct raft_event event);
 void ensemble_turn(struct ensemble *e, uint64_t id);
 
@@ -111,7 +111,7 @@ enum err ensemble_read(struct ensemble *e, uint64_t id, uint64_t context);
 enum err ensemble_change(struct ensemble *e, uint64_t id, const struct raft_members *wanted);
 /* Compacts the node's log so that it begins at `index`. Its tree holds the earlier entries. */
 void ensemble_compact(struct ensemble *e, uint64_t id, uint64_t index);
-/* A peer that needs a snapshot of the node; 0: none does. */
+/* Returns a peer that needs a snapshot of the node, or 0. */
 uint64_t ensemble_snapshot_wanted(const struct ensemble *e, uint64_t id);
 /* The peer installs the node's snapshot and restarts with it, or the transfer fails. */
 void ensemble_snapshot(struct ensemble *e, uint64_t id, uint64_t to, bool taken);
@@ -124,11 +124,11 @@ void ensemble_wait(struct ensemble *e, uint64_t ms);
 /* Ticks a node now. */
 void ensemble_tick(struct ensemble *e, uint64_t id);
 
-/* Finishes the oldest save (all: every one) of a node. False: there was none. */
+/* Finish the oldest save of a node, or all its saves. ensemble_sync_one returns false if there was none. */
 bool ensemble_sync_one(struct ensemble *e, uint64_t id);
 void ensemble_sync(struct ensemble *e, uint64_t id);
 
-/* The number of packets; the n-th one; the oldest of a type to a node (0: any), or NULL. */
+/* Return the number of packets; the n-th packet; the oldest packet of a type for node `to` (0: any node), or NULL. */
 size_t ensemble_packet_count(const struct ensemble *e);
 struct ensemble_packet *ensemble_packet(const struct ensemble *e, size_t n);
 struct ensemble_packet *ensemble_find(const struct ensemble *e, enum raft_message_type type,
@@ -138,16 +138,16 @@ void ensemble_deliver(struct ensemble *e, struct ensemble_packet *packet);
 void ensemble_drop(struct ensemble *e, struct ensemble_packet *packet);
 /* Puts the same message at the end of the network once more. */
 void ensemble_duplicate(struct ensemble *e, const struct ensemble_packet *packet);
-/* Drops all packets from and to (0: anybody). */
+/* Drops all packets from node `from` to node `to`; 0 matches any node. */
 void ensemble_drop_all(struct ensemble *e, uint64_t from, uint64_t to);
 
 /* Delivers and syncs until nothing is left. */
 void ensemble_settle(struct ensemble *e);
-/* Elects a node: its timeout, then ensemble_settle. CHECKs that it leads. */
+/* Lets the node time out, then calls ensemble_settle. CHECKs that the node leads. */
 void ensemble_elect(struct ensemble *e, uint64_t id);
 
 struct raft_status ensemble_status(const struct ensemble *e, uint64_t id);
-/* The term of an entry in memory or on disk of the node; 0: none. */
+/* Returns the term of an entry in the node's memory or on its disk; 0: no such entry. */
 uint64_t ensemble_entry_term(const struct ensemble *e, uint64_t id, uint64_t index);
 
 const char *ensemble_message_name(enum raft_message_type type);

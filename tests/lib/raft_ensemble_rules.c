@@ -171,7 +171,8 @@ void ensemble_check_packet(struct ensemble *e, const struct raft_message *messag
                                              .who = message->to});
     }
     if (message->type == RAFT_MSG_PREVOTE || message->type == RAFT_MSG_VOTE) {
-        CHECK_OP(message->log_index, <=, node->entry_count); /* durable ends are compared */
+        /* votes compare the durable ends of logs */
+        CHECK_OP(message->log_index, <=, node->entry_count);
         CHECK_OP(node->entries[message->log_index - 1]->term, ==, message->log_term);
     }
     if (message->type == RAFT_MSG_APPEND_ANSWER && !message->reject) {

@@ -18,7 +18,7 @@
 #include "server/native/native.h"
 #include "tests/lib/messages.h"
 
-static struct replica_fixture *the_fixture; /* struct kv has a context of its own */
+static struct replica_fixture *the_fixture; /* for kv callbacks, whose context is the map */
 
 /* ---- the environment ---- */
 
@@ -232,7 +232,6 @@ static void failed(void *context, enum err err, const char *what)
 
 /* ---- the fixture ---- */
 
-/* Turns until nothing more becomes durable. */
 void replica_fixture_turn(struct replica_fixture *fixture)
 {
     bool again = true;
@@ -284,7 +283,6 @@ void replica_fixture_connect_as(struct replica_fixture *fixture, struct client_c
     assert_true(conn->welcomed);
 }
 
-/* Opens a session, or attaches to that of `owner`. */
 void replica_fixture_ask_session(struct replica_fixture *fixture, struct client_conn *conn,
                                  const struct client_conn *owner, const char nonce[static 16])
 {

@@ -14,7 +14,7 @@
 #define CONNS_MAX   100u
 #define TIMEOUT_MS  3000u
 
-#define OTHER_INCARNATION 6u /* of replica 2, where there is one */
+#define OTHER_INCARNATION 6u /* incarnation of replica 2, if the test has one */
 
 /* The contents of the last messages to one client. */
 struct client_conn {
@@ -30,8 +30,8 @@ struct client_conn {
     size_t answer_count;
     uint64_t answer_call;
     int32_t answer_err;
-    uint64_t answer_ino;  /* of its attributes, or of the removed node; 0: neither */
-    size_t session_count; /* of the answer; of the first of them: */
+    uint64_t answer_ino;  /* ino in the answer's attributes, or of the removed node; else 0 */
+    size_t session_count; /* sessions in the answer; first_* describe the first one */
     uint64_t first_session;
     uint64_t first_locks;
     uint64_t first_ephemerals;
@@ -43,8 +43,8 @@ struct client_conn {
     uint64_t quota_nodes_max;
     uint64_t confirmed_ping;
     struct buffer bytes; /* all bytes sent to a ZooKeeper client */
-    bool is_slow;        /* there is no room for an answer to it */
-    bool is_overloaded;  /* nor for a large one */
+    bool is_slow;        /* the connection has no room for any answer */
+    bool is_overloaded;  /* the connection has no room for a large answer */
 };
 
 struct replica_fixture {
@@ -52,23 +52,23 @@ struct replica_fixture {
     struct omap *rows;
     struct kv kv;
     uint64_t now_ms;
-    uint64_t due_ms;                         /* the time that the newest turn asked to wake at */
-    struct raft_entry *entries[ENTRIES_MAX]; /* of index i at i */
+    uint64_t due_ms;                         /* the wake-up time that the last turn asked for */
+    struct raft_entry *entries[ENTRIES_MAX]; /* indexed by log index */
     uint64_t last;
     uint64_t first_wanted; /* earlier entries may be compacted */
-    bool holding;          /* saves are not reported */
+    bool holding;          /* finished saves are not reported to the replica */
     bool saved_any;
     struct log_saved saved;
-    uint8_t random;                     /* the last byte that was given */
+    uint8_t random;                     /* the last "random" byte given to the replica */
     struct client_conn conn[CONNS_MAX]; /* [2] is not trusted */
-    size_t refused_count; /* of commands that another replica forwarded, by the last message: */
+    size_t refused_count; /* ForwardRefused messages sent; the next fields are from the last one */
     uint64_t refused_round;
     uint64_t refused_first;
-    bool has_other;           /* there is another replica: 2 */
-    struct raft_message said; /* the last one to it */
-    bool is_far;              /* all rows are on a disk that does not answer */
-    size_t far_looks;         /* so often that was found out, */
-    size_t room_looks;        /* and whether a client has room */
+    bool has_other;           /* the ensemble has a second replica, with id 2 */
+    struct raft_message said; /* the last Raft message that the replica sent */
+    bool is_far;              /* all rows are cold, on a disk that does not answer */
+    size_t far_looks;         /* how often the replica found a row cold */
+    size_t room_looks;        /* how often the replica asked whether a client has room */
     /* If set, it is called with each message to a client. */
     void (*told)(struct replica_fixture *fixture, const struct client_conn *conn,
                  const Wire__ToClient *message);
@@ -77,7 +77,7 @@ struct replica_fixture {
 /* The configuration of the replica. */
 struct replica_settings {
     bool leaving;   /* one of two voters, being removed: it neither leads nor serves */
-    bool recovered; /* then recovered as an ensemble of one */
+    bool recovered; /* after leaving, it was recovered as an ensemble of one */
     uint32_t feature_level;
     uint64_t file_bytes_max;
     uint32_t reap_ms;
@@ -90,16 +90,16 @@ int replica_fixture_begin(void **state, struct replica_settings settings);
 int replica_fixture_setup_newest(void **state);
 int replica_fixture_teardown(void **state);
 
-/* Turns until nothing more becomes durable. */
+/* Runs turns until nothing more becomes durable. */
 void replica_fixture_turn(struct replica_fixture *fixture);
 void replica_fixture_pass_time(struct replica_fixture *fixture, uint64_t ms);
 
 /* Connects one of fixture->conn, which must be welcomed. */
 void replica_fixture_connect(struct replica_fixture *fixture, struct client_conn *conn);
-/* The same for a client of another origin. */
+/* Like replica_fixture_connect, with the given origin. */
 void replica_fixture_connect_as(struct replica_fixture *fixture, struct client_conn *conn,
                                 const struct client_origin *origin);
-/* Opens a session, or attaches to that of `owner`. */
+/* Opens a session, or attaches to the session of `owner`. */
 void replica_fixture_ask_session(struct replica_fixture *fixture, struct client_conn *conn,
                                  const struct client_conn *owner, const char nonce[static 16]);
 /* Returns the first client with a session, after the feature level was raised. */

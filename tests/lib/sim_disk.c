@@ -30,7 +30,7 @@ struct file {
     uint8_t *now;
     uint8_t *durable;
     uint8_t *state;  /* enum sector_state of each sector */
-    size_t capacity; /* a multiple of SECTOR_BYTES; bytes after a size are zero */
+    size_t capacity; /* a multiple of SECTOR_BYTES; bytes past an image's size are zero */
     size_t size;
     size_t durable_size;
 };
@@ -168,7 +168,7 @@ static void file_resize(struct file *file, size_t size)
     file->size = size;
 }
 
-/* Each sector in the given state becomes durable with a chance of so many quarters. The others get the state `rest`. */
+/* Makes each dirty sector durable with a chance of `quarters` in 4. The other dirty sectors get the state `rest`. */
 static void persist(struct sim_disk *disk, struct file *file, uint64_t quarters,
                     enum sector_state rest)
 {
@@ -271,7 +271,7 @@ static void change_folder(struct sim_disk *disk, const char *from, const char *t
     names_change(&disk->now, change);
 }
 
-/* Applies the changes of a folder (NULL: of all) to the durable names, each with that chance. */
+/* Applies each change of a folder (NULL: of all folders) to the durable names with a chance of `quarters` in 4. */
 static void changes_settle(struct sim_disk *disk, const char *folder, uint64_t quarters)
 {
     size_t kept = 0;
@@ -429,7 +429,7 @@ static int disk_fdatasync(void *context, int fd)
     if (fails(disk)) {
         errno_value = errno;
         if (errno_value == EINTR) {
-            return -1; /* it has not begun */
+            return -1; /* the sync has not begun */
         }
         persist(disk, file, random_next(disk) % 4, SECTOR_LOST);
         errno = errno_value;

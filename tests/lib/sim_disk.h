@@ -25,7 +25,7 @@ struct sim_disk *sim_disk_new(uint64_t seed);
 struct sim_disk *sim_disk_copy(const struct sim_disk *disk);
 void sim_disk_free(struct sim_disk *disk);
 
-/* Valid as long as the disk. */
+/* The result is valid until the disk is freed. */
 const struct log_io *sim_disk_io(struct sim_disk *disk);
 
 /* Power loss. All descriptors become invalid, fail_at is cleared. */
@@ -37,15 +37,15 @@ void sim_disk_lose_unsynced(struct sim_disk *disk);
 
 /* The nth call from now (1: the next; close is not counted) fails once; 0: none does. */
 void sim_disk_fail_at(struct sim_disk *disk, uint64_t nth, int errno_value);
-/* True if that call is still to come. */
+/* True if the failure set by sim_disk_fail_at has not happened yet. */
 bool sim_disk_will_fail(const struct sim_disk *disk);
-/* Files can have this many bytes in all; beyond that ENOSPC. 0: no limit. */
+/* Limits the total size of all files; writes beyond it fail with ENOSPC. 0: no limit. */
 void sim_disk_set_space(struct sim_disk *disk, uint64_t bytes);
-/* Changes one bit of a file, visible and durable. */
+/* Flips one bit of a file, visibly and durably. */
 void sim_disk_flip(struct sim_disk *disk, const char *path, uint64_t offset, unsigned bit);
 /* Zeroes these bytes, visibly and durably, as a torn write does. */
 void sim_disk_zero(struct sim_disk *disk, const char *path, uint64_t offset, size_t len);
-/* Cuts a file to `len` bytes, visible and durable. */
+/* Truncates a file to `len` bytes, visibly and durably. */
 void sim_disk_cut(struct sim_disk *disk, const char *path, uint64_t len);
 
 /* ---- inspection ---- */

@@ -122,8 +122,8 @@ const char *store_fixture_get(struct store_fixture *fixture, const char *key)
 /* ---- models ---- */
 
 #define MODEL_KEYS       300u
-#define MODEL_VALUE_MAX  6000u /* some go to blob files */
-#define MODEL_VALUE_SOME 64u   /* most are shorter than this */
+#define MODEL_VALUE_MAX  6000u /* large enough that some values go to blob files */
+#define MODEL_VALUE_SOME 64u   /* most values are shorter than this */
 
 void store_fixture_change(struct store_fixture *fixture, struct omap *model, unsigned *seed)
 {

@@ -16,10 +16,10 @@
 
 struct store_fixture {
     char folder[64];        /* made by store_fixture_init, removed by store_fixture_done */
-    bool has_default_sizes; /* else small ones, so that short tests see many files */
+    bool has_default_sizes; /* false: small sizes, so that short tests see many files */
     struct store *store;
     struct kv kv;
-    struct buffer value; /* of the last store_fixture_get */
+    struct buffer value; /* result of the last store_fixture_get */
     pthread_mutex_t lock;
     pthread_cond_t woken;
     unsigned wakes;
@@ -35,7 +35,7 @@ void store_fixture_open(struct store_fixture *fixture);
 void store_fixture_close(struct store_fixture *fixture);
 void store_fixture_done(struct store_fixture *fixture);
 
-/* Waits for the next call of wake that no earlier wait has taken. */
+/* Waits for a call of the wake callback that no earlier wait has consumed. */
 void store_fixture_wait(struct store_fixture *fixture);
 
 /* Freezes the overlay and waits until RocksDB has its rows and the overlay has released them. */
@@ -50,7 +50,7 @@ void store_fixture_change(struct store_fixture *fixture, struct omap *model, uns
 /* The store must hold the rows of the model, and no other. */
 void store_fixture_check(struct store_fixture *fixture, const struct omap *model);
 
-/* A model with the same rows. */
+/* Returns a copy of the model. */
 struct omap *store_fixture_copy(const struct omap *model);
 
 /* The value as a string, valid until the next call; NULL: no such row. */

@@ -99,13 +99,13 @@ struct count {
     uint64_t nodes;
     uint64_t data_bytes;
     uint64_t large;
-    uint64_t chunks; /* at most: chunks of zeros may be missing */
+    uint64_t chunks; /* an upper bound: chunks of zeros may be missing */
     uint64_t with_xattrs;
     uint64_t with_acl;
     uint64_t ephemeral;
     uint64_t reapable;
-    struct buffer keepers; /* be64 of the session that the node of each name goes with */
-    uint64_t children;     /* of the directory that is listed */
+    struct buffer keepers; /* for each name that ends with a session: be64 of that session */
+    uint64_t children;     /* children of the directory being listed */
     uint64_t subdirs;
 };
 
@@ -148,7 +148,7 @@ static void count_node(struct count *count, const struct node_attr *attr)
         count->chunks += (attr->data_bytes - 1) / DATA_CHUNK_BYTES;
     }
     assert_int_equal(attr->cversion, (uint32_t)(2 * attr->creates - attr->children));
-    /* The nodes that every ZooKeeper client expects were not counted. */
+    /* `creates` omits the nodes that are built in for ZooKeeper clients. */
     assert_true(attr->children <= attr->creates + 2);
     if (attr->kind == NODE_DIR || attr->kind == NODE_PLAIN) {
         assert_int_equal(buffer_append_be64(&count->inos, attr->ino), ERR_OK);

@@ -13,14 +13,14 @@
 struct tree_fixture {
     struct omap *rows;
     struct tree *tree;
-    struct tree_result result; /* of the newest command */
-    int64_t now_ns;            /* of the next entry; grows by one with each */
+    struct tree_result result; /* result of the last command */
+    int64_t now_ns;            /* time of the next entry; grows by one per entry */
     uint64_t session;          /* the sender of the commands */
     uint64_t epoch;
-    uint64_t sequence; /* of the newest command */
+    uint64_t sequence; /* sequence number of the last command */
     Wire__Identity identity;
     bool enforces_limits;
-    struct buffer packed; /* the newest command */
+    struct buffer packed; /* the last command */
     /* If set, it is called between the turns of an entry that takes several. */
     void (*between_turns)(struct tree_fixture *fixture);
 };
@@ -51,7 +51,7 @@ enum err fixture_apply_as(struct tree_fixture *fixture, uint64_t sequence, Wire_
 
 /* Opens a session (nonce and password are made of `seed`) and uses it from now on. */
 void fixture_open(struct tree_fixture *fixture, uint8_t seed);
-/* The same for a ZooKeeper client. */
+/* Like fixture_open, for a ZooKeeper client. */
 void fixture_open_in_order(struct tree_fixture *fixture, uint8_t seed);
 /* Applies the entry that the leader writes when all replicas know this level. */
 enum err fixture_raise(struct tree_fixture *fixture, uint32_t level);
@@ -76,7 +76,7 @@ enum err fixture_setattr(struct tree_fixture *fixture, const char *path, Wire__S
 enum err fixture_remove(struct tree_fixture *fixture, const char *path, Wire__RemoveWhat what);
 enum err fixture_remove_any(struct tree_fixture *fixture, const char *path);
 
-/* One batch of a recursive removal. */
+/* Applies one batch of a recursive removal. */
 enum err fixture_remove_subtree(struct tree_fixture *fixture, const char *path);
 
 enum err fixture_stage(struct tree_fixture *fixture, uint64_t stage, uint32_t part,
@@ -96,7 +96,7 @@ enum {
 enum err fixture_rename(struct tree_fixture *fixture, const char *from, const char *to, int flags);
 enum err fixture_link(struct tree_fixture *fixture, const char *path, const char *to);
 
-/* Reads as the present identity. */
+/* These functions read with the current identity. */
 enum err fixture_lookup(struct tree_fixture *fixture, const char *path, struct node_attr *out);
 bool fixture_exists(struct tree_fixture *fixture, const char *path);
 /* Returns the attributes of a node, which must exist. */
@@ -105,7 +105,7 @@ struct node_attr fixture_attr(struct tree_fixture *fixture, const char *path);
 void fixture_expect_data(struct tree_fixture *fixture, const char *path, const char *text);
 void fixture_expect_path(struct tree_fixture *fixture, uint64_t ino, const char *path);
 
-/* xorshift64*: the same run for the same seed on every machine. Not for *state == 0. */
+/* xorshift64*: a seed gives the same numbers on every machine. *state must not be 0. */
 uint64_t fixture_random(uint64_t *state);
 
 #endif

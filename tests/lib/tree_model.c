@@ -99,7 +99,7 @@ static bool counts_below(const struct model *model, size_t node, size_t dir)
     return model->nodes[node].live && lies_below(model, node, dir);
 }
 
-/* True if so much more fits into the quotas for `at`. */
+/* Checks that the additional nodes and bytes fit into every quota that covers `at`. */
 static enum err model_check_quota(const struct model *model, size_t at, int64_t more_nodes,
                                   int64_t more_bytes)
 {
@@ -136,7 +136,6 @@ static size_t nearest_quota(const struct model *model, size_t at)
 
 /* ---- ephemeral nodes ---- */
 
-/* True if new nodes in this directory end with the session. */
 bool model_is_kept(const struct model *model, size_t dir)
 {
     while (!model->nodes[dir].owned) {
@@ -426,7 +425,7 @@ enum err model_link(struct model *model, const char *path, const char *to)
     return ERR_OK;
 }
 
-/* One patch: truncate, one range, append. */
+/* Applies one patch: truncate, one range, append. */
 enum err model_write(struct model *model, const char *path, const Wire__WriteOp *op)
 {
     static uint8_t bytes[8 * MODEL_BYTES];
@@ -448,7 +447,7 @@ enum err model_write(struct model *model, const char *path, const Wire__WriteOp 
     memset(bytes, 0, sizeof(bytes));
     len = model->nodes[at].data_len;
     if (len + 3 * MODEL_BYTES > sizeof(bytes)) {
-        len = 0; /* never: the steps truncate often enough */
+        len = 0; /* unreachable: the steps truncate often enough */
         fail();
     }
     memcpy(bytes, model->nodes[at].data, len);

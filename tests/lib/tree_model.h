@@ -11,7 +11,7 @@
 #define NODES_MAX   1024u
 #define MODEL_BYTES 3000u /* the most bytes of one write */
 
-/* A name. All names of a file are nodes, with the same data. */
+/* One name. A file with several names has one node per name, all with the same data. */
 struct model_node {
     bool live;
     size_t parent;
@@ -24,14 +24,14 @@ struct model_node {
     uint64_t creates;
     uint64_t nodes_max; /* quota; both 0: none */
     uint64_t bytes_max;
-    bool owned;          /* ephemeral; there is one session */
-    enum node_face kept; /* by a mount that wrote its data */
-    size_t file;         /* not 0: the same for all names of a file, each of which is a node here */
+    bool owned;          /* ephemeral; the model has only one session */
+    enum node_face kept; /* the face that a mount kept when it wrote the data */
+    size_t file;         /* if not 0, an id shared by all names of one file */
 };
 
 struct model {
     struct model_node nodes[NODES_MAX];
-    size_t count; /* ever made; the root is 0 */
+    size_t count; /* nodes ever made; the root is node 0 */
 };
 
 /* Operations by path, as those of the fixture; each name in a path is one letter. */
