@@ -25,22 +25,22 @@
 #include "tests/sim/sim_node.h"
 
 #define SIM_NODES_MAX 5u      /* < SIM_PEERS */
-#define SIM_ADDRESS   "sim:1" /* of every node */
+#define SIM_ADDRESS   "sim:1" /* the address of every node */
 
 /* ---- rates, drawn per seed ---- */
 
 struct sim_rates {
-    uint32_t loss_ppm; /* of messages between replicas */
+    uint32_t loss_ppm; /* loss of messages between replicas */
     uint32_t duplicate_ppm;
-    uint32_t split_ppm;       /* an append comes as two, of which one may be lost */
+    uint32_t split_ppm;       /* an append is split in two, and one half may be lost */
     bool in_order;            /* messages between two replicas do not overtake each other */
-    uint64_t delay_us_max;    /* of a message */
-    uint64_t batch_us_max;    /* a replica gathers events for so long before its turn */
-    uint64_t sync_us_max;     /* of a write to disk */
+    uint64_t delay_us_max;    /* delay of a message */
+    uint64_t batch_us_max;    /* how long a replica gathers events before its turn */
+    uint64_t sync_us_max;     /* duration of a write to disk */
     uint32_t depose_ppm;      /* a new leader crashes soon */
-    uint64_t lead_us_max;     /* after leading for this long */
+    uint64_t lead_us_max;     /* how long such a leader leads before it crashes */
     uint64_t restart_us_max;  /* time that a crashed replica is down */
-    uint64_t crash_every_us;  /* mean time between crashes; 0: none. The others likewise. */
+    uint64_t crash_every_us;  /* mean time between crashes; 0: never (as for all *_every_us) */
     uint64_t cut_every_us;    /* changes of the partition */
     uint64_t break_every_us;  /* broken connections between replicas */
     uint64_t pause_every_us;  /* pauses of a replica */
@@ -55,9 +55,9 @@ struct sim_rates {
     uint64_t log_keep_bytes;
     size_t segment_bytes;
     uint32_t leave_ppm;    /* per tick: a client changes its replica */
-    uint32_t abandon_ppm;  /* per tick: it forgets its session */
-    uint32_t close_ppm;    /* per tick: it ends its session */
-    uint32_t away_ppm;     /* per tick: it is gone until its session is about to expire */
+    uint32_t abandon_ppm;  /* per tick: a client forgets its session */
+    uint32_t close_ppm;    /* per tick: a client closes its session */
+    uint32_t away_ppm;     /* per tick: a client stays away until its session is about to expire */
     uint64_t copy_at_us;   /* all data folders are copied, to be put back later; 0: never */
     uint64_t damage_at_us; /* the disk of one replica is damaged, or goes back in time; 0: never */
 };
@@ -68,7 +68,7 @@ struct sim_known {
     struct omap *digests; /* index -> digest */
     struct omap *leaders; /* term -> leader */
     struct omap *votes;   /* term, node -> candidate */
-    uint64_t last_term;   /* the newest that had a leader */
+    uint64_t last_term;   /* the newest term that had a leader */
     uint64_t zxid_shown;  /* the newest state that any client has seen */
 };
 
@@ -89,7 +89,7 @@ struct sim {
     size_t heap_capacity;
     struct sim_rates rates;
     size_t node_count; /* including future members */
-    size_t founders;   /* the first nodes */
+    size_t founders;   /* the first `founders` nodes form the ensemble */
     struct sim_node node[SIM_NODES_MAX];
     bool cut[SIM_NODES_MAX][SIM_NODES_MAX];             /* [from][to]: messages are lost */
     struct sim_link link[SIM_NODES_MAX][SIM_NODES_MAX]; /* [lower][higher] */
@@ -97,9 +97,9 @@ struct sim {
     struct client_conn *conns;
     struct sim_model *model;
     uint64_t
-        level_zxid; /* of the entry that raised the level to FEATURE_ZOOKEEPER; UINT64_MAX: none */
+        level_zxid; /* the entry that raised the level to FEATURE_ZOOKEEPER; UINT64_MAX: none */
     struct sim_known known;
-    struct sim_damage *damage; /* in progress; NULL: none */
+    struct sim_damage *damage; /* the disk fault in progress; NULL: none */
 };
 
 /* ---- world (sim_world.c) ---- */
@@ -107,7 +107,7 @@ struct sim {
 uint64_t sim_random(struct sim *sim, uint64_t below); /* a bound of 0 gives 64 random bits */
 bool sim_chance(struct sim *sim, uint32_t ppm);
 void sim_at(struct sim *sim, uint64_t at_us, sim_run_fn *run, void *arg);
-void sim_note(struct sim *sim, uint64_t value); /* into the fingerprint */
+void sim_note(struct sim *sim, uint64_t value); /* mixes `value` into the fingerprint */
 void sim_trace(struct sim *sim, const char *format, ...) __attribute__((format(printf, 2, 3)));
 _Noreturn void sim_failed(struct sim *sim, const char *what, uint64_t a, uint64_t b);
 void *sim_new(size_t bytes); /* zeroed; never NULL */

@@ -15,7 +15,7 @@
 #include "tests/sim/sim.h"
 
 #define DATE_NEAR_NS INT64_C(30000000000)
-#define SERVED       10u /* writes after all has healed; the slowest disks take 0.2 s for each */
+#define SERVED       10u /* writes due per client after healing; each takes up to 0.2 s */
 
 void sim_only_one(struct sim *sim, struct omap *map, uint64_t key, uint64_t value, const char *what)
 {
@@ -51,7 +51,7 @@ static bool holds(const struct sim *sim, const struct raft_member *member, uint6
            (has_credit && is_in(&node->credit, index, hash));
 }
 
-/* The newest leader that is up; NULL: there is none. */
+/* Returns the newest leader that is up, or NULL. */
 static const struct sim_node *newest_leader(const struct sim *sim)
 {
     const struct sim_node *leader = NULL;
@@ -285,7 +285,7 @@ void sim_check_end(struct sim *sim)
     for (size_t i = 0; i < sim->node_count; i++) {
         struct sim_node *node = &sim->node[i];
         if (raft_members_find(members, node->id) == NULL) {
-            check_left_out(node); /* Removed, or never added. */
+            check_left_out(node); /* The node was removed, or never added. */
             continue;
         }
         bool serves = node->up && replica_is_serving(node->replica);

@@ -20,13 +20,13 @@
 
 #define TICK_US     20000u
 #define PING_US     200000u
-#define LEAVE_US    700000u  /* without a message */
-#define ATTACH_US   1000000u /* without a session */
+#define LEAVE_US    700000u  /* an attached client leaves a replica silent for this long */
+#define ATTACH_US   1000000u /* a client leaves a replica if not attached by then */
 #define TIMEOUT_US  (SIM_SESSION_MS * 1000u)
-#define ROUNDING_US 2000u    /* clocks of replicas show milliseconds */
-#define WELL_US     2500000u /* after the healing all is well */
+#define ROUNDING_US 2000u    /* clocks of replicas count whole milliseconds */
+#define WELL_US     2500000u /* no session may expire later than this after the healing */
 #define WHIMS_US    2000000u
-#define AWAY_US     3000000u /* others go on meanwhile */
+#define AWAY_US     3000000u /* longest absence of a client that is cut off */
 #define RETURN_US   200000u  /* the leader ends a session at most this long after its timeout */
 
 /* ---- connections ---- */
@@ -134,7 +134,7 @@ bool sim_client_has_lease(const struct sim_client *client)
     return client->session != 0 && client->sim->now_us < client->lease_us + TIMEOUT_US * 3 / 4;
 }
 
-/* The leader has confirmed the message that was sent at that time. */
+/* Renews the lease: the leader has confirmed the message sent at `sent_us`. */
 static void lease_from(struct sim_client *client, uint64_t sent_us)
 {
     struct sim *sim = client->sim;
@@ -225,7 +225,7 @@ static void ponged(struct sim_client *client, const Wire__Pong *pong)
     if (confirmed > client->ping || pong->ping > client->ping) {
         sim_failed(client->sim, "a ping was answered that was never sent", confirmed, client->ping);
     }
-    /* Before that, the replica may have another history than the client knows. */
+    /* Until the client is attached, the replica's history may differ from the one that the client knows. */
     if (client->attached) {
         take_mark(client, pong->applied_zxid, pong->mark);
     }
@@ -236,7 +236,8 @@ static void ponged(struct sim_client *client, const Wire__Pong *pong)
 
 /* ---- messages ---- */
 
-/* The connection shows a state. `now`: it is the current state, not a past one. */
+/* Records that the connection has shown the state `zxid`. `now` is true for the current state, false for a past
+ * state. */
 static void shown(struct sim_client *client, uint64_t zxid, bool now)
 {
     struct sim *sim = client->sim;

@@ -19,7 +19,7 @@ struct sim_node;
 #define SIM_WINDOW     4u /* unanswered writes of a client */
 #define SIM_SESSION_MS 3000u
 #define SIM_PINGS      64u /* pings whose send times a client remembers */
-#define SIM_LOCKED_INO 0u  /* the node whose locks are asked for */
+#define SIM_LOCKED_INO 0u  /* the node that clients lock */
 
 struct client_conn {
     struct client_conn *next_made;
@@ -28,43 +28,43 @@ struct client_conn {
     uint64_t node_life;
     struct client *server; /* NULL: not accepted, or gone */
     bool closed;           /* by the client */
-    uint64_t to_node_us;   /* FIFO: the last delivery so far */
+    uint64_t to_node_us;   /* time of the last delivery so far; keeps messages in order */
     uint64_t to_client_us;
     uint64_t zxid;       /* the newest state that this connection has shown */
-    uint64_t event_zxid; /* of the newest event */
-    uint64_t zxid_floor; /* a welcome shows nothing older */
+    uint64_t event_zxid; /* zxid of the newest event */
+    uint64_t zxid_floor; /* the Welcome must show at least this zxid */
 };
 
 enum sim_write_kind {
-    SIM_WRITE_SETUP,  /* the directory, then the own register */
-    SIM_WRITE_CREATE, /* a sequential node */
-    SIM_WRITE_SET,    /* the own register */
-    SIM_WRITE_STAGE,  /* a part of the next value of the own register */
-    SIM_WRITE_COMMIT, /* the own register, from its parts */
-    SIM_WRITE_DROP,   /* the parts, of which some came too late */
-    SIM_WRITE_MULTI,  /* a sequential node and the own register, or neither */
-    SIM_WRITE_XATTR,  /* an attribute of the own register */
-    SIM_WRITE_LINK,   /* another name of it, */
-    SIM_WRITE_UNLINK, /* which goes again */
-    SIM_WRITE_LOCK,   /* an ephemeral node that only one can have */
+    SIM_WRITE_SETUP,  /* creates the directory, then the client's register */
+    SIM_WRITE_CREATE, /* creates a sequential node */
+    SIM_WRITE_SET,    /* sets the client's register */
+    SIM_WRITE_STAGE,  /* stages a part of the register's next value */
+    SIM_WRITE_COMMIT, /* sets the register from its staged parts */
+    SIM_WRITE_DROP,   /* drops the staged parts after some came too late */
+    SIM_WRITE_MULTI,  /* creates a sequential node and sets the register, or does neither */
+    SIM_WRITE_XATTR,  /* sets or removes an attribute of the register */
+    SIM_WRITE_LINK,   /* gives the register a second name */
+    SIM_WRITE_UNLINK, /* removes the second name */
+    SIM_WRITE_LOCK,   /* creates an ephemeral node that only one client can have */
     SIM_WRITE_UNLOCK,
-    SIM_WRITE_DIR,     /* an ephemeral directory of its own */
-    SIM_WRITE_CHILD,   /* a file in it */
-    SIM_WRITE_SWEEP,   /* the directory goes, with all in it */
-    SIM_WRITE_TAKE,    /* a lock */
-    SIM_WRITE_GIVE,    /* it back */
-    SIM_WRITE_GIVE_UP, /* waiting for it */
-    SIM_WRITE_KEY,     /* one of its own is added or removed */
-    SIM_WRITE_OUTSIDE, /* a node outside the key's directory */
-    SIM_WRITE_HISTORY, /* of the root, or large data below it */
-    SIM_WRITE_CLOSE,   /* of the session */
+    SIM_WRITE_DIR,     /* creates the client's ephemeral directory */
+    SIM_WRITE_CHILD,   /* creates a file in that directory */
+    SIM_WRITE_SWEEP,   /* removes that directory with its contents */
+    SIM_WRITE_TAKE,    /* requests a lock */
+    SIM_WRITE_GIVE,    /* releases a lock */
+    SIM_WRITE_GIVE_UP, /* cancels a waiting lock request */
+    SIM_WRITE_KEY,     /* adds or removes the client's key */
+    SIM_WRITE_OUTSIDE, /* tries to create a node outside the key's directory */
+    SIM_WRITE_HISTORY, /* gives the root a history, or writes large data below it */
+    SIM_WRITE_CLOSE,   /* closes the session */
 };
 
 struct sim_write {
-    uint64_t sequence; /* 0: free */
+    uint64_t sequence; /* 0: this slot is free */
     enum sim_write_kind kind;
     uint64_t value;
-    Wire__LockSpace space; /* of locks; value: the end, or the ticket */
+    Wire__LockSpace space; /* for locks; `value` is then the end or the ticket */
     Wire__LockType type;
     bool wait;
 };
@@ -89,7 +89,7 @@ struct sim_lock {
     uint64_t end;
     uint64_t ticket;
     uint64_t since; /* zxid of the grant */
-    uint64_t call;  /* of the LockRead in flight; 0: none */
+    uint64_t call;  /* call number of the LockRead in flight; 0: none */
 };
 
 /* A client's cached copy of a register, under a promise. */
@@ -104,40 +104,40 @@ struct sim_client {
     struct sim *sim;
     uint64_t id;
     struct client_conn *conn;
-    uint64_t silent; /* the replica that was asked last and has not welcomed; 0: none */
+    uint64_t silent; /* the replica asked last, until it sends a Welcome; else 0 */
     bool promises;
     bool attached;
     bool reclaiming;  /* the cache is not yet known to be fresh */
     bool closing;     /* has asked for the end of its session */
-    bool holds_nonce; /* unanswered: the client may reuse the nonce */
+    bool holds_nonce; /* the last open is unanswered, so the nonce may be reused */
     uint64_t session;
     uint64_t epoch;
     uint8_t password[PASSWORD_BYTES];
     uint8_t nonce[16];
-    uint64_t nonce_us; /* first sent */
+    uint64_t nonce_us; /* when the nonce was first sent */
     uint64_t last_sequence;
     struct sim_write write[SIM_WINDOW];
     struct sim_cached cached[SIM_CLIENTS];
     bool has_lock;
     struct sim_lock lock[SIM_LOCK_KINDS];
-    uint64_t dir_ino; /* of its ephemeral directory; 0: it knows of none */
+    uint64_t dir_ino; /* the client's ephemeral directory; 0: none known */
     uint64_t last_call;
-    uint64_t read_call; /* of the read in flight; 0: none */
-    uint64_t read_of;   /* whose register */
+    uint64_t read_call; /* call number of the read in flight; 0: none */
+    uint64_t read_of;   /* the client whose register is being read */
     uint64_t read_floor;
     uint64_t zxid_seen;
-    uint64_t seen_hash;   /* of that entry (sim_model_hash) */
+    uint64_t seen_hash;   /* sim_model_hash of entry zxid_seen */
     uint64_t marked_zxid; /* the newest entry whose mark it knows; 0: none */
     uint64_t mark;
     uint64_t hello_us;
     uint64_t away_until_us; /* does not connect earlier, unless faults have ended */
     uint64_t last_heard_us;
-    uint64_t ping; /* of this connection */
+    uint64_t ping; /* number of the last ping on this connection */
     uint64_t ping_at_us;
     uint64_t ping_us[SIM_PINGS];
     uint64_t lease_us; /* send time of this session's last confirmed message */
     uint64_t setup;    /* setup writes done */
-    uint64_t values;   /* given out */
+    uint64_t values;   /* the last value used for a write */
     uint64_t writes_done;
     uint64_t reads_done;
     uint64_t writes_at_heal;
@@ -157,12 +157,12 @@ void sim_serve_post(struct client_conn *conn, const Wire__ToReplica *message); /
 void sim_client_init(struct sim *sim, struct sim_client *client, uint64_t id);
 void sim_client_receive(struct client_conn *conn, const Wire__ToClient *message); /* NULL: closed */
 void sim_client_leave(struct sim_client *client);
-/* All replicas are about to get older data: the client loses its replica, and in time its lease. */
+/* Call this before all replicas get older data. The client loses its connection, and later its lease. */
 void sim_client_cut_off(struct sim_client *client);
 bool sim_client_has_lease(const struct sim_client *client);
 
 void sim_load_tick(struct sim_client *client);
-/* Starts this write under the next number; false: there is no room for it. */
+/* Starts the write under the next sequence number. Returns false if the window is full. */
 bool sim_load_begin(struct sim_client *client, const struct sim_write *write);
 void sim_load_send(struct sim_client *client, const struct sim_write *write, Wire__Op *op);
 void sim_load_resend(struct sim_client *client);
@@ -175,7 +175,8 @@ void sim_load_close(struct sim_client *client);
 
 /* ---- their keys (sim_key.c) ---- */
 
-/* The message comes with the key of its client, if it has an identity and there is such a key. */
+/* Sets the connection's key for this message: the client's key if it exists and the message is a request with an
+ * identity, else none. */
 void sim_key_use(struct sim_node *node, struct client_conn *conn, const Wire__ToReplica *message);
 
 /* ---- the history of the root (sim_history.c) ---- */

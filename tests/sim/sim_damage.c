@@ -20,10 +20,11 @@
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
 
-#define AGAIN_US   2000u    /* between checks whether the moment has come */
-#define LOOK_US    200u     /* the same while the victim waits for its witness */
-#define BEHIND_US  600000u  /* the minority misses at most so much, if the moment comes at once */
-#define MEET_US    1500000u /* a leader without a majority steps down and asks for votes */
+#define AGAIN_US  2000u   /* interval of checks for the right moment */
+#define LOOK_US   200u    /* interval of checks while the victim waits for its witness */
+#define BEHIND_US 600000u /* longest delay from `begin` to the first try of `strike` */
+/* enough for a leader without a majority to step down and ask for votes */
+#define MEET_US    1500000u
 #define OFF_US     1200000u /* enough for the election of a wrong leader */
 #define WORST_PPM  700000u
 #define SECTOR_PPM 400000u
@@ -32,12 +33,12 @@ struct sim_damage {
     struct sim_node *victim;
     bool is_behind[SIM_NODES_MAX];
     bool has_copy;
-    struct sim_node copy;           /* the older folder; while the victim uses it, the true one */
+    struct sim_node copy; /* the older folder; the true folder while the victim uses the older */
     const struct sim_node *witness; /* NULL: the victim waits for none */
     uint64_t witness_life;
     uint64_t term;
     enum raft_message_type awaited;
-    uint64_t met_life; /* of the victim, when that message came */
+    uint64_t met_life; /* the victim's life when the awaited message arrived */
     uint64_t meet_until_us;
 };
 
@@ -128,7 +129,7 @@ static void meet(struct sim *sim, void *arg)
             sim_failed(sim, "an old copy has forgotten its term", victim->id, damage->term);
         }
         sim_trace(sim, "node %" PRIu64 " has met its witness", victim->id);
-        /* Its messages in flight are lost, too. */
+        /* The victim's messages in flight are lost, too. */
         for (size_t i = 0; i < sim->node_count; i++) {
             if (&sim->node[i] != victim) {
                 sim_net_break(sim, victim, &sim->node[i]);
@@ -159,7 +160,7 @@ static bool is_witness(const struct sim_node *node, const struct sim_node *victi
     return false;
 }
 
-/* False: there is no witness now. */
+/* Gives the victim its older folder. Returns false if there is no witness now. */
 static bool put_copy_back(struct sim *sim)
 {
     struct sim_damage *damage = sim->damage;

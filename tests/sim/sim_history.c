@@ -18,7 +18,7 @@
 #include "tests/lib/messages.h"
 #include "tests/sim/sim.h"
 
-#define SAMPLE_EACH 4u /* entries */
+#define SAMPLE_EACH 4u /* a state is sampled once in this many entries */
 #define LARGE_BYTES (DATA_INLINE_BYTES_MAX + 100u)
 #define SMALL_BYTES (64u * KIB)
 #define STATE_KEY   (1ull << 62) /* added to a zxid, among the keys of known.digests */
@@ -35,7 +35,7 @@ static const struct tree_identity trusted = {.trusted = true};
 
 static enum limit limit_of(const struct sim *sim)
 {
-    /* Only a single replica puts a wrong date into the log: several agree on theirs. */
+    /* Only a single replica can put a wrong date into the log; several replicas agree on the date. */
     if (sim->founders == 1 && sim->rates.clock_every_us != 0) {
         return LIMIT_MINUTE;
     }
@@ -90,7 +90,7 @@ static void hash_xattr(void *arg, const uint8_t *name, size_t name_len, const ui
     hash_bytes(arg, value, value_len);
 }
 
-/* Adds a node to the hash, or its absence. Returns its count of creates. */
+/* Adds a node, or its absence, to the hash. Returns the node's count of creates. */
 static uint64_t hash_node(struct tree *tree, const char *path, uint64_t zxid, uint64_t *hash)
 {
     const struct tree_address at = {
@@ -108,7 +108,8 @@ static uint64_t hash_node(struct tree *tree, const char *path, uint64_t zxid, ui
     return attr.creates;
 }
 
-/* Hashes the registers under both names, the directory, its newest name and the next one. `zxid` 0: today's. */
+/* Hashes the registers under both names, and the directory with its newest and its next sequential name. `zxid` 0 means
+ * the current state. */
 static uint64_t hash_state(struct tree *tree, uint64_t zxid)
 {
     uint64_t hash = 0;
@@ -157,7 +158,7 @@ void sim_history_check_end(struct sim_node *node)
     struct tree_history history;
 
     if (!tree_history_next(tree, ROOT_INO, &history)) {
-        return; /* No client has come to ask for it. */
+        return; /* No client has turned the history on. */
     }
     bool has_dropped = history.since_zxid != tree_history_newest(tree, &history, unchanged);
     if (limit == LIMIT_MINUTE && has_dropped) {

@@ -58,7 +58,7 @@ void sim_load_send(struct sim_client *client, const struct sim_write *write, Wir
              .answered_below = below, .tell_me = write->kind == SIM_WRITE_MULTI,
              .body_case = WIRE__REQUEST__BODY_OP, .op = op);
     request->identity = write->kind == SIM_WRITE_OUTSIDE ? WIRE(Identity, identity, .trusted = true)
-                                                         : NULL; /* sim_key.c */
+                                                         : NULL; /* see sim_key_use */
     sim_serve_post(client->conn, TO_REPLICA(REQUEST, request, request));
 }
 
@@ -72,7 +72,7 @@ static void send_create(struct sim_client *client, const struct sim_write *write
     create.kind = is_dir ? WIRE__KIND__KIND_DIR : WIRE__KIND__KIND_FILE;
     create.mode = 0755;
     create.sequential = write->kind == SIM_WRITE_CREATE || write->kind == SIM_WRITE_CHILD;
-    /* In an ephemeral directory it makes no difference. */
+    /* In an ephemeral directory the flag makes no difference. */
     create.ephemeral = write->kind == SIM_WRITE_LOCK || write->kind == SIM_WRITE_DIR ||
                        (write->kind == SIM_WRITE_CHILD && write->value % 2 == 0);
     if (!is_dir && write->kind != SIM_WRITE_SETUP) {
@@ -90,13 +90,13 @@ static void send_set(struct sim_client *client, const struct sim_write *write, c
         REQUEST_WRITE(AT(path), .truncate = true, .append = wire_bytes(data, (size_t)len))->op);
 }
 
-/* The parts of a value: one digit, and the others. */
+/* Returns the number of parts of a value: one digit is a part, and any other digits are a second part. */
 static uint32_t parts_of(uint64_t value)
 {
     return value < 10 ? 1 : 2;
 }
 
-/* Part `value % 2` of `value / 2`. */
+/* Sends part `write->value % 2` of the value `write->value / 2`. */
 static void send_stage(struct sim_client *client, const struct sim_write *write)
 {
     char data[32];
@@ -135,7 +135,7 @@ static void send_xattr(struct sim_client *client, const struct sim_write *write,
     sim_load_send(client, write, OP(XATTR, xattr, xattr));
 }
 
-/* A create and a set. Every fourth value adds a condition that fails. */
+/* Sends a create and a set as one transaction. Every fourth value adds a condition that fails. */
 static void send_multi(struct sim_client *client, const struct sim_write *write, const char *path)
 {
     char data[48];
@@ -373,7 +373,7 @@ static void begin_write(struct sim_client *client)
         begin(client, SIM_WRITE_MULTI, ++client->values);
     } else if (dice < 60) {
         if (client->has_lock) {
-            client->has_lock = false; /* From here on another client may hold it. */
+            client->has_lock = false; /* From now on another client may hold the lock. */
             begin(client, SIM_WRITE_UNLOCK, 0);
         } else if (!is_under_way(client, SIM_WRITE_LOCK) &&
                    !is_under_way(client, SIM_WRITE_UNLOCK)) {
@@ -402,7 +402,7 @@ static void locked(struct sim_client *client)
 {
     struct sim *sim = client->sim;
     if (client->closing || !sim_client_has_lease(client)) {
-        return; /* Another client may hold it by now. */
+        return; /* Another client may hold the lock by now. */
     }
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
         const struct sim_client *other = &sim->client[i];
@@ -420,7 +420,7 @@ static void write_answered(struct sim_client *client, struct sim_write *write,
     enum err err = err_from_number(answer->err);
     struct sim_write done = *write;
     if (err == ERR_SESSION_MOVED || err == ERR_SESSION_EXPIRED) {
-        sim_client_leave(client); /* Attached elsewhere, or about to learn that it has expired. */
+        sim_client_leave(client); /* The session has moved to another connection, or has expired. */
         return;
     }
     if (done.kind == SIM_WRITE_CLOSE) {

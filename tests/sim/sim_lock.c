@@ -63,7 +63,7 @@ static void held(struct sim_client *client, enum sim_lock_kind kind)
     lock->state = SIM_LOCK_HELD;
     lock->since = sim_locks_granted(sim_model_locks(sim), lock->ticket);
     if (!believes(client, kind)) {
-        return; /* Another client may hold it by now. */
+        return; /* Another client may hold the lock by now. */
     }
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
         /* A later grant may have been reported earlier. */
@@ -141,7 +141,7 @@ void sim_lock_answered(struct sim_client *client, const struct sim_write *write,
     if (err != ERR_OK || write->kind == SIM_WRITE_GIVE) {
         lock->state = SIM_LOCK_NONE; /* locked by others, cancelled, released */
     } else if (answer->queued) {
-        lock->state = SIM_LOCK_WAITS; /* for an event */
+        lock->state = SIM_LOCK_WAITS; /* an event will report the grant */
     } else {
         held(client, kind);
     }

@@ -25,20 +25,20 @@
 #include "server/clients/session.h"
 #include "tests/sim/sim.h"
 
-#define ROUNDING_US  2000u /* clocks of replicas show milliseconds */
+#define ROUNDING_US  2000u /* clocks of replicas count whole milliseconds */
 #define NAME_MAX_SIM 64u
 
 /* The result of an entry. */
 struct outcome {
     struct raft_entry *entry;
-    uint64_t hash; /* of the entry; 0: nobody has applied it */
+    uint64_t hash; /* hash of the entry; 0: no replica has applied it */
     bool command;
     uint64_t session;
     uint64_t sequence;
     enum err err;
-    uint64_t first; /* of a repeated command: the index of the first */
+    uint64_t first; /* for a repeated command: the index of its first entry */
     char name[NAME_MAX_SIM];
-    bool queued; /* a lock that had to be waited for */
+    bool queued; /* the lock request had to wait */
 };
 
 struct model_session {
@@ -47,7 +47,7 @@ struct model_session {
     uint8_t opened_by[16];
     uint8_t nonce[16];
     uint8_t password[PASSWORD_BYTES];
-    uint64_t closed_us; /* UINT64_MAX: lives */
+    uint64_t closed_us; /* UINT64_MAX: still open */
 };
 
 /* The front of a node's value in `nodes`; its data follows. */
@@ -56,7 +56,7 @@ struct model_node {
     uint64_t owner;
     uint64_t within; /* session of its ephemeral parent directory; 0: none */
     uint64_t creates;
-    uint64_t xattr; /* value of its attribute; 0: it has none */
+    uint64_t xattr; /* value of the node's attribute; 0: none */
 };
 
 struct moment {
@@ -71,7 +71,7 @@ struct moments {
 };
 
 struct sim_model {
-    struct outcome *outcomes; /* of index i at i */
+    struct outcome *outcomes; /* indexed by log index */
     size_t count;             /* indexes 1..count are known */
     size_t capacity;
     struct model_session *sessions; /* by ascending id */
@@ -83,7 +83,7 @@ struct sim_model {
     struct moments registers[SIM_CLIENTS];
     struct sim_locks *locks;
     uint64_t last_ino;
-    uint64_t keys[SIM_CLIENTS]; /* ids; 0: it has none */
+    uint64_t keys[SIM_CLIENTS]; /* the id of each client's key; 0: none */
 };
 
 static void *room_for(void *array, size_t *capacity, size_t count, size_t size)
@@ -413,7 +413,7 @@ static enum err write_data(struct sim_model *model, uint64_t index, uint64_t ses
     struct buffer staged = {0};
     enum err err = ERR_STAGE_LOST;
     if (op->n_ranges != 0) {
-        return ERR_OK; /* sim_history.c */
+        return ERR_OK; /* a write of sim_history.c, whose data the model ignores */
     }
     if (op->stage == 0) {
         return write_register(model, index, op, &op->append);
@@ -468,7 +468,7 @@ static enum err remove_node(struct sim_model *model, uint64_t session, const Wir
     return ERR_OK;
 }
 
-/* Applies both changes of send_multi, or neither if the condition follows, which never holds. */
+/* Applies both changes of send_multi, or neither if a third part follows: that condition never holds. */
 static enum err multi(struct sim_model *model, uint64_t index, const Wire__Command *command,
                       struct outcome *outcome)
 {
@@ -523,7 +523,7 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_HISTORY:
     case WIRE__OP__BODY_EXPIRE:
     case WIRE__OP__BODY_CONFIG:
-        return ERR_OK; /* It touches no node that clients here look at. */
+        return ERR_OK; /* These operations touch no node that simulated clients read. */
     case WIRE__OP__BODY_SETATTR:
     case WIRE__OP__BODY_RENAME:
     case WIRE__OP__BODY_CANCEL:

@@ -22,14 +22,14 @@ struct sim_node;
 
 struct sim_model *sim_model_new(void);
 void sim_model_free(struct sim_model *model);
-/* A node has applied these entries. */
+/* Tells the model that a node has applied this entry. */
 void sim_model_applied(struct sim_node *node, struct raft_entry *entry);
 /* Drops the entries after the first `count`, with their effects. */
 void sim_model_cut(struct sim *sim, uint64_t count);
 uint64_t sim_model_count(const struct sim *sim);
-/* sim_entry_hash of the entry that was applied there; 0: none was. */
+/* Returns sim_entry_hash of the entry applied at `index`; 0: none was applied. */
 uint64_t sim_model_hash(const struct sim *sim, uint64_t index);
-/* Returns the first applied entry that is missing there; 0: none is missing. */
+/* Returns the first applied entry that `durable` lacks; 0: none is missing. */
 uint64_t sim_model_missing(const struct sim *sim, const struct sim_durable *durable);
 uint64_t sim_entry_hash(const struct raft_entry *entry);
 /* Fails unless the answer equals the model's result for the command at its zxid. */
@@ -37,9 +37,9 @@ void sim_model_check_write(struct sim_client *client, uint64_t sequence,
                            const Wire__Answer *answer);
 /* Fails unless the answer shows the register as it is at its zxid. */
 void sim_model_check_read(struct sim_client *client, const Wire__Answer *answer);
-/* The newest zxid <= `zxid` that changed that register; 0: none. */
+/* Returns the newest zxid <= `zxid` that changed the register of client `of`; 0: none. */
 uint64_t sim_model_register_zxid(const struct sim *sim, uint64_t of, uint64_t zxid);
-/* When the close of that session was applied first; UINT64_MAX: not yet. */
+/* Returns when the session's close was first applied; UINT64_MAX: not yet. */
 uint64_t sim_model_closed_us(const struct sim *sim, uint64_t session);
 /* Compares the tree of a replica that has applied everything with the model. */
 void sim_model_check_tree(struct sim_node *node);
@@ -52,7 +52,7 @@ uint64_t sim_model_session(const struct sim *sim, uint64_t after);
 /* ---- its registers with two names (sim_model_link.c) ---- */
 
 size_t sim_register_of(const Wire__Address *at);
-/* The value at this name is new: the other name of the register gets it, too. */
+/* Copies the new value at `changed` to the register's other name. */
 void sim_links_follow(struct omap *nodes, const Wire__Address *changed);
 enum err sim_links_add(struct omap *nodes, const Wire__LinkOp *op, char *name, size_t name_bytes);
 size_t sim_links_count(const struct omap *nodes);
@@ -63,11 +63,11 @@ struct sim_locks *sim_locks_new(void);
 void sim_locks_free(struct sim_locks *locks);
 enum err sim_locks_apply(struct sim_locks *locks, uint64_t index, uint64_t session,
                          const Wire__LockOp *op, bool *out_queued);
-/* The end of a session. */
+/* Drops the locks of a session that ends at `index`. */
 void sim_locks_drop(struct sim_locks *locks, uint64_t index, uint64_t session);
-/* Returns the entry that granted the lock requested at that index; 0: none has. */
+/* Returns the index of the entry that granted the request `ticket`; 0: not granted. */
 uint64_t sim_locks_granted(const struct sim_locks *locks, uint64_t ticket);
-/* True if the lock was still waited for after entry `zxid`. */
+/* True if the request `ticket` still waited after entry `zxid`. */
 bool sim_locks_waited(const struct sim_locks *locks, uint64_t ticket, uint64_t zxid);
 void sim_locks_check(struct sim_node *node, const struct sim_locks *locks);
 

@@ -16,11 +16,11 @@
 #include "tests/sim/sim.h"
 
 struct model_lock {
-    struct tree_lock lock; /* zxid: of the grant; while it waits, its ticket */
+    struct tree_lock lock; /* its zxid is the grant, or the ticket while it waits */
     enum lock_space space;
-    uint64_t ticket;  /* of the entry that asked */
+    uint64_t ticket;  /* the entry that requested the lock */
     uint64_t granted; /* the entry that granted it; 0: none has */
-    uint64_t ended;   /* the entry since which it neither waits nor is held; UINT64_MAX: none */
+    uint64_t ended;   /* the entry that released or cancelled it; UINT64_MAX: none */
 };
 
 struct sim_locks {
@@ -212,7 +212,7 @@ struct comparison {
     enum lock_space space;
     bool waiting;
     size_t count;
-    uint64_t ticket; /* of the previous lock */
+    uint64_t ticket; /* ticket of the previous lock */
 };
 
 static bool compare_one(void *arg, const struct tree_lock *lock)

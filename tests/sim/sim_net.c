@@ -70,7 +70,7 @@ static void link_up(struct sim *sim, void *arg)
         return;
     }
     if (sim->cut[a->id - 1][b->id - 1] || sim->cut[b->id - 1][a->id - 1]) {
-        meet_later(a, b, LINK_AGAIN_US, link_up); /* No answer to the call. */
+        meet_later(a, b, LINK_AGAIN_US, link_up); /* The connection attempt gets no answer. */
         return;
     }
     bool known = hello(a, b);
@@ -150,10 +150,10 @@ bool sim_net_is_connected(void *context, uint64_t id)
 
 /* ---- messages ---- */
 
-/* A message in flight: either for the core or packed. */
+/* A message in flight: a Raft message for the core, or any other message as packed bytes. */
 struct packet {
     struct sim_node *to;
-    uint64_t number; /* of the connection */
+    uint64_t number; /* the connection's number */
     uint64_t from;
     bool is_raft;
     struct raft_message raft;
@@ -247,7 +247,7 @@ static struct raft_entry *entry_copy(const struct raft_entry *entry)
     return copy;
 }
 
-/* `message` with the entries from `first` on, up to `end`. */
+/* Makes a packet of `message` with only its entries [first, end). */
 static struct packet *packet_raft(struct sim_node *from, const struct raft_message *message,
                                   size_t first, size_t end)
 {

@@ -79,7 +79,7 @@ static void node_formed(void *context, const struct replica_identity *identity)
     struct sim *sim = node->sim;
     sim_save_found(node, identity);
     if (sim->rates.crash_every_us > 0 && !sim->healing && sim_chance(sim, 200000)) {
-        node->failed = true; /* It dies before the identity is written. */
+        node->failed = true; /* The node dies before its identity is written. */
         return;
     }
     node->identity = *identity;
@@ -107,7 +107,7 @@ static void node_fail(void *context, enum err err, const char *what)
     if (err != ERR_IO) {
         sim_failed(node->sim, what, node->id, (uint64_t)err);
     }
-    node->failed = true; /* A process whose disk fails ends. */
+    node->failed = true; /* A process exits when its disk fails. */
 }
 
 static bool has_room(void *context, struct client_conn *conn, bool for_large)
@@ -212,7 +212,7 @@ static void soon_due(struct sim *sim, void *arg)
     }
 }
 
-/* The process has ended itself. */
+/* Stops the node if its process has failed, and returns true in that case. */
 static bool ends(struct sim_node *node)
 {
     if (node->failed) {
@@ -248,7 +248,7 @@ void sim_node_turn(struct sim_node *node)
         node->start_due = false;
         enum err err = replica_start(node->replica, &node->log_state, now_ms);
         if (err == ERR_CORRUPT && node->is_damaged) {
-            sim_node_wipe(node); /* as the operator is told */
+            sim_node_wipe(node); /* as the manual tells the operator to do */
             return;
         }
         CHECK(err == ERR_OK);
@@ -289,7 +289,7 @@ void sim_node_start(struct sim_node *node)
     struct sim *sim = node->sim;
     CHECK(!node->up);
     if (!sim_save_open(node)) {
-        sim_node_wipe(node); /* as the operator is told */
+        sim_node_wipe(node); /* as the manual tells the operator to do */
         return;
     }
     node->up = true;

@@ -20,7 +20,7 @@ struct sim_client;
 
 #define SIM_LOG_FOLDER "/log"
 
-#define SIM_PEERS 8u /* ids below this */
+#define SIM_PEERS 8u /* all node ids are below this */
 
 /* ---- events ---- */
 
@@ -28,14 +28,14 @@ typedef void sim_run_fn(struct sim *sim, void *arg);
 
 struct sim_event {
     uint64_t at_us;
-    uint64_t number; /* order of equal times */
+    uint64_t number; /* orders events with equal times */
     sim_run_fn *run;
     void *arg;
 };
 
 struct sim_save {
     struct sim_save *next;
-    struct log_save work; /* entries: references held */
+    struct log_save work; /* holds references to its entries */
 };
 
 /* Hashes of the entries that lie durably in a log, from index 1 on. */
@@ -56,8 +56,8 @@ struct sim_node {
     size_t backlog_count;
     size_t backlog_capacity;
     uint64_t clock_ms; /* offset of its monotonic clock from the simulator's */
-    int64_t skew_ns;   /* of its wall clock */
-    int64_t wrong_ns;  /* the same, while that is wrong; else 0 */
+    int64_t skew_ns;   /* offset of its wall clock */
+    int64_t wrong_ns;  /* additional offset while its wall clock is wrong; else 0 */
     struct replica *replica;
     struct replica_identity identity; /* durable */
     bool start_due;                   /* formed: replica_start in the next turn */
@@ -66,26 +66,26 @@ struct sim_node {
     struct log *log;
     struct log_state log_state;
     struct sim_durable durable;
-    struct sim_durable credit;   /* its acknowledged log before it lost its folder or entries ... */
-    uint64_t credit_incarnation; /* ... as this incarnation; 0: it never did */
+    struct sim_durable credit;   /* its acknowledged log before it lost its folder or entries */
+    uint64_t credit_incarnation; /* the incarnation that had `credit`; 0: nothing was lost */
     bool is_damaged;             /* its disk may have lost acknowledged entries */
-    bool has_saved_loss;         /* another replica has told it so, and that is durable */
+    bool has_saved_loss; /* another replica has reported the loss, and the node has saved that */
     uint64_t term_durable;
     uint64_t vote_durable;
     struct omap *rows;           /* all rows, as the tree sees them */
     struct omap *flushed;        /* the rows that survive a crash */
-    struct kv kv;                /* over rows */
-    struct buffer state_before;  /* the state row as of the entry before, for a planted bug */
+    struct kv kv;                /* the interface to `rows` */
+    struct buffer state_before;  /* the state row one entry ago, for a planted bug */
     bool giving[SIM_PEERS];      /* a snapshot to that node is in flight */
     bool installing;             /* the rows come from a snapshot: the log must follow them */
-    struct sim_durable incoming; /* installing: the entries in it */
+    struct sim_durable incoming; /* while installing: the entries that the snapshot covers */
     uint64_t full_until_us;
     uint64_t sync_us_max;
     struct sim_save *saves;
     struct sim_save **saves_end;
     bool saving;
-    uint64_t turn_at_us;   /* the time that the last turn asked to wake at */
-    uint64_t soon_at_us;   /* the turn for the events since the last one; 0: none */
+    uint64_t turn_at_us;   /* the wake-up time that the last turn asked for */
+    uint64_t soon_at_us;   /* time of the turn scheduled for new events; 0: none */
     uint64_t shown_before; /* the newest state that clients had seen when it started */
     uint64_t applied_seen;
     uint64_t commit_seen;
@@ -96,8 +96,8 @@ struct sim_node {
 /* The connection of two nodes. */
 struct sim_link {
     bool up;
-    uint64_t number;     /* of this connection: messages of an earlier one are lost */
-    uint64_t last_us[2]; /* in order: the last delivery so far to the lower, higher id */
+    uint64_t number;     /* counts connections; messages of an earlier one are lost */
+    uint64_t last_us[2]; /* with in_order: time of the last delivery to the lower, higher id */
 };
 
 /* Copies the first `count` hashes. The caller frees `hash`. */
@@ -117,9 +117,9 @@ void sim_net_break(struct sim *sim, struct sim_node *a, struct sim_node *b);
 
 void sim_node_init(struct sim *sim, struct sim_node *node, uint64_t id);
 void sim_node_start(struct sim_node *node);
-void sim_node_start_at(struct sim_node *node, uint64_t at_us); /* if it is down then */
+void sim_node_start_at(struct sim_node *node, uint64_t at_us); /* only if it is down then */
 void sim_node_crash(struct sim_node *node);
-void sim_node_stop(struct sim_node *node); /* if it is up; it starts again later */
+void sim_node_stop(struct sim_node *node); /* does nothing if it is down; it restarts later */
 void sim_node_wipe(struct sim_node *node);
 void sim_node_pause(struct sim_node *node, uint64_t until_us);
 void sim_node_done(struct sim_node *node); /* frees the memory of a stopped node */
@@ -132,7 +132,7 @@ bool sim_node_awake(struct sim_node *node, sim_run_fn *run, void *arg);
 /* Updates the replica's clock. Call this before passing events to it. */
 void sim_node_time(struct sim_node *node);
 void sim_node_turn(struct sim_node *node);
-void sim_node_soon(struct sim_node *node); /* schedules a turn for those events */
+void sim_node_soon(struct sim_node *node); /* schedules a turn to handle new events */
 
 /* ---- log of a node (sim_save.c) ---- */
 
@@ -142,7 +142,7 @@ enum err sim_save_read(void *context, uint64_t index, size_t bytes_max, size_t c
 enum err sim_save_term(void *context, uint64_t index, uint64_t *out_term);
 uint64_t sim_save_index_of_bytes(void *context, uint64_t bytes);
 void sim_save_compact(void *context, uint64_t index);
-/* False: the log refuses its damaged disk. */
+/* Returns false if the log refuses to open because its disk is damaged. */
 bool sim_save_open(struct sim_node *node);
 /* A snapshot has replaced the rows: the log continues after it. */
 void sim_save_fit(struct sim_node *node);
@@ -166,8 +166,7 @@ void sim_store_poll(void *context, uint64_t now_ms, uint64_t log_bytes);
 /* Makes *to a copy of `from`. */
 void sim_store_copy(struct omap **to, const struct omap *from);
 void sim_store_flush(struct sim_node *node);
-/* PLANT_SNAPSHOT_TWICE: the applied index in these rows of the node is that of so many entries
- * before. */
+/* With PLANT_SNAPSHOT_TWICE, sets the applied index in `rows` back. Returns by how many entries. */
 uint64_t sim_store_tear(struct sim_node *node, struct omap *rows);
 void sim_store_crash(struct sim_node *node);
 void sim_store_wipe(struct sim_node *node);

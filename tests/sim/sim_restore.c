@@ -13,13 +13,13 @@
 #include "tests/sim/sim.h"
 
 #define COPY_AGAIN_US 100000u
-#define LOST_US       200000u  /* of history: at least so much, and at most ... */
-#define LOST_MORE_US  2000000u /* ... so much more */
+#define LOST_US       200000u  /* the least history that a restore loses */
+#define LOST_MORE_US  2000000u /* the most that it loses in addition */
 
 struct copies {
     struct sim_node node[SIM_NODES_MAX];
     struct sim_known known;
-    uint64_t entries; /* that had been applied */
+    uint64_t entries; /* number of entries applied when the copy was made */
 };
 
 void sim_known_done(struct sim_known *known)

@@ -25,7 +25,7 @@ static void save_free(struct sim_save *save)
     free(save);
 }
 
-/* The log thread's report for this work. */
+/* Adds this save to the report, as the log thread does. */
 static void save_report(const struct log_save *work, struct log_saved *saved)
 {
     if (work->save_term) {
@@ -198,7 +198,7 @@ static void saves_do(struct sim_node *node, size_t count)
                 durable_cut(&node->durable, save->work.truncate_index);
             }
             save_free(save);
-            node->failed = true; /* A process whose log fails ends. */
+            node->failed = true; /* A process exits when its log fails. */
             return;
         }
         save_note(node, &save->work);
@@ -244,7 +244,7 @@ static void save_next(struct sim_node *node)
     sim_at(sim, sim->now_us + 20 + sim_random(sim, node->sync_us_max), save_done, event);
 }
 
-/* PLANT_EARLY_SAVED reports this before it is true. */
+/* A report that PLANT_EARLY_SAVED delivers before the save is durable. */
 struct lie {
     struct sim_node *node;
     uint64_t life;
@@ -318,7 +318,7 @@ uint64_t sim_save_index_of_bytes(void *context, uint64_t bytes)
     return log_index_of_bytes(node->log, bytes);
 }
 
-/* The log thread does it between two groups. */
+/* A pending compaction. The log thread compacts between two groups. */
 struct compaction {
     struct sim_node *node;
     uint64_t life;
@@ -410,7 +410,7 @@ bool sim_save_open(struct sim_node *node)
          state->vote != node->vote_durable)) {
         sim_failed(sim, "a crash took a durable vote", node->id, state->term);
     }
-    node->term_durable = state->term; /* The entry may have become durable during the crash. */
+    node->term_durable = state->term; /* The term may have become durable during the crash. */
     node->vote_durable = state->vote;
     return true;
 }

@@ -54,7 +54,7 @@ static struct choice choose(struct sim *sim, struct sim_disk *disk,
     return choice;
 }
 
-/* Counts up to the last sector that is not all zeros. */
+/* Returns the number of sectors up to the last one that is not all zeros. */
 static uint64_t written_sectors(const struct sim_disk *disk, const char *path)
 {
     uint64_t len = 0;
@@ -85,7 +85,7 @@ void sim_sectors_spoil_one(struct sim_node *node)
         (void)snprintf(file.path, sizeof file.path, "%s/vote", SIM_LOG_FOLDER);
     }
     (void)sim_disk_bytes(node->disk, file.path, &len);
-    uint64_t count = written_sectors(node->disk, file.path) + 1; /* and one that is free */
+    uint64_t count = written_sectors(node->disk, file.path) + 1; /* plus one unwritten sector */
     count = count < len / SECTOR_BYTES ? count : len / SECTOR_BYTES;
     if (count == 0) {
         return;
@@ -108,7 +108,7 @@ void sim_sectors_lose_end(struct sim_node *node)
     struct choice file = choose(sim, node->disk, note_newest);
     uint64_t count = written_sectors(node->disk, file.path);
     uint64_t lost = 1 + sim_random(sim, LOST_SECTORS_MAX);
-    uint64_t kept = lost < count ? count - lost : 1; /* the header */
+    uint64_t kept = lost < count ? count - lost : 1; /* at least the header */
     sim_trace(sim, "node %" PRIu64 ": %s keeps %" PRIu64 " of %" PRIu64 " sectors", node->id,
               file.path, kept, count);
     if (sim_chance(sim, 700000)) {

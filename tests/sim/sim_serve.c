@@ -11,7 +11,7 @@
 #include "server/native/native.h"
 #include "tests/sim/sim.h"
 
-/* A message in flight, in either direction. An empty message closes the connection. */
+/* A message in flight, in either direction, or the close of the connection. */
 struct letter {
     struct client_conn *conn;
     struct buffer bytes;
@@ -134,7 +134,7 @@ static void arrives_at_node(struct sim *sim, void *arg)
             if (err != ERR_OK) {
                 sim_failed(sim, "a replica refused a client's message", (uint64_t)err, node->id);
             }
-            conn->server->origin.key = 0; /* which reads that wait do not have */
+            conn->server->origin.key = 0; /* reads that wait must run without the key */
             wire_free(message);
         }
         sim_node_soon(node);

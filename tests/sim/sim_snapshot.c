@@ -21,7 +21,7 @@ struct giving {
     uint64_t to_life;
     uint64_t index;
     struct omap *rows;
-    struct sim_durable log; /* hashes of the entries in it */
+    struct sim_durable log; /* hashes of the entries that the snapshot covers */
 };
 
 static void giving_free(struct giving *giving)

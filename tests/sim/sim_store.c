@@ -25,7 +25,7 @@ static bool get_durable(void *context, const void *key, size_t key_len, struct b
 /* ---- planted bugs ---- */
 
 static const uint8_t state_key[] = {'M', 's'};
-#define STATE_TERM 9u /* where the term stands in the state row (server/tree/tree.c) */
+#define STATE_TERM 9u /* offset of the term in the state row (server/tree/tree.c) */
 
 /* PLANT_DEDUP_DROPPED: an entry of a new term drops all stored answers. */
 static void drop_answers(struct sim_node *node)
@@ -38,7 +38,7 @@ static void drop_answers(struct sim_node *node)
     }
 }
 
-/* The state row is about to be put: every entry does it last. */
+/* Runs just before the state row is put, which is the last write of every entry. */
 static void state_changes(struct sim_node *node, const uint8_t *row)
 {
     const struct omap_entry *before = omap_get(node->rows, state_key, sizeof state_key);
@@ -110,7 +110,7 @@ static void scan(void *context, const void *from, size_t from_len, size_t prefix
     node->kv.scan(node->kv.context, from, from_len, prefix_len, each, arg);
 }
 
-/* Some reads find the disk slow, and come later. */
+/* Reports some rows as cold, so that their reads finish later. */
 static bool is_cached(void *context, const void *key, size_t key_len, size_t prefix_len)
 {
     const struct sim_node *node = context;

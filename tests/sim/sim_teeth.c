@@ -21,7 +21,7 @@
 #include "common/parse.h"
 #include "tests/sim/sim.h"
 
-#define GREEN_SEEDS  50u /* that must hold without a bug */
+#define GREEN_SEEDS  50u /* seeds that must pass without a planted bug */
 #define SEED_SECONDS 60u
 #define JOBS_MAX     64u
 #define TEXT_BYTES   512u
@@ -193,7 +193,7 @@ static bool graze(uint64_t first, char line[static TEXT_BYTES])
 /* ---- all bugs, some at a time ---- */
 
 struct job {
-    pid_t pid; /* 0: free */
+    pid_t pid; /* 0: this slot is free */
     FILE *said;
 };
 
@@ -234,7 +234,7 @@ static bool job_end(struct job *jobs, size_t count, size_t number)
     return is_ok;
 }
 
-/* The bugs from `plant` on, below `end`. */
+/* Tests the bugs in [plant, end). */
 static int test(uint64_t seeds, uint64_t first, int plant, int end)
 {
     struct job jobs[JOBS_MAX] = {0};

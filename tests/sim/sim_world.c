@@ -246,7 +246,7 @@ static void pause_some(struct sim *sim, void *arg)
     sim_at(sim, next_fault(sim, sim->rates.pause_every_us), pause_some, NULL);
 }
 
-/* The store takes rows again: it wakes the loop. */
+/* Wakes the loop when the store accepts rows again. */
 static void full_no_more(struct sim *sim, void *arg)
 {
     struct sim_node *node = arg;
@@ -436,7 +436,7 @@ static void quieten(struct sim *sim, void *arg)
 
 /* ---- one seed ---- */
 
-/* A mean time between faults, in this share of the seeds. */
+/* Draws a mean time between faults in `ppm` of the seeds. Returns 0, for no faults, in the other seeds. */
 static uint64_t draw(struct sim *sim, uint32_t ppm, uint64_t least_us, uint64_t span_us)
 {
     bool wanted = sim_chance(sim, ppm);
@@ -510,7 +510,8 @@ static void draw_churn(struct sim *sim)
     rates->wipe_at_us = 0;
 }
 
-/* The log keeps all entries, because a client that was away for longer than the log reaches could not be told. */
+/* The log keeps all entries: a client that was away for longer than the log reaches back could not be told of the
+ * restore. */
 static void draw_copy(struct sim *sim)
 {
     struct sim_rates *rates = &sim->rates;
@@ -520,7 +521,7 @@ static void draw_copy(struct sim *sim)
     }
 }
 
-/* One disk fails in a run, and the others are a majority. */
+/* At most one disk fails in a run, and the other replicas must form a majority. */
 static void draw_damage(struct sim *sim)
 {
     struct sim_rates *rates = &sim->rates;
