@@ -61,7 +61,7 @@ static uint64_t leader_of(const struct ensemble *e)
     return 0;
 }
 
-/* Milliseconds from the leader's death until another one is ready for writes. */
+/* Returns the milliseconds from the leader's death until a new leader is ready for writes. */
 static uint64_t failover_ms(size_t nodes, uint64_t seed)
 {
     struct ensemble *e = ensemble_new(nodes, 0, seed);
@@ -74,7 +74,7 @@ static uint64_t failover_ms(size_t nodes, uint64_t seed)
         millisecond(e, sync_at);
         old = leader_of(e);
         if (old != 0 && i % 3 == 0) {
-            (void)ensemble_propose(e, old, "work"); /* disks are busy when it happens */
+            (void)ensemble_propose(e, old, "work"); /* disks are busy when the leader dies */
         }
     }
     assert_true(old != 0);

@@ -165,7 +165,7 @@ static void do_crash(struct run *run, uint64_t id)
     }
 }
 
-/* All nodes as voters but those in the set `learners`; bit i is node i + 1. */
+/* Returns all nodes as members: voters, except those in the bit set `learners` (bit i is node i + 1). */
 static struct raft_members all_members(const struct ensemble *e, uint64_t learners)
 {
     struct raft_members members = {.count = e->count};
@@ -322,7 +322,7 @@ static bool all_vote(const struct ensemble *e, uint64_t id)
     return voters == e->count;
 }
 
-/* Does nothing unless the node leads and may do so. */
+/* Asks to make all nodes voters. Does nothing unless the node leads and may change the members. */
 static void want_all_to_vote(struct ensemble *e, uint64_t id)
 {
     struct raft_members wanted = all_members(e, 0 /* everybody */);
@@ -330,7 +330,7 @@ static void want_all_to_vote(struct ensemble *e, uint64_t id)
     (void)ensemble_change(e, id, &wanted);
 }
 
-/* With all nodes up and no faults, they must agree soon. */
+/* Starts all nodes and ends the faults; the nodes must then agree soon. */
 static void heal(struct run *run)
 {
     struct ensemble *e = run->e;
@@ -424,7 +424,7 @@ static void the_rules_of_raft_hold_in_random_runs(void **state)
         }
         ensemble_free(run.e);
     }
-    /* The runs must have done something. */
+    /* The runs must have made progress. */
     if (only == UINT64_MAX) {
         assert_true(committed > 100 * seeds);
         assert_true(reads > 20 * seeds);

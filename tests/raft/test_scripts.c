@@ -235,7 +235,7 @@ static void read_file(const char *path, struct buffer *out)
     (void)fclose(file);
 }
 
-/* The line at *at, copied without its end; false at the end of the text. */
+/* Copies the line at *at without its newline. Returns false at the end of the text. */
 static bool next_line(const struct buffer *text, size_t *at, char *line, size_t line_bytes)
 {
     const char *begin = (const char *)text->data + *at;
