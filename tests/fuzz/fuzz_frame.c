@@ -56,7 +56,7 @@ static void take_messages(const struct frame *frame)
     wire_free(message);
 }
 
-/* The bytes as a stream: frame after frame. */
+/* Parses the bytes as a stream of frames. */
 static void take_stream(const uint8_t *data, size_t size)
 {
     struct frame frame;

@@ -27,7 +27,7 @@ enum {
     BEGIN_SLOW = 4,
 };
 
-/* Protocol 0, nothing seen, 10 s, no session, sixteen bytes of password, not read-only. */
+/* A ConnectRequest: protocol 0, no zxid seen, timeout 10 s, no session, 16 bytes of password, not read-only. */
 static const uint8_t connect_request[45] = {[14] = 0x27, [15] = 0x10, [27] = 16};
 
 static void check_packets(const struct buffer *bytes)

@@ -47,7 +47,7 @@ static void take_alone(struct tls *tls, const uint8_t *data, size_t size)
 struct member_changes {
     const uint8_t *data;
     size_t size;
-    size_t at; /* in all bytes that were carried */
+    size_t at; /* position among all bytes carried so far */
 };
 
 static void change(struct member_changes *changes, struct buffer *bytes)

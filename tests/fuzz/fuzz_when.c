@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Any text as a moment and as a duration: it is refused, or gives a zxid or a time. A time, formatted and parsed again,
- * is the same second. The zone has summer time.
+ * Fuzzes moments and durations: a text is refused, or gives a zxid or a time. Formatting a time and parsing it again
+ * gives the same second. The time zone has daylight saving time.
  */
 #include "fs/ctl/when.h"
 

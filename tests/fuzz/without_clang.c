@@ -54,7 +54,7 @@ static int by_bytes(const void *a, const void *b)
     return memcmp(a, b, sizeof(struct input));
 }
 
-/* tests/fuzz/corpus/jute for a program try_jute. */
+/* Reads the corpus named after the program: try_jute reads tests/fuzz/corpus/jute. */
 static void read_corpus(const char *program)
 {
     char folder[256];
