@@ -32,7 +32,7 @@ to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellch
     lockfile-progs procmail openssh-client
     zookeeper python3-kazoo default-jre-headless ecj libcurator-recipes-java libnetty-java
     krb5-kdc krb5-admin-server
-    acl git fio stress-ng sqlite3 vim-tiny zip unzip entr
+    acl git fio stress-ng sqlite3 vim-tiny emacs-nox zip unzip entr
     samba samba-vfs-modules smbclient nfs-ganesha-vfs libnfs-dev
     $uml kmod lintian rpm rpmlint systemd
     podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml
