@@ -61,6 +61,18 @@ field() { q --json stat "$1" | jq -r ".$2"; }
     [[ $output == *'quorumctl history --keep (NO_HISTORY)' ]]
 }
 
+@test "below its feature level a history is refused, and a snapshot is still restored" {
+    write_configs 1
+    sed -i '1i feature_level = 11' "$T/1/conf"
+    start_replicas
+    q create -p /config/file x
+    run -1 q history --keep 1d /config
+    [[ $output == *'(OLD_REPLICAS)' ]]
+    run -1 q log /config
+    q snapshot save "$T/snapshot"
+    q restore --replace "$T/snapshot" /config
+}
+
 @test "each replica reads a moment by zxid and by time, in any zone" {
     start 3
     time=$(date '+%F %T.%N')
