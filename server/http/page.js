@@ -221,7 +221,7 @@ function hostBar(rollout) {
 function showRollouts(status) {
   const rollouts = [...status.rollouts].sort((a, b) => (b.refused > 0) - (a.refused > 0) || (a.path < b.path ? -1 : 1));
   const count = ([state, name]) => [state, (r) => r[state] ? make('b', number(r[state]), name) : '', 'number'];
-  const pin = (r) => r.pin && `${r.pin.only || HIDDEN} since ${dateTime(r.pin.time_ms)} UTC`;
+  const pin = (r) => r.pin && (r.pin.only || HIDDEN);
   byId('refusals').replaceChildren(...rollouts.filter((r) => r.refused > 0).map(refusalBox));
   byId('has-rollouts').hidden = rollouts.length === 0;
   table('rollouts', [
@@ -229,7 +229,7 @@ function showRollouts(status) {
     ['zxid', (r) => r.zxid?.toString(), 'number'],
     ['hosts', hostBar],
     ...HOST_STATES.map(count),
-    ...rollouts.some(pin) ? [['new changes only for', pin, 'text']] : [],
+    ...rollouts.some(pin) ? [['only for', pin, 'text'], ['since (UTC)', (r) => r.pin && dateTime(r.pin.time_ms).slice(0, 16)]] : [],
   ], rollouts, '');
 }
 
