@@ -1,0 +1,266 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# quorumctl rollout with real watches, and the rollouts and histories on the status page.
+
+load ../lib/shared
+
+setup_file()
+{
+    ensemble_setup
+    read -ra HTTP <<<"x 127.0.0.1:$(free_ports 1)"
+    start_ensemble 3
+    export SHARED=$T PAGE=http://${HTTP[1]}
+    keep_replicas
+    disown "${PIDS[@]}"
+}
+
+setup()
+{
+    join_replicas
+    declare -gA WATCHES=()
+    ctl 1 create --dir /config
+    ctl 1 create /config/app good1
+    ctl 1 history --keep 1d /config
+}
+
+teardown()
+{
+    ctl 1 history --inherit /config || true
+    ensemble_teardown
+}
+
+# host NAME [OPTION...]: a host that installs /config/app as $T/NAME. It refuses data with "bad" or "not-NAME", and its
+# command waits while $T/NAME.slow exists. NAME ends with the number of its replica.
+host()
+{
+    local name=$1
+    shift
+    [ $# -ne 0 ] || set -- --server "unix:$T/${name: -1}/sock"
+    # shellcheck disable=SC2016 # The shell of the watch expands these.
+    in_background env T="$T" "$QUORUMFS_BIN/quorumctl" "$@" watch -r -d 0 --name "$name" /config \
+        --check '! grep -e bad -e "not-$QUORUMFS_HOST" "$QUORUMFS_DIR/app"' \
+        --exec 'while [ -e "$T/$QUORUMFS_HOST.slow" ]; do sleep 0.05; done; cp "$QUORUMFS_DIR/app" "$T/$QUORUMFS_HOST"' \
+        >>"$T/$name.log" 2>&1
+    WATCHES[$name]=$!
+}
+
+three_hosts()
+{
+    host web1
+    host web2
+    host db3
+    ctl 1 rollout wait -w 20 -n 3 /config
+}
+
+# counts: applied, refused, waiting, pinned and away of /config.
+counts() { ctl 1 rollout status /config | awk '$1 == "/config" && $2 != "is" { print $3, $4, $5, $6, $7 }'; }
+has_counts() { [ "$(counts)" = "$*" ]; }
+runs() { [ "$(cat "$T/$1")" = "$2" ]; }
+page_has() { curl -sf "$PAGE/$1" >"$T/body" && jq -e "$2" "$T/body"; }
+
+@test "a change goes to two hosts, then to all, and is taken back, as the manual says" {
+    three_hosts
+    run ctl 1 rollout only 'web1, WEB[2]' /config
+    [[ $output == "/config is pinned at zxid "*" UTC), except on web1,WEB[2]" ]]
+    before=$(awk '{ print $6 }' <<<"$output")
+    ctl 2 set /config/app good2
+    ctl 1 rollout wait -w 20 /config
+    has_counts 2 0 0 1 0
+    runs web1 good2 && runs web2 good2 && runs db3 good1 || false
+
+    end_process "${WATCHES[db3]}"
+    wait_for 10 has_counts 2 0 0 0 1
+    rm "$T/db3"
+    host db3
+    wait_for 10 has_counts 2 0 0 1 0
+    runs db3 good1
+
+    [ -z "$(ctl 1 rollout all /config)" ]
+    ctl 1 rollout wait -w 20 /config
+    runs db3 good2
+    ctl 1 restore --at "$before" /config
+    ctl 3 rollout wait -w 20 /config
+    runs web1 good1 && runs web2 good1 && runs db3 good1
+}
+
+@test "a pin below a watched directory holds its hosts, and a printing watch sees no pin" {
+    three_hosts
+    since=$(applied 1)
+    ctl 1 rollout only nobody /config/app
+    ctl 1 set /config/app good2
+    run ctl 1 rollout status /config
+    [ "$status" -eq 4 ]
+    [[ $output == *"all hosts are pinned"* ]]
+    ctl 1 rollout only web1 /config/app
+    ctl 1 rollout wait -w 20 /config
+    runs web1 good2 && runs web2 good1 || false
+    [[ $(ctl 1 rollout all /config) == "/config/app is pinned"* ]]
+    ctl 1 rollout all /config/app
+    ctl 1 rollout wait -w 20 -n 3 /config
+    runs web2 good2
+    [[ $(ctl 1 watch -r --once --since "$since" /config) == *" data /config/app 1" ]]
+}
+
+@test "wait ends with 4 while a host is slow, and with 0 if enough others have the change" {
+    run ctl 1 rollout status /config
+    [ "$status" -eq 4 ]
+    [[ $output == *"no host runs 'quorumctl watch --exec'"* ]]
+    three_hosts
+    touch "$T/db3.slow"
+    ctl 1 set /config/app good2
+    ctl 1 rollout wait -w 20 -n 2 /config
+    ctl 1 rollout status -n 66% /config
+    run ctl 1 rollout status -n 67% /config
+    [ "$status" -eq 4 ]
+    run ctl 1 --json rollout wait -w 1 --long /config
+    [ "$status" -eq 4 ]
+    jq -e '.result == "incomplete" and [.hosts[] | .host, .state] ==
+        ["db3", "waiting", "web1", "applied", "web2", "applied"]' <<<"$output"
+    rm "$T/db3.slow"
+    ctl 1 rollout wait -w 20 /config
+}
+
+@test "a refusal ends the wait with 3 and shows its reason, and --undo brings the good state back" {
+    three_hosts
+    ctl 1 set /config/app $'not-db3 \e[2J'
+    run ctl 1 rollout wait -w 20 /config
+    [ "$status" -eq 3 ]
+    [[ $output == *$'\n'"db3 refused /config at zxid "*" (exit status 1) and runs zxid "*$'\n''    not-db3 \x1b[2J' ]]
+    run ctl 1 rollout wait -n 1 --undo /config
+    [ "$status" -eq 3 ]
+    [[ $output == *"Undone: /config is back at the state of zxid "* ]]
+    ctl 1 rollout wait -w 20 --undo /config
+    runs web1 good1 && runs db3 good1 || false
+    ctl 1 log /config | grep 'quorumctl undo'
+}
+
+@test "--undo leaves a path alone that has changed since the wait began" {
+    three_hosts
+    touch "$T/db3.slow"
+    ctl 1 set /config/app good2
+    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" --json rollout wait --undo /config >"$T/waited"
+    waiter=$!
+    wait_for 10 has_polled
+    ctl 1 set /config/app bad
+    wait "$waiter" || [ $? -eq 3 ]
+    jq -e '.result == "refused" and .undo[0].result == "changed"' "$T/waited"
+    [ "$(ctl 1 get /config/app)" = bad ]
+    rm "$T/db3.slow"
+}
+
+# The fourth session is that of the waiter. It has begun to poll after its third read.
+has_polled() { page_has status '.sessions[3].reads > 3'; }
+
+@test "an undo is not undone, and a host that never worked causes none" {
+    ctl 1 set /config/app not-web1
+    host web1
+    run ctl 1 rollout wait -w 20 --undo /config
+    [[ $output == *"Not undone: /config: no state of it has worked on the refusing hosts."* ]]
+    end_process "${WATCHES[web1]}"
+
+    host web2
+    ctl 1 rollout wait -w 20 /config
+    ctl 1 set /config/app not-web2
+    host web1
+    wait_for 10 has_counts 1 1 0 0 0
+    ctl 1 --json rollout wait --undo /config | jq -e '.undo[0].result == "restored"'
+    wait_for 10 has_counts 1 1 0 0 0
+    ctl 1 --json rollout wait --undo /config | jq -e '.undo[0].result == "already_undone"'
+    [ "$(ctl 1 get /config/app)" = not-web1 ]
+}
+
+@test "a watch that runs wait --undo does not wait for itself" {
+    host web1
+    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/2/sock" watch -r --no-copy --name guard /config \
+        --exec "'$QUORUMFS_BIN/quorumctl' --server 'unix:$T/2/sock' rollout wait --undo /config || true" >"$T/guard.log"
+    ctl 1 rollout wait -w 20 -n 2 /config
+    ctl 1 set /config/app bad
+    wait_for 10 has_counts 2 0 0 0 0
+    [ "$(ctl 1 get /config/app)" = good1 ]
+}
+
+@test "a read-only key reports and cannot pin, and a bound key sees other hosts only as numbers" {
+    ctl 1 key add --path /config --read-only rollout >"$T/rollout.key"
+    keyed=(--server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/rollout.key")
+    host mine "${keyed[@]}"
+    host secret1
+    ctl 1 rollout wait -w 20 -n 2 /config
+    ctl 1 rollout only 'secret1,mine' /config
+    ctl 1 set /config/app not-secret1
+    wait_for 10 has_counts 1 1 0 0 0
+    run "$QUORUMFS_BIN/quorumctl" "${keyed[@]}" rollout status --long /config
+    [ "$status" -eq 3 ]
+    [[ $output == *$'\n'"mine "*applied*$'\n'"- refused /config"* && $output != *secret* ]]
+    run "$QUORUMFS_BIN/quorumctl" "${keyed[@]}" rollout all /config
+    [[ $status -eq 1 && $output == *KEY_READ_ONLY* ]]
+    run "$QUORUMFS_BIN/quorumctl" "${keyed[@]}" rollout status /
+    [[ $status -eq 1 && $output == *ACCESS* ]]
+    ctl 1 key rm rollout
+}
+
+@test "wrong usage gives 2, and a path without a history says how to start one" {
+    local line
+    for line in 'stats /config' 'status' 'only /config' 'only /config web1' 'only , /config' 'all -l /config' \
+        'status --undo /config' 'wait -n 0 /config' 'wait -n 101% /config' 'wait -n % /config' 'wait -w soon /config' \
+        "only $(printf 'a%.0s' {0..1024}) /config"; do
+        # shellcheck disable=SC2086 # The line has several words.
+        run ctl 1 rollout $line
+        [ "$status" -eq 2 ]
+    done
+    for line in status wait 'only web1'; do
+        # shellcheck disable=SC2086
+        run ctl 1 rollout $line /elsewhere
+        [[ $status -eq 1 && $output == *"quorumctl history --keep"* ]]
+    done
+}
+
+@test "the status page and the metrics show a refusal, and hide what is not public" {
+    three_hosts
+    ctl 1 rollout only 'web*' /config/'a"\b'
+    ctl 1 set /config/app '<b>not-web2'
+    wait_for 10 page_has status '.rollouts[] | select(.path == "/config") | [.applied, .refused, .pinned] == [1, 1, 1]
+        and .refusals[0].host == "web2" and .refusals[0].output == ["<b>not-web2"] and .pin.only == "web*"'
+    page_has histories '.histories[0] | .path == "/config" and (.changes[0] |
+        .path == "/config/app" and .event == "written" and (.writer | endswith(" quorumctl")))'
+    curl -sf "$PAGE/metrics" >"$T/metrics"
+    promtool check metrics <"$T/metrics"
+    grep -x 'quorumfs_hosts{path="/config",state="refused"} 1' "$T/metrics"
+    grep -x 'quorumfs_history_bytes{path="/config"} [1-9][0-9]*' "$T/metrics"
+    grep -F 'quorumfs_pinned_since_seconds{path="/config/a\"\\x5cb"} ' "$T/metrics"
+
+    ctl 1 rollout all /config/'a"\b'
+    ctl 1 create --dir --mode 0700 /config/closed
+    ctl 1 create /config/closed/secret
+    wait_for 10 page_has status '.rollouts | length == 1 and .[0].applied == 2 and .[0].refused == 1'
+    jq -e '.rollouts[0].refusals[0] | .host == "web2" and .output == null' "$T/body"
+    page_has histories '.histories[0].changes[0].path == "/config/closed"'
+}
+
+@test "a history that is not public shows only as numbers" {
+    ctl 1 create --dir --mode 0700 /secret
+    ctl 1 history --keep 1d /secret
+    ctl 1 create /secret/file
+    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" watch --exec 'echo secret; false' /secret/file >/dev/null 2>&1
+    wait_for 10 page_has status '.rollouts[0] | .path == null and .refused == 1 and .refusals == []'
+    curl -sf "$PAGE/"{status,histories,metrics} >"$T/all"
+    grep -x 'quorumfs_hosts{path="(other)",state="refused"} 1' "$T/all"
+    ctl 1 history --inherit /secret
+    ! grep secret "$T/all"
+}
+
+# Long patterns make the pages short. HOSTS=10000 is the long form.
+@test "the reports of many hosts are added up over several pages" {
+    local count=${HOSTS:-200}
+    ctl 1 create /config/main
+    ctl 1 rollout only "*,$(printf 'a%.0s' {1..1000})" /config/main
+    ctl 1 key add many >"$T/many.key"
+    in_background "$QUORUMFS_TESTS/bench/bench_rollout" hosts "$T/many.key" "$count" "127.0.0.1:${CLIENT_PORTS[2]}" >/dev/null
+    ctl 1 rollout wait -w 60 -n "$count" /config
+    ctl 1 set /config/main 1
+    ctl 1 --json rollout wait -w 60 --long /config >"$T/all"
+    jq -e --argjson n "$count" '.paths | length == 1 and .[0].applied == $n' "$T/all"
+    jq -e --argjson n "$count" '[.hosts[].host] | . == unique and length == $n' "$T/all"
+    wait_for 10 page_has status ".rollouts[0].applied == $count"
+    ctl 1 key rm many
+}
