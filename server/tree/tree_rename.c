@@ -147,13 +147,30 @@ static enum err check_zk_quotas(struct apply *apply, const struct place *from,
     return zk_quota_check(apply, steps, ZK_QUOTA_STEPS_MAX);
 }
 
-/* The contents of a staging directory are removed with it, so no history may get there. */
-static enum err check_staged(struct tree *tree, const struct node *node, const struct node *to)
+/* True if the contents of this directory are removed when a session ends. */
+static bool ends_with_session(struct tree *tree, const struct node_attr *dir)
+{
+    struct node *above = &tree->scratch.walker;
+
+    if (ephemeral_session(tree, dir) != 0) {
+        return true;
+    }
+    for (; !dir->staging && dir->ino != ROOT_INO; dir = &above->attr) {
+        CHECK(node_load(tree, dir->parent, above));
+    }
+    return dir->staging;
+}
+
+/* The end of a session must not take a history with it. */
+static enum err check_histories(struct tree *tree, const struct node *node, const struct node *to)
 {
     struct tree_history history;
 
-    for (uint64_t ino = 0; to->attr.staging && tree_history_next(tree, ino, &history);
-         ino = history.ino + 1) {
+    if (!tree_has_histories(tree) || !node_may_have_children(&node->attr) ||
+        !ends_with_session(tree, &to->attr)) {
+        return ERR_OK;
+    }
+    for (uint64_t ino = 0; tree_history_next(tree, ino, &history); ino = history.ino + 1) {
         if (is_above(tree, node, history.ino)) {
             return ERR_HAS_HISTORY;
         }
@@ -188,10 +205,10 @@ static enum err check(struct apply *apply, const Wire__RenameOp *op)
         err = history_check_move(tree, from->parent->attr.ino, to->parent->attr.ino);
     }
     if (err == ERR_OK) {
-        err = check_staged(tree, from->node, to->parent);
+        err = check_histories(tree, from->node, to->parent);
     }
     if (err == ERR_OK && op->exchange) {
-        err = check_staged(tree, to->node, from->parent);
+        err = check_histories(tree, to->node, from->parent);
     }
     if (err == ERR_OK) {
         err = check_zk_quotas(apply, from, to, op->exchange);

@@ -182,6 +182,21 @@ static void no_history_moves_into_a_staging_directory(void **state)
     OK(fixture_rename(f, "/s/new", "/o", FIXTURE_EXCHANGE));
 }
 
+static void no_history_moves_below_a_directory_that_ends_with_a_session(void **state)
+{
+    (void)state;
+    OK(fixture_create_ephemeral(f, "/e", NODE_DIR));
+    assert_int_equal(fixture_rename(f, "/h", "/e/h", FIXTURE_RENAME), ERR_HAS_HISTORY);
+    OK(fixture_create(f, "/e/d", NODE_DIR, NULL));
+    assert_int_equal(fixture_rename(f, "/e/d", "/h", FIXTURE_EXCHANGE), ERR_HAS_HISTORY);
+    OK(fixture_create_with(
+        f, "/s",
+        CREATE_OP(.kind = WIRE__KIND__KIND_DIR, .mode = 0700, .ephemeral = true, .staging = true)));
+    OK(fixture_create(f, "/s/d", NODE_DIR, NULL));
+    assert_int_equal(fixture_rename(f, "/h", "/s/d/h", FIXTURE_RENAME), ERR_HAS_HISTORY);
+    OK(fixture_rename(f, "/o", "/s/d/o", FIXTURE_RENAME));
+}
+
 static void locks_and_excluded_directories_use_no_room(void **state)
 {
     (void)state;
@@ -445,6 +460,7 @@ int main(void)
         TEST(no_name_crosses_a_border),
         TEST(a_directory_stays_until_its_history_ends),
         TEST(no_history_moves_into_a_staging_directory),
+        TEST(no_history_moves_below_a_directory_that_ends_with_a_session),
         TEST(locks_and_excluded_directories_use_no_room),
         TEST(the_permissions_of_then_guard_the_past),
         TEST(the_log_of_a_path_has_its_changes_and_the_renames_above),
