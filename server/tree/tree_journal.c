@@ -134,10 +134,25 @@ void journal_note(struct tree *tree, struct tree_change *change)
     }
 }
 
+/* Logs the rename of a node without a past, if it has displaced a node that has one. */
+static void note_displaced(struct tree *tree, struct tree_change *change)
+{
+    const struct history *history = past_history_of(tree, &change->replaced_attr);
+
+    if (history != NULL && history->shown.ino != change->replaced_attr.ino) {
+        change->is_logged = true;
+        change->history = history->shown.ino;
+        change->path = path_below(tree, change->history, change->parent, change->name);
+    }
+}
+
 void journal_note_target(struct tree *tree, struct tree_change *change)
 {
     if (!change->is_logged && change->attr.within == 0) {
         journal_note(tree, change); /* the node may have left an ephemeral directory */
+    }
+    if (!change->is_logged && (change->replaced || change->exchanged)) {
+        note_displaced(tree, change);
     }
     if (change->is_logged) {
         change->to_path = path_below(tree, change->history, change->to_parent, change->to_name);

@@ -302,6 +302,17 @@ static void the_log_pages_through_a_large_entry_and_finds_deep_paths(void **stat
     buffer_done(&expected);
 }
 
+static void the_log_has_a_file_that_an_ephemeral_node_displaces(void **state)
+{
+    (void)state;
+    OK(fixture_create(f, "/h/f", NODE_FILE, "x"));
+    OK(fixture_create_ephemeral(f, "/h/e", NODE_FILE));
+    OK(fixture_rename(f, "/h/e", "/h/lock", FIXTURE_RENAME));
+    OK(fixture_rename(f, "/h/lock", "/h/f", FIXTURE_EXCHANGE));
+    OK(fixture_rename(f, "/h/f", "/h/lock", FIXTURE_RENAME));
+    expect_log("", "r/f/lock r/lock/f c/f ");
+}
+
 static void a_time_names_the_last_change_before_it(void **state)
 {
     uint64_t zxids[20];
@@ -465,6 +476,7 @@ int main(void)
         TEST(the_permissions_of_then_guard_the_past),
         TEST(the_log_of_a_path_has_its_changes_and_the_renames_above),
         TEST(the_log_pages_through_a_large_entry_and_finds_deep_paths),
+        TEST(the_log_has_a_file_that_an_ephemeral_node_displaces),
         TEST(a_time_names_the_last_change_before_it),
         TEST(changes_expire_by_the_age_of_the_ensemble_not_by_the_date),
         TEST(a_full_history_drops_its_oldest_changes_and_refuses_no_write),
