@@ -18,7 +18,7 @@
 #define DAY   (86400 * S)
 #define TODAY (20000 * DAY)
 
-/* Up to five voters, of which number 1 is this one. */
+/* Up to five voters; voter 1 is the replica under test. */
 struct world {
     struct agreed_time time;
     struct raft_members members;
@@ -108,9 +108,9 @@ static void without_a_majority_time_goes_on_from_the_last_agreed_date(void **sta
     assert_int_equal(ahead_after(&world, 10000), 0);
     assert_int_equal(ahead_after(&world, 3600000), 0);
     world.is_away[3] = false;
-    world.ahead_ns[3] = -DAY; /* three opinions */
+    world.ahead_ns[3] = -DAY; /* now all three clocks disagree */
     assert_int_equal(ahead_after(&world, 10000), 0);
-    world.ahead_ns[3] = 2 * DAY; /* a majority is a majority */
+    world.ahead_ns[3] = 2 * DAY; /* a majority wins, even if its date is wrong */
     assert_int_equal(ahead_after(&world, 50), 2 * DAY);
 }
 

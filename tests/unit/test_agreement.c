@@ -27,19 +27,19 @@
 #define OTHER        77u
 #define ANOTHER      78u
 #define PEERS        4u
-#define INCARNATION  100u /* of replica 1; one more for each of the next */
+#define INCARNATION  100u /* incarnation of replica 1; each further replica has one more */
 #define TIME_TO_TELL 1000u
 
 struct fixture {
-    uint64_t connected; /* to this replica; 0: to none */
+    uint64_t connected; /* the id of the one connected peer; 0: none */
     struct replica *replica;
     struct omap *rows;
-    uint64_t own;      /* digest */
+    uint64_t own;      /* the replica's own digest */
     size_t fail_count; /* how often the replica said that it must stop */
     enum err fail_err;
     uint64_t diverged;              /* the entry at which it found its tree wrong; 0: none */
     size_t report_count[PEERS + 1]; /* messages with digests, by replica */
-    uint64_t told_first;            /* index in the newest of them */
+    uint64_t told_first;            /* first index in the last such message */
     size_t told_len;
     uint64_t now_ms;
 };
@@ -125,7 +125,7 @@ static struct replica *make_replica(struct fixture *fixture, size_t count, size_
     return replica_new(&options, &env, &kv, 0);
 }
 
-/* So many members, of which the first ones are voters; all have met and know all levels. */
+/* Makes `count` members, of which the first `voters` vote. All have met and know all feature levels. */
 static struct fixture *fixture_of(void **state, size_t count, size_t voters)
 {
     struct fixture *fixture = calloc(1, sizeof *fixture);
@@ -188,7 +188,7 @@ static void a_replica_that_differs_from_the_majority_stops(void **state)
 
     apply(fixture, DIGEST_EVERY);
     tell(fixture, 2, DIGEST_EVERY, OTHER);
-    assert_int_equal(fixture->fail_count, 0); /* One against one. */
+    assert_int_equal(fixture->fail_count, 0); /* One digest against one is no verdict. */
     tell(fixture, 3, DIGEST_EVERY, OTHER);
     assert_true(fixture->fail_count > 0);
     assert_int_equal(fixture->fail_err, ERR_CORRUPT);

@@ -78,7 +78,8 @@ static void replicas_that_refuse_a_client_are_retried_slowly(void **state)
     bench_client(bench, true, &timers);
     uint64_t begin_ms = uv_now(&bench->loop);
     RUN_UNTIL(bench, bench->fake[1].hellos == 3);
-    assert_true(uv_now(&bench->loop) - begin_ms >= 300); /* after the first round, and the second */
+    /* a pause follows each of the first two rounds */
+    assert_true(uv_now(&bench->loop) - begin_ms >= 300);
     client_explain(bench->client, &text);
     assert_non_null(strstr((const char *)text.data, "0.sock: permission denied; unix:"));
     buffer_done(&text);
@@ -100,7 +101,8 @@ static void replicas_that_do_not_answer_get_more_time_each_time(void **state)
     struct bench *bench = bench_new(2);
     struct client_timers timers = bench_timers;
     timers.connect_ms = 20;
-    bench->fake[0].mute = bench->fake[1].mute = true; /* As under the load of thousands. */
+    /* like replicas overloaded by thousands of clients */
+    bench->fake[0].mute = bench->fake[1].mute = true;
     bench_client(bench, true, &timers);
     uint64_t begin_ms = uv_now(&bench->loop);
     RUN_UNTIL(bench, bench->fake[0].hellos == 4);
@@ -200,7 +202,7 @@ static void the_client_leaves_a_silent_replica_after_the_pong_limit(void **state
     timers.pong_limit_ms = 500;
     bench_client(bench, true, &timers);
     RUN_UNTIL(bench, bench->states[CLIENT_READY] == 1);
-    bench->fake[0].mute = true; /* As a stopped process: the connection stays open. */
+    bench->fake[0].mute = true; /* Like a stopped process, it keeps the connection open. */
     struct bench_call *read = bench_read(bench, 0);
     RUN_UNTIL(bench, read->done);
     assert_int_equal(ERR_OK, read->err);
@@ -221,7 +223,8 @@ static void replica_that_answers_late_is_kept_if_no_other_one_answers_sooner(voi
     RUN_UNTIL(bench, bench->states[CLIENT_READY] == 1);
     bench->fake[0].mute = true;
     bench->fake[1].mute = true;
-    RUN_UNTIL(bench, bench->fake[1].hellos == 1); /* is asked meanwhile */
+    /* the client probes the other replica meanwhile */
+    RUN_UNTIL(bench, bench->fake[1].hellos == 1);
     uint64_t until_ms = bench->client->probe_next_ms;
     attach_shift(bench->client, 1000); /* This process stood still: that time does not count. */
     assert_int_equal(until_ms + 1000, bench->client->probe_next_ms);
@@ -239,7 +242,7 @@ static void the_client_leaves_a_silent_replica_before_the_session_expires(void *
     (void)state;
     struct bench *bench = bench_new(2);
     struct client_timers timers = bench_timers;
-    timers.pong_limit_ms = BENCH_LIMIT_MS; /* As from a replica that has become slow. */
+    timers.pong_limit_ms = BENCH_LIMIT_MS; /* as if the replica had become slow */
     bench->fake[0].timeout_ms = 400;
     bench_client(bench, true, &timers);
     RUN_UNTIL(bench, bench->states[CLIENT_READY] == 1);
@@ -255,7 +258,7 @@ static void client_without_calls_pings_as_seldom_as_the_replica_asks(void **stat
     (void)state;
     struct bench *bench = bench_new(1);
     bench->fake[0].ping_ms = BENCH_LIMIT_MS;
-    bench->fake[0].timeout_ms = 1200; /* at least six pings in that */
+    bench->fake[0].timeout_ms = 1200; /* the client pings at least six times per timeout */
     bench_client(bench, true, NULL);
     RUN_UNTIL(bench, bench->client->asked_ping_ms != 0 && bench->states[CLIENT_READY] == 1);
     size_t before = bench->fake[0].pings;
@@ -362,7 +365,7 @@ static void after_a_restore_nothing_is_written_until_the_promises_are_reclaimed(
     bench->fake[0].restored = true;
     fake_break(&bench->fake[0]);
     RUN_UNTIL(bench, bench->states[CLIENT_LOST] == 1);
-    struct bench_call *waits = bench_write(bench, 0); /* for the new session */
+    struct bench_call *waits = bench_write(bench, 0); /* waits for the new session */
     RUN_UNTIL(bench, bench->states[CLIENT_READY] == 2);
     struct bench_call *early = bench_write(bench, 0);
     RUN_UNTIL(bench, waits->done && early->done);
@@ -409,7 +412,7 @@ static void lease_grows_only_with_confirmed_pings_and_is_revived_by_an_attach(vo
     uint64_t begin_ms = uv_now(&bench->loop);
     RUN_UNTIL(bench, uv_now(&bench->loop) >= begin_ms + 2500);
     client_status(bench->client, &status);
-    assert_true(status.lease_valid); /* Confirmed pings kept it. */
+    assert_true(status.lease_valid); /* Confirmed pings kept the lease valid. */
     assert_int_equal(1, bench->fake[0].opens);
 
     bench->fake[0].confirming = false;
@@ -432,7 +435,7 @@ static void session_of_a_process_that_is_gone_is_ended_by_its_key(void **state)
     struct client_key key;
     client_get_key(bench->client, &key);
     assert_int_equal(7, key.session);
-    bench->client->timers.close_ms = 0; /* As if it were killed. */
+    bench->client->timers.close_ms = 0; /* as if the client were killed */
     client_close(bench->client, bench_closed, bench);
     RUN_UNTIL(bench, bench->closed);
 
@@ -493,7 +496,7 @@ static void reads_go_on_without_a_leader_and_grant_nothing(void **state)
     assert_int_equal(0, status.leader);
     assert_true(status.stale_since_ms > 0);
 
-    bench->fake[0].leader = 3; /* The next pong reports it. */
+    bench->fake[0].leader = 3; /* The next pong reports the leader. */
     RUN_UNTIL(bench, write->done);
     assert_int_equal(ERR_OK, write->err);
     assert_int_equal(2, bench->fake[0].opens);
@@ -571,7 +574,7 @@ static void marks_are_learned_only_while_attached(void **state)
     RUN_UNTIL(bench, bench->fake[0].hellos == 2);
     size_t pings = bench->fake[0].pings;
     RUN_UNTIL(bench, bench->fake[0].pings > pings + 1);
-    bench->fake[0].leader = 3; /* The next pong reports it. */
+    bench->fake[0].leader = 3; /* The next pong reports the leader. */
     RUN_UNTIL(bench, bench->fake[0].opens == 2);
     assert_int_equal(5, bench->fake[0].open_mark);
     RUN_UNTIL(bench, bench->client->mark == 6);
@@ -632,7 +635,7 @@ static void reclaim_ends_when_all_its_parts_are_answered(void **state)
                      client_reclaim(bench->client, promises, count, bench_reclaimed, bench));
     assert_int_equal(ERR_BUSY,
                      client_reclaim(bench->client, promises, count, bench_reclaimed, bench));
-    free(promises); /* They were copied. */
+    free(promises); /* client_reclaim has copied them. */
     RUN_UNTIL(bench, bench->fake[0].reclaim_messages == RECLAIMS_IN_FLIGHT);
     for (uint64_t batch = 1; batch <= 6; batch++) {
         assert_int_equal(0, bench->reclaims_ended);

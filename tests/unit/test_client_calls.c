@@ -104,7 +104,8 @@ static void window_holds_writes_back_until_the_oldest_is_answered(void **state)
     /* An answer in the middle frees no slot: the oldest write holds the window. */
     fake_answer(fake, fake->request[100].call, ERR_OK);
     struct bench_call *read = bench_read(bench, 0);
-    RUN_UNTIL(bench, fake->request_count == WRITES_IN_FLIGHT_MAX + 1); /* Reads pass. */
+    /* Reads bypass the window. */
+    RUN_UNTIL(bench, fake->request_count == WRITES_IN_FLIGHT_MAX + 1);
     assert_int_equal(WIRE__REQUEST__BODY_LOOKUP, last_request(fake)->body);
     fake_answer(fake, last_request(fake)->call, ERR_OK);
     RUN_UNTIL(bench, read->done);
@@ -128,7 +129,7 @@ static void a_waiting_write_fails_without_a_leader_and_later_ones_fail_at_once(v
     struct bench_call *patient = bench_write(bench, 0);
     RUN_UNTIL(bench, held->done);
     assert_int_equal(ERR_NO_LEADER, held->err);
-    assert_int_equal(0, fake->request_count); /* Surely not applied. */
+    assert_int_equal(0, fake->request_count); /* The write was never sent. */
 
     struct bench_call *later = bench_write(bench, 3600000);
     RUN_UNTIL(bench, later->done); /* It does not wait for its timeout of an hour. */
@@ -138,7 +139,7 @@ static void a_waiting_write_fails_without_a_leader_and_later_ones_fail_at_once(v
     fake->leader = 2;
     RUN_UNTIL(bench, patient->done);
     assert_int_equal(ERR_OK, patient->err);
-    assert_int_equal(1, fake->request[0].sequence); /* The failed ones left no gap. */
+    assert_int_equal(1, fake->request[0].sequence); /* The failed writes left no gap. */
     struct bench_call *after = bench_write(bench, 3600000);
     RUN_UNTIL(bench, after->done);
     assert_int_equal(ERR_OK, after->err);
@@ -155,7 +156,7 @@ static void write_without_any_replica_fails_with_no_leader(void **state)
     struct bench_call *write = bench_write(bench, 20);
     struct bench_call *read = bench_read(bench, 20);
     RUN_UNTIL(bench, write->done && read->done);
-    /* It may have left before the break was seen; then its fate is unknown. */
+    /* The write may have been sent before the client saw the break; then its outcome is unknown. */
     assert_true(write->err == ERR_NO_LEADER || write->err == ERR_TIMEOUT);
     assert_int_equal(ERR_TIMEOUT, read->err);
     struct bench_call *held = bench_write(bench, 20);
@@ -188,7 +189,7 @@ static void sent_write_is_given_up_by_a_cancel_with_a_new_number(void **state)
     assert_int_equal(0, write->done);
     fake_answer(fake, fake->request[1].call, ERR_CANCELED);
     RUN_UNTIL(bench, write->done);
-    assert_int_equal(ERR_NO_LEADER, write->err); /* Surely not applied. */
+    assert_int_equal(ERR_NO_LEADER, write->err); /* The write was certainly not applied. */
     assert_false(write->has_answer);
     fake->answering = true;
     struct bench_call *next = bench_write(bench, 0);

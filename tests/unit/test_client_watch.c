@@ -117,7 +117,7 @@ static void send_gap(struct fake_replica *fake, uint64_t from, uint64_t to)
     fake_send(fake, message);
 }
 
-/* A client without a session, and a watch that the first replica was asked for. */
+/* Makes a client without a session, and waits until its watch reaches the first replica. */
 static struct bench *bench_watching(int fakes, struct seen *seen, bool has_since, uint64_t zxid)
 {
     struct bench *bench = bench_new(fakes);
@@ -230,7 +230,7 @@ static void a_gap_is_reported_and_the_stream_continues_after_it(void **state)
     fake_break(&bench->fake[0]);
     RUN_UNTIL(bench, bench->fake[1].watches == 1);
     assert_int_equal(30, bench->fake[1].watch_zxid);
-    assert_int_equal(0, bench->fake[1].watch_mores); /* The owner is not ready again. */
+    assert_int_equal(0, bench->fake[1].watch_mores); /* The watch's owner has not asked for more. */
     client_watch_end(seen.watch);
     bench_free(bench);
 }

@@ -101,7 +101,7 @@ static void only_an_empty_acl_or_all_rights_for_anyone_is_open(void **state)
     buffer_done(&list);
 }
 
-/* Every cut of a list, in memory of just that length, for the sanitizers. */
+/* Tries every prefix of a list, in a block of exactly that length so that sanitizers see overreads. */
 static void a_truncated_list_is_not_read_beyond_its_end(void **state)
 {
     struct buffer list = {0};

@@ -16,7 +16,7 @@
 static const char message[] = "the message";
 static const char raw[] = "raw bytes";
 
-/* Appends a frame with these two. */
+/* Appends a frame whose message and raw bytes have these lengths. */
 static void append_frame(struct buffer *buffer, size_t message_len, size_t raw_len)
 {
     size_t start = 0;
@@ -27,8 +27,7 @@ static void append_frame(struct buffer *buffer, size_t message_len, size_t raw_l
     assert_int_equal(frame_end(buffer, start, raw_len), ERR_OK);
 }
 
-/* The same bytes in a block of exactly their length, so that the address sanitizer sees every
- * read beyond them. */
+/* Parses a copy in a block of exactly `len` bytes, so that the address sanitizer sees every overread. */
 static enum frame_state parse_copy(const uint8_t *bytes, size_t len)
 {
     uint8_t *copy = malloc(len != 0 ? len : 1);
@@ -106,7 +105,7 @@ static void frame_with_any_bit_flipped_is_never_whole(void **state)
     append_frame(&buffer, strlen(message), strlen(raw));
     for (size_t bit = 0; bit < buffer.len * 8; bit++) {
         buffer.data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
-        /* A greater length makes it wait for more bytes, as it must. */
+        /* A flip that raises the length makes the parser wait for more bytes, which is correct. */
         assert_int_not_equal(parse_copy(buffer.data, buffer.len), FRAME_WHOLE);
         buffer.data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
     }

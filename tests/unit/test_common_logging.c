@@ -188,7 +188,7 @@ static void clocks_do_not_run_backwards(void **state)
         monotonic_ms = monotonic_now_ms;
         boottime_ms = boottime_now_ms;
     }
-    /* 2020: nanoseconds, not milliseconds or seconds. */
+    /* The time is after 2020 only if its unit is nanoseconds. */
     assert_true(clock_realtime_ns() > 1577836800LL * 1000000000);
 }
 
@@ -223,7 +223,7 @@ static void repeated_refusals_of_one_client_make_one_line(void **state)
     assert_int_equal(lines_of(text), 3);
     assert_matches(text, "client=192.0.2.1:1000 reason=\"a wrong key\" action=closed\n");
 
-    /* That holds however many different reasons a stranger provokes. */
+    /* The limit holds however many different reasons a stranger provokes. */
     capture_open(&capture);
     for (int i = 0; i < 1000; i++) {
         (void)snprintf(reason, sizeof(reason), "unknown key 'x%d'", i);

@@ -135,7 +135,7 @@ static void parts_of_a_transaction_have_no_more_rights_than_the_client(void **st
         assert_false(write->keeps_face);
     }
     complete_op_done(&with);
-    context.level = FEATURE_FILES; /* at which parts have none of these fields */
+    context.level = FEATURE_FILES; /* at this level, parts have none of these fields */
     assert_int_equal(complete_op_init(&with, op, &context), ERR_OK);
     assert_int_equal(with.op.multi->parts[0]->write->bytes_max, 0);
     assert_int_equal(with.op.multi->parts[0]->write->fence, 0);

@@ -371,7 +371,7 @@ static void byte_order_marks_and_line_ends_make_no_difference(void **state)
     }
 }
 
-/* As UTF-16; the only characters beyond ASCII are those of plain. */
+/* Converts the text to UTF-16. The only non-ASCII character that it supports is U+00E9. */
 static size_t as_utf16(const char *text, uint8_t *to, bool big_endian, bool has_mark)
 {
     size_t len = 0;
@@ -736,7 +736,7 @@ static void clients_are_told_the_address_that_most_can_reach(void **state)
         {"listen = [::1]:7\nlisten = 127.0.0.1:8\n", "[::1]:7"},
         {"listen = none\n", ""},
         {"listen = 127.0.0.1:8\nlisten = 192.0.2.7:9\n", "192.0.2.7:9"},
-        {"listen = 0.0.0.0:3181\n", "127.0.0.1:3181"}, /* as it is among the members */
+        {"listen = 0.0.0.0:3181\n", "127.0.0.1:3181"}, /* the host comes from [members] */
         {"advertise = db1.example:7000\n", "db1.example:7000"},
         {"listen = 127.0.0.1:3181\nadvertise = 192.0.2.1\n", "192.0.2.1:3181"},
         {"advertise = [2001:db8::1]\n", "[2001:db8::1]:2181"},
@@ -751,7 +751,7 @@ static void clients_are_told_the_address_that_most_can_reach(void **state)
         config_clients_at(&fixture->config, at, sizeof(at));
         assert_string_equal(at, rows[i].told);
     }
-    config_clients_at(&fixture->config, at, strlen(at)); /* no room for its end */
+    config_clients_at(&fixture->config, at, strlen(at)); /* no room for the final NUL */
     assert_string_equal(at, "");
 }
 

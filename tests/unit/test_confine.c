@@ -16,7 +16,7 @@
 #include "server/native/native.h"
 #include "tests/lib/bound_client.h"
 
-/* The bound client looks at everything inside: it holds promises from now on. */
+/* The bound client looks up every node inside, so that it holds promises for them. */
 static void look_around(void)
 {
     assert_int_equal(bound_ask(REQUEST_LOOKUP(AT("/in"))), ERR_OK);
@@ -78,7 +78,7 @@ static void a_node_that_moves_in_is_reported_as_created(void **state)
 {
     (void)state;
     look_around();
-    bound.ino[OUT_FILE] = UINT64_MAX; /* It is no longer outside. */
+    bound.ino[OUT_FILE] = UINT64_MAX; /* The file is no longer outside. */
     assert_int_equal(
         bound_ask_root(REQUEST_RENAME(AT(bound_paths[OUT_FILE]), .to = AT("/in/file"))), ERR_OK);
     assert_int_equal(bound.event_count, 2);
@@ -226,7 +226,7 @@ static void a_stream_reports_nodes_that_cross_the_border(void **state)
     expect_changes("2 /in/file\n"
                    "4 /in/file\n"
                    "1 /in/b\n");
-    /* The directory itself goes and comes. */
+    /* The key's directory itself moves away and back. */
     assert_int_equal(bound_ask_root(REQUEST_RENAME(AT("/in"), .to = AT("/" OUT_MARK "/in"))),
                      ERR_OK);
     assert_int_equal(bound_ask_root(REQUEST_RENAME(AT("/" OUT_MARK "/in"), .to = AT("/in"))),

@@ -93,7 +93,7 @@ static char *read_file(const char *path)
     return text;
 }
 
-/* The man page with its \- as plain -. */
+/* Returns the man page with each \- replaced by -. */
 static char *read_man_page(void)
 {
     char *text = read_file(MAN_PAGE);
@@ -241,7 +241,8 @@ static bool help_begins_a_line_with(const struct ctl_option *option)
     (void)snprintf(without, sizeof without, "\n      --%s ", option->long_name);
     const char *at = strstr(output, with_letter);
     at = at != NULL ? at : strstr(output, without);
-    /* Both have the same length. The option's value follows directly, its text after more blanks. */
+    /* Both forms have the same length. An option's value follows directly; its description follows after more
+     * blanks. */
     return at != NULL && (at[strlen(without)] != ' ') == option->has_value;
 }
 

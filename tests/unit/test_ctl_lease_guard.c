@@ -13,7 +13,7 @@
 #include "fs/ctl/lease_guard.h"
 
 #define TIMEOUT_MS 16000u
-#define LEASE_MS   12000u /* three quarters of it */
+#define LEASE_MS   12000u /* three quarters of the timeout */
 #define BEGIN_MS   1000u
 
 static struct lease_guard guard;

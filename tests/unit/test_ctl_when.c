@@ -68,7 +68,7 @@ static void each_form_names_its_time(void **state)
         {"2026-12-20T18:00:00Z", NOON + 6 * HOUR},
         {"2026-12-20 18:00 +05:30", NOON + HOUR / 2},
         {"2026-12-20 18:00-0100", NOON + 7 * HOUR},
-        {"01:00 +14", NOON - HOUR}, /* There it is tomorrow already. */
+        {"01:00 +14", NOON - HOUR}, /* In that time zone it is already tomorrow. */
         {"2024-02-29", INT64_C(1709164800)},
     };
 

@@ -15,10 +15,10 @@
 
 #include "tests/lib/log_fixture.h"
 
-#define LEN 100u /* of an entry */
+#define LEN 100u /* length of an entry */
 
 static struct log_fixture fixture;
-static struct log_io io; /* of the disk, but for reads */
+static struct log_io io; /* the disk's calls, with pread replaced */
 static bool reads_fail;
 
 static ssize_t pread_or_fail(void *context, int fd, void *to, size_t len, off_t offset)
@@ -30,7 +30,7 @@ static ssize_t pread_or_fail(void *context, int fd, void *to, size_t len, off_t 
     return sim_disk_io(fixture.disk)->pread(context, fd, to, len, offset);
 }
 
-/* Entries 4 to 6 of term 2; those before were compacted. */
+/* Makes a log with entries 4 to 6 of term 2; earlier entries were compacted. */
 static int setup(void **state)
 {
     log_fixture_init(&fixture, 1 /* seed */, 1u << 20);

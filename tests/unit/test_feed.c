@@ -68,7 +68,7 @@ static void note_send(void *context, struct client_conn *conn, const Wire__ToCli
     }
 }
 
-/* The newest entry is applied here too. */
+/* Brings the replica up to the tree's newest entry. */
 static void follow(struct world *world)
 {
     world->replica.applied_index = tree_applied_index(world->fixture->tree);

@@ -71,7 +71,7 @@ static void report_disk(uint64_t from, uint64_t total_bytes, uint64_t free_bytes
     assert_int_equal(report(from, body), ERR_OK);
 }
 
-/* So many seconds after the start, with a leader that speaks. */
+/* Runs a turn this many seconds after the start, with a report from the leader. */
 static void turn_at(uint64_t seconds)
 {
     (void)replica_turn(fixture.replica, BEGIN_MS + seconds * 1000,

@@ -32,7 +32,7 @@ struct fixture {
     struct buffer error;
 };
 
-/* Path of a name in the data folder; good until the next call. */
+/* Returns the path of a name in the data folder, valid until the next call. */
 static const char *path_of(const struct fixture *fixture, const char *name)
 {
     static char path[PATH_BYTES];
@@ -330,7 +330,7 @@ static void expect_damaged(struct fixture *fixture)
                     path_of(fixture, "identity"));
 }
 
-/* Every cut and every flip of one bit or of a whole byte. */
+/* Tries every truncation of the file, and flips of one bit or a whole byte at every offset. */
 static void expect_all_damage_found(struct fixture *fixture)
 {
     static const char flips[] = {0x01, 0x20, (char)0xFF};
@@ -372,7 +372,7 @@ static void every_damage_of_a_formed_identity_is_found(void **state)
     struct replica_identity identity;
 
     fill(&identity);
-    identity.founders.count = 1; /* each byte costs some files */
+    identity.founders.count = 1; /* keeps the file short: each byte costs several file writes */
     identity.founders.member[0].address[10] = '\0';
     assert_int_equal(identity_save(fixture->data, &identity, &fixture->error), ERR_OK);
     expect_all_damage_found(fixture);

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "fs/mount/tasks/task.h" /* libfuse */
+#include "fs/mount/tasks/task.h" /* includes libfuse */
 
 #define UNKNOWN 4u /* The kernel does not know this inode. */
 #define SLOW    6u /* The kernel answers slowly, and does not know this inode either. */
@@ -121,7 +121,7 @@ static void an_inode_that_the_kernel_does_not_know_yet_is_retried(void **state)
     assert_true(attempts_of(UNKNOWN) > 1);
 }
 
-/* It was tried once and waits for its retry after the slow one. */
+/* The invalidation was tried once, and its retry waits for the slow invalidation. */
 static void a_forgotten_node_that_is_to_be_tried_again_holds_nothing_back(void **state)
 {
     (void)state;

@@ -26,7 +26,7 @@ struct fixture {
     struct buffer error;
 };
 
-/* 0, 1, 2, ... and 255 at the end. */
+/* Fills the secret with 0, 1, 2, ... and a final 255. */
 static void make_secret(uint8_t secret[KEY_SECRET_BYTES])
 {
     for (size_t i = 0; i < KEY_SECRET_BYTES; i++) {
