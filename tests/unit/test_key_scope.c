@@ -28,7 +28,7 @@ enum way {
     WAYS,
 };
 
-/* A name outside: of a file, or of one that is not there. */
+/* Returns an address outside the key's directory: of an existing file if `is_there`, else of a missing file. */
 static Wire__Address outside(enum way way, bool is_there)
 {
     static const char there[] = OUT_MARK "-file";
@@ -46,7 +46,7 @@ static Wire__Address outside(enum way way, bool is_there)
     return at;
 }
 
-/* The n-th address of a message; NULL: it has fewer. */
+/* Returns the n-th address of a message, or NULL if it has fewer. */
 static Wire__Address **address_of(ProtobufCMessage *message, size_t n)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
@@ -61,8 +61,8 @@ static Wire__Address **address_of(ProtobufCMessage *message, size_t n)
     return NULL;
 }
 
-/* Tries the request with each address of `message`, which is a part of it, outside in each way. `before`: an error
- * that comes first. Returns how many addresses it has. */
+/* Points each address of `message`, a part of `request`, outside in each way, and sends the request. `before` is an
+ * error that takes precedence. Returns the number of addresses. */
 static size_t try_outside(Wire__Request *request, ProtobufCMessage *message, enum err before)
 {
     Wire__Address **at = NULL;
@@ -89,9 +89,9 @@ static size_t try_outside(Wire__Request *request, ProtobufCMessage *message, enu
 /* ---- the tables ---- */
 
 struct row {
-    const char *name;          /* in the oneof */
+    const char *name;          /* the member's name in the oneof */
     ProtobufCMessage *message; /* a message that succeeds inside */
-    enum err inside;           /* its result, and the result with a read-only key: */
+    enum err inside;           /* its result; `read_only` is its result with a read-only key */
     enum err read_only;
     bool has_address;
 };
@@ -228,7 +228,7 @@ static void no_operation_reaches_out_of_the_directory_of_its_key(void **state)
     try_operations(rows, count, /* is_last */ true);
     assert_int_equal(changed(OUT_DIR), dir);
     assert_int_equal(changed(OUT_FILE), file_out);
-    assert_int_equal(bound_ask_root(REQUEST_SYNC()), ERR_OK); /* Its session was not closed. */
+    assert_int_equal(bound_ask_root(REQUEST_SYNC()), ERR_OK); /* Root's session was not closed. */
 }
 
 static void no_read_reaches_out_of_the_directory_of_its_key(void **state)

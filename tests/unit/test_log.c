@@ -133,7 +133,7 @@ static void entries_beyond_a_group_are_written_as_several(void **state)
     uint64_t syncs = sim_disk_sync_count(fixture.disk);
 
     (void)state;
-    /* Three of them fill a group, four do not fit. */
+    /* Three such entries fit into a group; four do not. */
     log_fixture_append(&fixture, 1, 7, 1, FILE_BYTES_MAX);
     assert_true(sim_disk_sync_count(fixture.disk) >= syncs + 3);
     log_fixture_reopen(&fixture);
@@ -367,7 +367,7 @@ static void system_calls_of_linux_serve_the_log(void **state)
         (void)snprintf(path, sizeof(path), "%s/%s", folder, names[i]);
         assert_int_equal(unlink(path), 0);
     }
-    /* Nothing else was left there. */
+    /* The log has left no other file in the folder. */
     assert_int_equal(rmdir(folder), 0);
 }
 

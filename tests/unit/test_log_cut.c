@@ -17,8 +17,8 @@
 #include "tests/lib/log_fixture.h"
 
 #define SEGMENT_BYTES (16u * KIB)
-#define LEN           900u                      /* of an entry, so that each takes */
-#define GROUP_BYTES   (2u * LOG_FIXTURE_SECTOR) /* this in the file */
+#define LEN           900u                      /* length of an entry */
+#define GROUP_BYTES   (2u * LOG_FIXTURE_SECTOR) /* file space of one such entry */
 #define PER_SEGMENT   ((SEGMENT_BYTES - LOG_FIXTURE_FIRST_OFFSET) / GROUP_BYTES)
 #define LAST          (3 * PER_SEGMENT + 4) /* in the fourth segment */
 
@@ -163,7 +163,7 @@ static void a_limit_in_bytes_decides_how_much_to_keep(void **state)
 
 /* ---- crashes ---- */
 
-/* Power loss in one of several ways. */
+/* Simulates a power loss; `way` selects the kind. */
 static void crash(struct log_fixture *at, unsigned way)
 {
     log_fixture_close(at);
@@ -259,7 +259,7 @@ static void a_reset_log_begins_after_any_index(void **state)
         struct log_fixture copy;
         log_fixture_copy(&copy, &fixture);
         log_fixture_open(&copy);
-        log_fixture_check(&copy, LAST, term_of(LAST), LEN); /* a reader is there */
+        log_fixture_check(&copy, LAST, term_of(LAST), LEN); /* opens a reader */
         assert_int_equal(log_reset(copy.log, reset_indexes[i], RESET_TERM), ERR_OK);
         assert_int_equal(log_last_index(copy.log), reset_indexes[i]);
         log_fixture_reopen(&copy);
@@ -376,7 +376,7 @@ static void damaged_header_is_refused_also_beside_a_newer_generation(void **stat
         assert_true(nth < 50);
     }
     log_fixture_close(&copy);
-    sim_disk_flip(copy.disk, LOG_FIXTURE_SEGMENT, 15, 0); /* in its generation */
+    sim_disk_flip(copy.disk, LOG_FIXTURE_SEGMENT, 15, 0); /* damages the segment's generation */
     assert_int_equal(log_fixture_try_open(&copy), ERR_CORRUPT);
     assert_non_null(strstr((const char *)copy.error.data, "a bad segment header"));
     log_fixture_done(&copy);

@@ -31,7 +31,7 @@ void *__wrap_calloc(size_t count, size_t size);
 void *__wrap_realloc(void *memory, size_t size);
 char *__wrap_strdup(const char *text);
 
-/* The allocation that fails, counted down; 0: none. */
+/* Counts down to the allocation that fails; 0: none fails. */
 static uint64_t fail_allocation;
 
 static bool allocation_fails(void)
@@ -90,10 +90,10 @@ struct world {
     struct log_fixture fixture;
     uint64_t random;
     struct model now;
-    struct model next; /* of the call that is being made */
+    struct model next; /* the state after the call in progress */
     uint64_t least;
-    bool is_reset;       /* `next` is that of a reset */
-    uint64_t reset_term; /* higher than all others, another each time */
+    bool is_reset;       /* `next` is the result of a reset */
+    uint64_t reset_term; /* higher than all other terms, and new for each reset */
 };
 
 static uint64_t below(struct world *world, uint64_t limit)
@@ -153,7 +153,7 @@ static void take_over(struct world *world, const struct log_state *found)
     check_entries(world, now, now->last);
 }
 
-/* Opens until it succeeds, with faults on the way. */
+/* Opens the log again and again, with injected faults, until it succeeds. */
 static void recover(struct world *world)
 {
     struct log_state *found = &world->fixture.state;
@@ -177,7 +177,7 @@ static void recover(struct world *world)
     }
     assert_int_equal(found->term, world->now.term);
     assert_int_equal(found->vote, world->now.vote);
-    /* No crash looks like a disk that has lost something. */
+    /* A crash must never look like a disk that has lost data. */
     assert_false(found->vote_is_lost);
     assert_int_equal(found->lost_index, 0);
     take_over(world, found);
@@ -336,7 +336,7 @@ static void random_work_and_crashes_agree_with_a_model(void **state)
 
 /* ---- every fault in turn ---- */
 
-/* Some of everything; stops at the first error. */
+/* Runs each kind of operation; stops at the first error. */
 static enum err some_work(struct log_fixture *fixture)
 {
     struct raft_entry *out[8];
@@ -409,7 +409,7 @@ static void each_interrupted_file_call_is_made_again(void **state)
     assert_true(calls > 100);
 }
 
-/* The disk allocates too, but the log is under test: these calls keep it out of the count. */
+/* These wrappers keep the simulated disk's allocations out of the count, because only the log is under test. */
 static const struct log_io *spared;
 static uint64_t fail_allocation_kept;
 

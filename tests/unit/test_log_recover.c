@@ -17,8 +17,8 @@
 #include "tests/lib/log_fixture.h"
 
 #define SEGMENT_BYTES (32u * KIB)
-#define LEN           600u                      /* of an entry, so that each takes */
-#define GROUP_BYTES   (2u * LOG_FIXTURE_SECTOR) /* this in the file */
+#define LEN           600u                      /* length of an entry */
+#define GROUP_BYTES   (2u * LOG_FIXTURE_SECTOR) /* file space of one such entry */
 
 static struct log_fixture fixture;
 
@@ -43,7 +43,7 @@ static uint64_t offset_of(uint64_t index)
     return LOG_FIXTURE_FIRST_OFFSET + (index - 1) * GROUP_BYTES;
 }
 
-/* The error must be one sentence with a file. */
+/* The open must fail with one sentence that names a file. */
 static void check_refused(struct log_fixture *at)
 {
     assert_int_equal(log_fixture_try_open(at), ERR_CORRUPT);
@@ -87,7 +87,7 @@ static void zeros_from_every_byte_of_the_last_group_leave_the_groups_before(void
     (void)state;
     append_groups(4);
     log_fixture_close(&fixture);
-    /* The last byte of the data; padding follows. */
+    /* The loop stops at the last byte of the data; padding follows. */
     for (uint64_t from = offset_of(4); from < offset_of(4) + 48 + 32 + LEN; from++) {
         struct log_fixture copy;
         log_fixture_copy(&copy, &fixture);
@@ -114,7 +114,7 @@ static uint64_t append_sparse_group(uint64_t index)
     return offset_of(index) + 7 * (uint64_t)LOG_FIXTURE_SECTOR;
 }
 
-/* Each bit of [from, to), one at a time. */
+/* Flips each bit of [from, to), one at a time. */
 static void check_changed_bits_are_refused(uint64_t from, uint64_t to)
 {
     for (uint64_t at = from; at < to; at++) {
@@ -168,7 +168,7 @@ static void a_changed_bit_after_the_last_group_loses_nothing(void **state)
     }
 }
 
-/* Any subset of its sectors that were not zeros. */
+/* Tries every subset of the group's sectors that were not zeros. */
 static void last_group_without_some_of_its_sectors_is_dropped(void **state)
 {
     const unsigned sectors = 7;
@@ -208,7 +208,7 @@ static void changed_bit_at_any_byte_before_the_last_group_is_refused(void **stat
         log_fixture_copy(&copy, &fixture);
         sim_disk_flip(copy.disk, LOG_FIXTURE_SEGMENT, at, (unsigned)(at % 8));
         check_refused(&copy);
-        /* And again: a refused start changes nothing. */
+        /* A refused start changes nothing, so the second is refused too. */
         check_refused(&copy);
         log_fixture_done(&copy);
     }

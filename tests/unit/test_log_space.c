@@ -144,7 +144,7 @@ static void truncation_on_a_full_disk_is_done_when_there_is_space(void **state)
     uint64_t term = 0;
 
     (void)state;
-    /* Its group finds no space, and its segment ends where the disk does. */
+    /* The truncation's group will find no space, because the segment ends where the disk does. */
     sim_disk_set_space(fixture.disk, 2ul * SEGMENT_BYTES + VOTE_BYTES);
     index = fill(&fixture, 1);
     uint64_t cut = index - 1;
@@ -155,7 +155,7 @@ static void truncation_on_a_full_disk_is_done_when_there_is_space(void **state)
     assert_int_equal(log_truncate(fixture.log, cut), ERR_NO_SPACE);
     (void)sim_disk_bytes(fixture.disk, LOG_FIXTURE_SEGMENT, &used);
     assert_true(used > 0);
-    /* Until then it may come back. */
+    /* Until the truncation succeeds, a restart may bring the entry back. */
     struct log_fixture copy;
     log_fixture_copy(&copy, &fixture);
     sim_disk_set_space(copy.disk, 0);
@@ -224,7 +224,7 @@ static bool find_no_space_at(uint64_t nth, bool has_reserve, enum err *out_err)
     if (has_reserve) {
         assert_int_equal(log_check_space(at.log, &low), ERR_OK);
     } else {
-        /* So the error comes up to the caller. */
+        /* Use up the reserve, so that ENOSPC reaches the caller. */
         sim_disk_set_space(at.disk, 1);
         assert_int_equal(log_fixture_try_append(at.log, 1, 18, 1, LEN), ERR_NO_SPACE);
         sim_disk_set_space(at.disk, 0);
@@ -415,7 +415,7 @@ static void space_is_low_below_its_bound_and_enough_a_quarter_above(void **state
     assert_false(is_low(&fixture));
     told_free = LOG_LOW_SPACE_BYTES;
     assert_false(is_low(&fixture));
-    /* A small file system has a bound of its own. */
+    /* A small file system has a lower threshold. */
     told_total = 1600 * KIB;
     told_free = 100 * KIB;
     assert_false(is_low(&fixture));

@@ -297,7 +297,7 @@ static void full_disk_holds_work_up_until_there_is_space(void **state)
     fill(fixture);
     (void)snprintf(path, sizeof(path), "%s/reserve", fixture->folder);
     while (stat(path, &reserve) ==
-           0) { /* it is released with the first write that finds no space */
+           0) { /* the first write that finds no space releases the reserve */
         (void)sched_yield();
     }
     atomic_store(&is_full, false);
@@ -317,7 +317,7 @@ static void compaction_goes_on_while_the_disk_is_full(void **state)
     struct fixture *fixture = *state;
     struct log_saved saved;
 
-    /* One by one: together they would be one group, in one segment. */
+    /* Submit one by one: together the entries would be one group, in one segment. */
     for (uint64_t i = 1; i <= 90; i++) {
         submit(fixture, i, 1, 1);
         wait_for_index(fixture, i, &saved);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The limits of control groups, in a folder that has their files.
+ * Tests of reading the memory limits of control groups, from a folder that imitates their files.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -56,7 +56,7 @@ static Wire__Event event_of(Wire__EventKind kind, uint64_t ino, const char *name
     return event;
 }
 
-/* An empty page, only to see whether it is dropped. */
+/* Caches an empty page of a listing, so that a test can see whether it is dropped. */
 static void keep_listing(struct inode *inode)
 {
     Wire__Answer *answer = WIRE(Answer, answer, .end = true);
@@ -100,7 +100,7 @@ static void a_listing_that_began_before_a_change_is_invalidated_at_its_end(void 
     changes_event(&fixture.mount, &event);
     listing_begun(root);
     assert_true(listing_is_changing(root));
-    assert_true(listing_ended(root)); /* It may be either of the two. */
+    assert_true(listing_ended(root)); /* Either listing may be the one from before the change. */
     assert_true(listing_ended(root));
 }
 
@@ -127,7 +127,7 @@ static void changed_data_is_dropped_here_and_in_the_kernel(void **state)
     assert_int_equal(file->attr.data_bytes, 5);
     assert_int_equal(fixture_count(&fixture, FILE_NODEID, NULL), 1);
     assert_false(fixture.pushed[0].attr_only);
-    assert_null(root->listing); /* It shows the old length. */
+    assert_null(root->listing); /* The listing showed the old length. */
 }
 
 static void changed_attributes_leave_the_data_alone(void **state)
@@ -265,7 +265,7 @@ static void an_attach_reclaims_every_promise_with_its_cached_state(void **state)
     fixture.mount.grant_seen = 99;
     changes_attached(&fixture.mount);
     assert_int_equal(fixture.reclaims, 1);
-    assert_int_equal(fixture.reclaimed_count, 2); /* except for removed nodes */
+    assert_int_equal(fixture.reclaimed_count, 2); /* removed nodes are not reclaimed */
     for (size_t i = 0; i < 2; i++) {
         const struct client_promise *promise = &fixture.reclaimed[i];
         assert_true(promise->ino == 1 || promise->ino == DIR_INO);

@@ -250,7 +250,7 @@ static void a_waiter_without_read_permission_does_not_fail_the_others(void **sta
     caller_unref(callers[1]);
 }
 
-/* Some bytes at the cursor of the file as of `zxid`, which is "abcdef" then. */
+/* Answers call `index` with a part of the file, whose whole content at `zxid` is "abcdef". */
 static void answer_part(size_t index, const char *text, uint64_t zxid)
 {
     Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, zxid);

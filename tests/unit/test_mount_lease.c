@@ -68,7 +68,7 @@ static void a_request_that_is_answered_later_leaves_no_lock(void **state)
     locks_ask();
     locks_end_lease(1);
     assert_int_equal(locks.replies[1], EIO);
-    locks_answer(1, ERR_OK, true); /* The ensemble has put it into the queue all the same. */
+    locks_answer(1, ERR_OK, true); /* The ensemble has queued the request anyway. */
     assert_int_equal(locks.fixture.call_count, 5);
     locks_expect_give_back(2);
     locks_expect_give_back(3);
@@ -153,7 +153,7 @@ static void a_file_that_was_refused_a_lock_lives_on(void **state)
     assert_false(lease_is_dead(mount, locks.handle));
     assert_true(publish_is_pending(locks.file));
     owner_release_handle(locks.handle);
-    assert_null(mount->locks->releases); /* There is nothing to release. */
+    assert_null(mount->locks->releases); /* There is no lock to release. */
 }
 
 static void a_file_lives_on_if_no_program_was_told_of_its_lock(void **state)
@@ -166,7 +166,7 @@ static void a_file_lives_on_if_no_program_was_told_of_its_lock(void **state)
     locks.fixture.status.lease_valid = true;
     locks_ask();
     locks_answer(1, ERR_LOCKED, false);
-    owner_release_handle(locks.handle); /* The first may have been granted all the same. */
+    owner_release_handle(locks.handle); /* The first request may have been granted anyway. */
     assert_int_equal(locks.fixture.call_count, 3);
     locks_expect_give_back(2);
 }
@@ -184,7 +184,7 @@ static void a_lost_session_does_not_affect_files_without_locks(void **state)
     lease_session_lost(mount);
     assert_int_equal(locks.replies[1], EIO);
     assert_true(locks.handle->dead);
-    /* Sent now, it would end with the session. */
+    /* If the publish were sent now, it would end with the session. */
     assert_true(publish_is_pending(locks.file));
     assert_false(publish_is_in_flight(locks.file));
     assert_false(lease_is_dead(mount, other));
@@ -255,7 +255,7 @@ static void without_a_lease_nothing_is_granted(void **state)
     assert_int_equal(locks.fixture.call_count, 2);
     locks_expect_give_back(1);
     locks_answer(1, ERR_OK, false);
-    assert_false(lease_is_dead(mount, locks.handle)); /* It has never had one. */
+    assert_false(lease_is_dead(mount, locks.handle)); /* The handle has never held a lock. */
 }
 
 static void a_new_session_does_not_have_the_lock(void **state)
@@ -279,7 +279,7 @@ static uint64_t publish_fence(void)
     return locks.fixture.call[index].fence;
 }
 
-/* There is another one at once. */
+/* Ends the session; the mount gets a new session at once. */
 static void lose_session(void)
 {
     locks.fixture.status.session = LOCKS_TICKET + 1;
@@ -300,7 +300,7 @@ static void a_write_names_the_lock_of_its_descriptor(void **state)
     assert_int_equal(publish_fence(), 0);
     locks_commit(2);
     locks_write_x();
-    locks_write_through(other); /* One patch. */
+    locks_write_through(other); /* Both writes go into one patch. */
     assert_int_equal(publish_fence(), LOCKS_TICKET);
     locks_commit(3);
     handle_close(mount, other);
@@ -379,7 +379,7 @@ static void a_write_in_the_next_session_names_the_lock_of_the_last_one(void **st
     locks_write_through(closed);
     assert_int_equal(publish_fence(), LOCKS_TICKET);
     locks_write_through(closed);
-    owner_release_handle(closed); /* behind both */
+    owner_release_handle(closed); /* the unlock waits for both writes */
     handle_close(mount, closed);
     lose_session();
     locks_answer(1, ERR_SESSION_EXPIRED, false);
@@ -397,7 +397,8 @@ static void a_write_after_an_unlock_names_no_lock(void **state)
     publish_require_version(mount, locks.file, locks.handle, 0);
     locks_write_x(); /* A change on condition of a version waits for its writer. */
     locks_ask_for(locks.handle, (struct lock_wanted){.space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE,
-                                                     .start = 1 /* some of it */});
+                                                     /* unlocks only a part of the range */
+                                                     .start = 1});
     locks_expect_give_back(1);
     locks_answer(1, ERR_OK, false);
     locks_write_x();
@@ -440,7 +441,7 @@ static void a_refused_lock_is_lost(void **state)
     task->handle = locks.handle;
     task_publish(task, wait_ended);
     assert_int_equal(locks.fixture.call[1].fence, LOCKS_TICKET);
-    locks_write_x(); /* on top */
+    locks_write_x(); /* a second write while the first is in flight */
     locks_answer(1, ERR_LOCK_LOST, false);
     assert_int_equal(locks.replies[1], EIO);
     assert_true(lease_is_dead(mount, locks.handle));

@@ -68,7 +68,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Runs the loop until there are so many calls. */
+/* Runs the loop until the mount has made `count` calls. */
 static void run_until_calls(size_t count)
 {
     while (fixture.call_count < count) {
@@ -90,7 +90,7 @@ static struct lifetime_choice choose(bool opens)
     return choice;
 }
 
-/* The node has been made; the kernel holds it. */
+/* Plays the replica's answer that the node was created. The kernel then references the inode. */
 static struct inode *answer(const struct lifetime_choice *choice, uint64_t ino, uint64_t owner)
 {
     struct inode *inode = fixture_held(&fixture, ino, WIRE__KIND__KIND_FILE, ino);
@@ -363,7 +363,7 @@ static void without_a_lease_an_fd_node_counts_for_nothing(void **state)
     struct handle *maker = make_open(10);
     fixture.status.lease_valid = false;
     assert_true(lease_is_dead(mount, maker));
-    /* If the session lives after all, the node does not. */
+    /* The mount removes the node in case the session is still alive. */
     assert_int_equal(fixture.call_count, 1);
     assert_removal(0, 10);
     fixture.status.lease_valid = true;

@@ -138,7 +138,7 @@ static void a_dropped_page_gives_back_promises_that_nobody_else_needs(void **sta
     listing_drop(&fixture.mount, root);
     assert_null(root->listing);
     assert_true(was_forgotten(10, 7));
-    assert_false(was_forgotten(11, 7)); /* The kernel holds it. */
+    assert_false(was_forgotten(11, 7)); /* The kernel still references this inode. */
     assert_true(was_forgotten(12, 7));
     listing_drop(&fixture.mount, root);
     assert_int_equal(fixture.forgotten_count, 2);

@@ -26,7 +26,7 @@
 
 static struct mount *const mount = &locks.fixture.mount;
 
-/* The deadline of the only request comes while it waits for a publish. */
+/* Times out the only request while it waits for a publish. */
 static void time_out(void)
 {
     publish_cancel(&mount->tasks->first->publish);
@@ -42,7 +42,7 @@ static void an_unlock_continues_after_its_caller_is_gone(void **state)
     locks_take_lock();
     locks_ask_through(locks.handle, WIRE__LOCK_TYPE__LOCK_TYPE_NONE);
     locks_expect_give_back(1);
-    /* It is retried as long as the session lives. */
+    /* The unlock is retried as long as the session lives. */
     assert_int_equal(locks.fixture.call[1].options.timeout_ms, 0);
     locks_end_lease(1);
     assert_int_equal(locks.replies[1], EIO);
@@ -185,7 +185,7 @@ static void the_number_of_an_owner_that_has_ended_may_be_reused(void **state)
     assert_int_equal(waitpid(child, NULL, 0), child);
     assert_int_equal(err, ERR_OK);
     assert_non_null(locks.handle->locks->process.process);
-    locks_ask(); /* before the loop has seen the end */
+    locks_ask(); /* before the loop has seen the process end */
     assert_int_equal(locks.fixture.call_count, 2);
     locks_expect_give_back(1);
     locks_answer(1, ERR_OK, false);
@@ -211,7 +211,7 @@ static void the_number_of_an_owner_that_could_not_be_watched_may_be_reused(void 
                                                      .type = WIRE__LOCK_TYPE__LOCK_TYPE_READ,
                                                      .pid = (uint32_t)child});
     locks_answer(0, ERR_OK, false);
-    /* Through the same file it may be the open file's lock, which a child has inherited. */
+    /* Through the same open file, the lock may belong to that file, which a child has inherited. */
     locks_ask();
     locks_expect_lock_op(1, WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, 0);
     locks_answer(1, ERR_OK, false);
@@ -306,7 +306,7 @@ static void a_close_reports_writes_that_were_lost_before_its_own_publish(void **
     (void)state;
     locks_write_x();
     assert_true(publish_now(locks.file, NULL));
-    locks_write_x(); /* meanwhile */
+    locks_write_x(); /* while the publish is in flight */
     locks_close_through(locks.handle);
     locks_answer(0, ERR_QUOTA, false);
     locks_commit(1);
@@ -354,13 +354,13 @@ static void an_unlock_follows_the_writes_made_under_the_lock(void **state)
     locks_take_lock();
     locks_write_x();
     assert_true(publish_now(locks.file, NULL));
-    locks_write_x(); /* and more after it */
+    locks_write_x(); /* while the publish is in flight */
     owner_release_handle(locks.handle);
     assert_int_equal(locks.fixture.call_count, 2);
     locks_commit(1);
     assert_int_equal(locks.fixture.call_count, 3);
     assert_int_equal(locks.fixture.call[2].op, WIRE__OP__BODY_WRITE);
-    /* No program can be told of a failure, so it is retried as long as the session lives. */
+    /* No program can be told of a failure, so the write is retried as long as the session lives. */
     assert_int_equal(locks.fixture.call[2].options.timeout_ms, 0);
     locks_commit(2);
     assert_int_equal(locks.fixture.call_count, 4);
@@ -472,7 +472,7 @@ static void a_failed_synchronous_write_leaves_its_bytes_missing(void **state)
     (void)state;
     struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locks.handle, .flags = O_RDWR | O_SYNC};
     ops_write(locks_request(), LOCKS_INO << 1, "abc", 3, 100, &fi);
-    locks_write_x(); /* while it is in flight */
+    locks_write_x(); /* while the first write is in flight */
     locks_answer(0, ERR_FILE_TOO_BIG, false);
     assert_int_equal(locks.replies[0], EFBIG);
     assert_int_equal(locks.file->publish->pending.refused.offset, 100);

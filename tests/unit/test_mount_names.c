@@ -41,7 +41,7 @@ static void learn(struct inode *in, const char *name, uint64_t ino)
     names_learn(&fixture.mount, in, name, strlen(name), ino);
 }
 
-/* 0: it is not known. */
+/* Returns the cached ino of the name, or 0 if it is not cached. */
 static uint64_t known(const struct inode *in, const char *name)
 {
     uint64_t ino = 0;

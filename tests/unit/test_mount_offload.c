@@ -70,7 +70,7 @@ static void a_job_that_hangs_holds_up_nobody(void **state)
     }
 }
 
-/* Each would take OFFLOAD_MS if the caller waited for a thread that sleeps. */
+/* Each job would take OFFLOAD_MS if the caller waited for a sleeping thread. */
 static void jobs_that_sleep_are_given_up_early(void **state)
 {
     int go[2];

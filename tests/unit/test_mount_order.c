@@ -59,7 +59,7 @@ static void an_answer_waits_for_the_inodes_pushed_before_it(void **state)
     order_inode(&fixture.mount, 6, false);
     order_progress(&fixture.mount);
     assert_int_equal(replied_count, 0);
-    fixture.inodes_done = 1; /* The answer does not wait for the second one. */
+    fixture.inodes_done = 1; /* The answer does not wait for the second invalidation. */
     order_progress(&fixture.mount);
     assert_int_equal(replied_count, 1);
 }
@@ -215,7 +215,7 @@ static void progress_before_the_mount_does_nothing(void **state)
     assert_int_equal(fixture.pushed_count, 0);
 }
 
-/* The loop checks at this interval. */
+/* Lets the invalidation run until `ms`, in steps of the interval at which the loop checks it. */
 static void last_until(uint64_t ms)
 {
     while (fixture.lasts_ms < ms) {
@@ -257,7 +257,7 @@ static void a_slow_invalidation_is_not_stuck(void **state)
     /* This program stood still, not the kernel. */
     fixture.lasts_ms += 10 * allowed_ms;
     order_progress(&fixture.mount);
-    /* Others follow. */
+    /* Many short invalidations follow each other. */
     for (int i = 0; i < 100; i++) {
         fixture.lasts_ms = 0;
         last_until(1000);

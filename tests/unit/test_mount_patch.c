@@ -196,7 +196,7 @@ static void random_call(unsigned *seed, struct patch *patch, struct patch_place 
     }
 }
 
-/* Some part of the base becomes the same part of the model. */
+/* Checks that patching a random part of the base gives the same part of the model. */
 static void check_part(unsigned *seed, const struct patch *patch, const uint8_t *base,
                        size_t base_bytes, const struct model *model)
 {
@@ -211,7 +211,7 @@ static void check_part(unsigned *seed, const struct patch *patch, const uint8_t 
     assert_memory_equal(part, model->bytes + offset, len);
 }
 
-/* The parts of a stage, put together again, are the patch. */
+/* Checks that the parts of a stage add up to the patch. */
 static void check_stage(unsigned *seed, const struct patch *patch, const uint8_t *base,
                         size_t base_bytes, const struct model *model)
 {

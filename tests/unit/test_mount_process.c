@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/process: which process is watched, with real ones.
+ * Tests of fs/mount/process with real processes: which process is watched.
  */
 #include "fs/mount/base/process.h"
 #include "tests/lib/emulator.h"
@@ -40,7 +40,7 @@ static void wait_for_death(void)
     }
 }
 
-/* Its number stays its own until it is waited for. */
+/* Kills the child without reaping it, so that its pid is not reused. */
 static void child_kill(void)
 {
     siginfo_t info;
@@ -77,7 +77,7 @@ static int begin_session(void)
     return setsid() > 0 ? 0 : -1;
 }
 
-/* The child begins a session, or a process group, of its own, or nothing. */
+/* Starts the family. The child calls `begin`, unless NULL, to start its own session or process group. */
 static void family_start(int (*begin)(void))
 {
     int ends[2];
@@ -193,7 +193,7 @@ static void look_in_container(enum proc proc, pid_t (*look)(pid_t child), pid_t 
             if (child == 0) {
                 wait_for_death();
             }
-            _exit(look(child)); /* and the child with it */
+            _exit(look(child)); /* the child dies with process 1 */
         }
         (void)waitpid(first, &status, 0);
         _exit(WIFEXITED(status) ? WEXITSTATUS(status) : 1);
@@ -213,7 +213,7 @@ static pid_t look_for_parent(pid_t child)
 
 static pid_t look_as_nobody(pid_t child)
 {
-    /* Group 0 is shown everything. */
+    /* /proc hides nothing from group 0. */
     bool is_nobody = setgroups(0, NULL) == 0 && setresgid(NOBODY, NOBODY, NOBODY) == 0 &&
                      setresuid(NOBODY, NOBODY, NOBODY) == 0;
     return is_nobody ? look_for_parent(child) : SKIPPED;
@@ -266,7 +266,7 @@ static pid_t look_from_thread(pid_t child)
                : SKIPPED;
 }
 
-/* There the number of the thread, 3, is that of a thread of the kernel. */
+/* In the host's /proc the thread's id, 3, belongs to a kernel thread. */
 static void a_thread_is_not_looked_for_in_the_proc_of_another_namespace(void **state)
 {
     (void)state;
@@ -301,7 +301,7 @@ static void descriptors_that_write_to_a_file_are_counted(void **state)
     int copy = dup(fileno(file));
     assert_int_equal(process_writers(getpid(), stat.st_ino), 2);
     assert_int_equal(process_writers(getpid(), stat.st_ino + 1), 0);
-    family_start(NULL); /* has copies of all */
+    family_start(NULL); /* the children inherit all descriptors */
     (void)close(copy);
     assert_int_equal(process_writers(getpid(), stat.st_ino), 2);
     child_end();

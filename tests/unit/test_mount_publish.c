@@ -61,7 +61,7 @@ static void write_through(struct handle *handle, uint64_t offset, const char *te
     handle->written = true;
 }
 
-/* The entry is committed as `zxid`; the file has this version and length then. */
+/* Answers call `index` as committed at `zxid`, with the file's new version and length. */
 static void commit(size_t index, uint64_t zxid, uint32_t version, size_t len)
 {
     Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, zxid);
@@ -160,7 +160,7 @@ static void a_file_that_another_host_changed_in_between_is_read_again(void **sta
     struct waiting waiting;
     write_text(0, "O");
     assert_true(publish(&waiting));
-    commit(0, 6, 2 /* one more than ours */, 3);
+    commit(0, 6, 2 /* one more than this write alone would give */, 3);
     assert_int_equal(waiting.err, ERR_OK);
     assert_null(content_current(file));
 }
@@ -210,7 +210,7 @@ static void every_writer_of_a_failed_publish_gets_the_error(void **state)
     assert_true(one != NULL && two != NULL && idle != NULL);
     write_through(one, 0, "1");
     write_through(two, 1, "2");
-    assert_true(publish(&waiting)); /* by one of them, or by a third */
+    assert_true(publish(&waiting)); /* either writer, or a third program, may publish */
     fixture_answer(&fixture, 0, ERR_QUOTA, NULL);
     assert_int_equal(waiting.err, ERR_QUOTA);
     assert_int_equal(handle_take_error(one), ERR_QUOTA);
@@ -262,7 +262,7 @@ static void a_change_is_published_as_that_of_the_user_who_opened_the_file(void *
     assert_int_equal(fixture.call[0].uid, 1000);
     write_text(0, "two");
     publish_made_by(file, handle->caller, 0, 0);
-    handle_close(&fixture.mount, handle); /* The caller lives on with the change. */
+    handle_close(&fixture.mount, handle); /* The change keeps the caller's identity alive. */
     assert_true(publish_now(file, NULL));
     commit(0, 5, 1, 3);
     assert_int_equal(fixture.call_count, 2);
@@ -387,7 +387,7 @@ static void a_new_content_of_which_a_part_was_refused_is_not_sent(void **state)
     assert_non_null(other);
     handle->truncated = true;
     rewrite("new");
-    publish_refuse_write(other, 3, 5, ERR_FILE_TOO_BIG); /* did not write to it */
+    publish_refuse_write(other, 3, 5, ERR_FILE_TOO_BIG); /* this handle wrote nothing */
     publish_refuse_write(handle, 3, 5, ERR_FILE_TOO_BIG);
     assert_true(publish(&waiting));
     assert_int_equal(waiting.err, ERR_FILE_TOO_BIG);
@@ -406,7 +406,7 @@ static void a_refused_append_undoes_the_earlier_appends_of_its_program(void **st
     assert_non_null(other);
     assert_int_equal(publish_append(&fixture.mount, file, "line\n", 5), ERR_OK);
     handle->written = true;
-    other->written = true; /* Their lines cannot be told apart. */
+    other->written = true; /* The lines of the two handles cannot be told apart. */
     publish_refuse_write(handle, 8, 5, ERR_FILE_TOO_BIG);
     expect_view("oldline\n");
     other->written = false;
@@ -534,7 +534,7 @@ static struct handle *open_file(int flags)
     return handle;
 }
 
-/* As a program that opens the file, writes, and has this thread number. */
+/* Begins a write as thread `tid` of the program that opened the handle. */
 static enum err begin(struct handle *handle, pid_t tid)
 {
     return writer_begin(&fixture.mount, file, handle, tid);
@@ -561,7 +561,7 @@ static void a_condition_is_used_up_by_the_next_publish(void **state)
     fixture_answer(&fixture, 0, ERR_BAD_VERSION, NULL);
     assert_int_equal(waiting.err, ERR_BAD_VERSION);
     assert_int_equal(begin(handle, gettid()),
-                     ERR_BAD_VERSION); /* It is a part of the same change. */
+                     ERR_BAD_VERSION); /* This write is a part of the same change. */
     handle_close(&fixture.mount, handle);
     handle = open_file(O_WRONLY);
     assert_int_equal(begin(handle, gettid()), ERR_OK);
@@ -583,7 +583,7 @@ static void changes_on_a_condition_are_seen_by_their_writer_alone_until_committe
     rewrite_through(handle, "longer");
     expect_view("old");
     assert_int_equal(publish_length_for(file, handle), 6);
-    assert_false(publish(&waiting)); /* by another program, which cannot know if it is complete */
+    assert_false(publish(&waiting)); /* another program cannot know if the content is complete */
     publish_is_whole(handle);
     assert_true(publish(&waiting));
     expect_view("old");
