@@ -24,7 +24,7 @@ static void the_opener_publishes_its_writes(void **state)
 static void a_flush_before_the_first_write_publishes_nothing(void **state)
 {
     (void)state;
-    /* A shell opens, makes the descriptor 1 and closes the first one: O_TRUNC is all there is. */
+    /* A shell opens the file, duplicates it to descriptor 1 and closes the original. Only O_TRUNC has happened. */
     const struct publish_question question = {.written = false, .flusher = SHELL, .opener = SHELL};
     assert_false(publish_at_flush(&question));
 }

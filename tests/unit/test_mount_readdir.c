@@ -28,7 +28,7 @@ static struct mount_fixture fixture;
 static struct inode *root;
 static size_t replied_bytes;
 static int replied_error;
-static long callocs_left; /* until one fails; negative: none does */
+static long callocs_left; /* callocs until one fails; negative: none fails */
 
 void *__real_calloc(size_t count, size_t size);
 void *__wrap_calloc(size_t count, size_t size);
@@ -91,7 +91,7 @@ static int setup(void **state)
     return 0;
 }
 
-/* As the kernel does when memory is short. */
+/* Forgets the children's inodes, as the kernel does when memory is short. */
 static void forget_children(void)
 {
     for (uint64_t ino = FIRST_INO; ino < FIRST_INO + CHILDREN; ino++) {

@@ -59,7 +59,7 @@ static void a_refused_length_is_forgotten_with_the_next_change(void **state)
     refused_length(&refused, ERR_FILE_TOO_BIG);
     refused_is_truncated(&refused, 1000);
     assert_int_equal(refused.err, ERR_OK);
-    /* It does not hide missing data. */
+    /* Forgetting the refused length must not hide a refused write. */
     refused_write(&refused, 100, 10, ERR_QUOTA);
     refused_length(&refused, ERR_FILE_TOO_BIG);
     refused_is_written(&refused, 0, 1);

@@ -28,7 +28,7 @@ static struct mount_fixture fixture;
 static struct inode *file;
 static struct handle *handle;
 
-/* A file that this program has just made, with this mode. */
+/* Makes a file as if this program had just created it with this mode and owner. */
 static void make_file(uint32_t mode, uint32_t uid)
 {
     file = fixture_held(&fixture, FILE_INO, WIRE__KIND__KIND_FILE, 3);
@@ -147,7 +147,7 @@ static void rights_and_content_are_one_entry(void **state)
     assert_int_equal(file->content->mzxid, 5); /* known without a read */
     expect_shown(0644, 1000, 100);
     write_text("more");
-    assert_false(wait_with(0666, 1000, 100)); /* There is content elsewhere. */
+    assert_false(wait_with(0666, 1000, 100)); /* Other hosts can already see content. */
 }
 
 static void a_failure_leaves_the_old_rights_and_no_content(void **state)

@@ -20,7 +20,7 @@
 
 static struct mount *const mount = &locks.fixture.mount;
 
-static pid_t child;    /* of this process, which takes the locks */
+static pid_t child;    /* a child of this process; this process takes the locks */
 static pid_t stranger; /* the child of that child */
 
 static _Noreturn void sleep_for_ever(void)
@@ -57,7 +57,7 @@ static int end_programs(void **state)
 
 /* ---- helpers ---- */
 
-/* A program opens the file, of which there is a version already; then this process takes the lock. */
+/* Opens the file, which already has a version, as `program`. Then this process takes the lock. */
 static struct handle *opened_by(pid_t program)
 {
     struct handle *handle = handle_open(mount, locks.file, O_RDWR, program);
@@ -129,7 +129,7 @@ static void a_new_content_of_a_child_is_published_before_the_unlock(void **state
     handle_close(mount, handle);
 }
 
-/* A shell opens the file for it, or a program further above. */
+/* A shell, or a more distant ancestor, has opened the file for the lock holder. */
 static void a_new_content_that_the_holder_writes_for_a_stranger_is_published(void **state)
 {
     (void)state;
@@ -191,8 +191,8 @@ static void all_waiters_wait_for_pages_in_flight(void **state)
     (void)state;
     assert_false(mapped_write_back_of(mount, locks.file));
     mapped_read(locks.file, 0, "page", 4, 4096);
-    assert_true(mapped_write_back_of(mount, locks.file)); /* an unlock */
-    assert_true(mapped_write_back_of(mount, locks.file)); /* and somebody reads */
+    assert_true(mapped_write_back_of(mount, locks.file)); /* the first waiter is an unlock */
+    assert_true(mapped_write_back_of(mount, locks.file)); /* the second waiter is a read */
     locks_invalidate();
     assert_false(mapped_write_back_of(mount, locks.file));
 }

@@ -74,7 +74,7 @@ static void name_it(const char *name)
     assert_true(publish_now(file, &waiter));
 }
 
-/* The replica has made the node. */
+/* Answers call `index`: the replica has created the node. */
 static void answer_made(size_t index, uint64_t ino, size_t len)
 {
     Wire__Attr attr = fixture_attr(ino, WIRE__KIND__KIND_FILE, 5);

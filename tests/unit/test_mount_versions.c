@@ -30,7 +30,7 @@ static struct inode *root;
 static struct inode *file;
 static struct handle *reader;
 
-/* A lookup of the file's name. */
+/* Looks up the file's name. */
 static struct kinode *look_up(enum purpose purpose)
 {
     struct kinode *kinode = kinode_choose(mount, file, purpose);
@@ -71,7 +71,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Another host has written this, and it has been fetched. */
+/* Simulates that another host writes `text` and that this mount fetches it. */
 static void change(const char *text)
 {
     Wire__Attr attr = fixture_attr(FILE_INO, WIRE__KIND__KIND_FILE, file->attr.azxid + 1);
@@ -104,7 +104,8 @@ static void a_reader_keeps_its_version_and_the_name_leads_to_another_kinode(void
     assert_int_equal(size_at(FILE_NODEID), 3);
     assert_memory_equal(file->kinode.version.content->data, "old", 3);
     change("third!");
-    assert_ptr_equal(look_up(FOR_ANYTHING), newest); /* Nobody reads that one. */
+    /* No program reads the newest kinode, so it is reused. */
+    assert_ptr_equal(look_up(FOR_ANYTHING), newest);
 }
 
 static void a_version_is_invalidated_once_for_many_changes(void **state)

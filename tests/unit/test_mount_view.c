@@ -35,7 +35,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Returns the nodeid; 0: refused. */
+/* Returns the nodeid, or 0 if the lookup is refused. */
 static uint64_t look_up(uint64_t parent, uint64_t ino)
 {
     const struct view_key key = {.parent = parent, .zxid = 7, .ino = ino, .kind = VIEW_PAST};

@@ -25,7 +25,7 @@ static Wire__Attr attr_of(Wire__Kind kind, Wire__Lifetime lifetime, uint64_t own
     return attr;
 }
 
-/* NULL: there is none. */
+/* Checks the attribute's value; `wanted` NULL means that the attribute is absent. */
 static void assert_value(const char *name, const Wire__Attr *attr, const Wire__Answer *asked,
                          const char *wanted)
 {
@@ -111,7 +111,7 @@ static void only_the_directory_of_a_quota_shows_it_as_limits(void **state)
     assert_value("user.znode.quota", &dir, &asked, "nodes 3 10\nbytes 4096 -\n");
     assert_value(VIRTUAL_QUOTA_NODES, &dir, &asked, "10");
     assert_value(VIRTUAL_QUOTA_BYTES, &dir, &asked, NULL);
-    quota.ino = 4; /* of a directory above */
+    quota.ino = 4; /* the quota belongs to an ancestor directory */
     assert_value("user.znode.quota", &dir, &asked, "nodes 3 10\nbytes 4096 -\n");
     assert_value(VIRTUAL_QUOTA_NODES, &dir, &asked, NULL);
 }

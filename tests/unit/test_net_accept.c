@@ -28,8 +28,8 @@ void *__real_calloc(size_t count, size_t bytes);
 int __wrap_accept4(int fd, struct sockaddr *address, socklen_t *len, int flags);
 int __real_accept4(int fd, struct sockaddr *address, socklen_t *len, int flags);
 
-static size_t good_callocs = SIZE_MAX; /* so many succeed, then all fail */
-static unsigned bad_accepts;           /* so many fail with accept_errno */
+static size_t good_callocs = SIZE_MAX; /* this many callocs succeed, then all fail */
+static unsigned bad_accepts;           /* this many accepts fail with accept_errno */
 static int accept_errno;
 
 void *__wrap_calloc(size_t count, size_t bytes)
@@ -106,7 +106,7 @@ static int connect_to(const struct fixture *fixture)
     return fd;
 }
 
-/* Turns of the loop until the other side has closed the connection. */
+/* Runs the loop until the other side has closed the connection. */
 static void expect_closed(struct fixture *fixture, int fd)
 {
     ssize_t len = -1;
@@ -181,7 +181,7 @@ static void a_connection_waits_while_there_is_no_descriptor_for_it(void **state)
         (void)uv_run(&fixture->loop, UV_RUN_ONCE);
         assert_int_equal(bad_accepts, 0);
         assert_int_equal(fixture->taken, -1);
-        (void)uv_run(&fixture->loop, UV_RUN_ONCE); /* the pause, not a spinning loop */
+        (void)uv_run(&fixture->loop, UV_RUN_ONCE); /* the listener pauses instead of spinning */
         while (fixture->taken < 0) {
             (void)uv_run(&fixture->loop, UV_RUN_ONCE);
         }

@@ -42,7 +42,8 @@ static void add(X509_NAME *name, const char *what, const char *value, int set)
                      1);
 }
 
-/* Valid for a day from `from` days on. `by` NULL: signed by itself. A name with "authority" may sign others. */
+/* Makes a certificate that is valid for one day, starting in `from` days. It is self-signed if `by` is NULL. A name
+ * that contains "authority" may sign others. */
 static void make(struct identity *out, const char *folder, const char *name, long from,
                  const struct identity *by)
 {
@@ -132,7 +133,7 @@ static bool find(void *arg, const char *name, struct tls_psk *out)
     return strcmp(name, "web1") == 0;
 }
 
-/* OpenSSL's client with this certificate (NULL: none), in this version. */
+/* Makes an OpenSSL client with this certificate (NULL: none) and TLS version. */
 static SSL *client_of(const struct fixture *fixture, const struct identity *identity, int version)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
@@ -256,7 +257,7 @@ static void an_issuing_authority_counts_without_its_root(void **state)
     struct tls *server = tls_new_server(&keys);
     SSL *client = client_of(&own, &issued, TLS1_3_VERSION);
     assert_int_equal(connect_them(client, server, &plain), TLS_SECURED);
-    /* That does not make other clients of the root trusted. */
+    /* Other clients under the same root are still not trusted. */
     expect_refused(&own, &own.client,
                    "its certificate: self-signed certificate in certificate chain");
     SSL_free(client);
@@ -404,7 +405,7 @@ static void a_file_that_cannot_be_used_is_named(void **state)
     buffer_done(&error);
 }
 
-/* The replica's certificate with this key is refused with these words. */
+/* Checks that the replica's certificate with this key is refused with a message that contains `words`. */
 static void expect_bad_key(const struct fixture *fixture, EVP_PKEY *key, const EVP_CIPHER *cipher,
                            const char *words)
 {

@@ -225,7 +225,7 @@ static bool exchange_proofs(struct pair *pair)
     return dialer;
 }
 
-/* Each replica is restarted twice: with the new key in front of the old one, then without that. */
+/* Each replica is restarted twice: first with the new key in front of the old key, then with the new key alone. */
 static void any_two_replicas_share_a_key_while_it_is_replaced(void **state)
 {
     static const struct handshake_key old = {(const uint8_t *)"the old key, 16b", 16};
@@ -241,7 +241,7 @@ static void any_two_replicas_share_a_key_while_it_is_replaced(void **state)
         for (size_t j = 0; j < 4; j++) {
             begin_as(&pair, stages[i], stages[j]);
             exchange_hellos(&pair);
-            /* The old key alone is known to the first two only. */
+            /* A replica with only the old key can meet only the first two stages. */
             assert_int_equal(exchange_proofs(&pair), i == 0 ? j <= 1 : j != 0 || i == 1);
             pair_done(&pair);
         }

@@ -76,7 +76,7 @@ static void put_part(struct jute_out *out, int32_t type)
     jute_put_int(out, -1);
 }
 
-/* With so many small parts before those with long data. */
+/* Makes a transaction with `small` small parts, followed by parts with long data. */
 static void make_multi(struct buffer *request, size_t small)
 {
     struct jute_out out = begin(request, MULTI);
@@ -105,7 +105,7 @@ static void make_multi(struct buffer *request, size_t small)
     end(&out);
 }
 
-/* Puts the data back where the rest names it. */
+/* Rebuilds the request: replaces each ZK_CUT_MARK field of `rest` with its bytes from `data`. */
 static void join(const struct buffer *rest, const struct buffer *data, struct buffer *out)
 {
     size_t data_at = 0;
@@ -127,7 +127,7 @@ static void join(const struct buffer *rest, const struct buffer *data, struct bu
     put_be32(out->data, (uint32_t)out->len - 4);
 }
 
-/* A packet of the rest: its head is that of the request, and says whether it is the last. */
+/* Takes one packet of the rest. It must have the request's head, which also tells whether it is the last packet. */
 static void take_packet(const struct frame *frame, const struct buffer *request, bool is_last,
                         struct buffer *rest)
 {
@@ -268,7 +268,7 @@ static void a_rest_that_is_too_large_is_refused(void **state)
     buffer_done(&request);
 }
 
-/* Else a connection would keep as much as the largest request has. */
+/* Otherwise a connection could buffer as many bytes as the largest request has. */
 static void a_text_that_is_too_long_is_refused_before_it_comes(void **state)
 {
     struct large_request cut = {.left = 0};

@@ -40,7 +40,7 @@ static struct stream_hub hub;
 static int listener;
 static uint16_t port;
 static sem_t may_answer;
-static atomic_uint calls;   /* of getaddrinfo */
+static atomic_uint calls;   /* calls of getaddrinfo */
 static atomic_uint waiting; /* calls that wait for `may_answer` */
 static atomic_uint answers; /* results that are not freed yet */
 
@@ -125,7 +125,7 @@ static struct attempt dial_to_the_end(const char *host)
     return attempt;
 }
 
-/* An attempt that times out while `count` lookups wait for the name server. */
+/* Dials, and times out while `count` lookups wait for the name server. */
 static void dial_and_give_up(const char *host, unsigned count)
 {
     struct attempt attempt;

@@ -36,10 +36,10 @@ struct end {
     bool connected;
     char key_name[KEY_NAME_BYTES_MAX + 1];
     int frames;
-    size_t bytes; /* in them */
+    size_t bytes; /* total bytes in these frames */
     uint64_t last;
-    bool pauses;       /* after each frame */
-    int begins_tls_at; /* the number of this frame; 0: never */
+    bool pauses;       /* pauses reading after each frame */
+    int begins_tls_at; /* TLS begins at the frame with this number; 0: never */
     bool broken;
     enum stream_break what;
     char reason[128];
@@ -169,7 +169,7 @@ static void dial(struct fixture *fixture, const struct tls_psk *key)
     assert_non_null(fixture->client.stream);
 }
 
-/* Frames with these numbers, each with so many bytes. */
+/* Sends the frames numbered `from` to `to`, each with `bytes` bytes. */
 static void send_frames(struct end *end, uint64_t from, uint64_t to, size_t bytes)
 {
     for (uint64_t number = from; number <= to; number++) {
@@ -242,7 +242,7 @@ static void a_close_during_the_handshake_is_reported_as_such(void **state)
 {
     struct fixture *fixture = *state;
 
-    fixture->offers_tls = false; /* it takes the hello for a bad frame, and closes */
+    fixture->offers_tls = false; /* the server takes the TLS hello for a bad frame, and closes */
     dial(fixture, &web1);
     TURN_UNTIL(fixture, fixture->client.closed && fixture->server.closed);
     assert_int_equal(fixture->server.what, STREAM_MALFORMED);

@@ -26,7 +26,7 @@ static void put_text(struct buffer *out, const char *text, size_t len)
     assert_int_equal(buffer_append(out, text, len), ERR_OK);
 }
 
-/* The path of that number; some are long, and one is longer than a part. */
+/* Makes the path for `number`. Some paths are long, and one is longer than a part. */
 static size_t path_of(size_t number, char path[SET_WATCHES_PART_BYTES * 2])
 {
     int len = snprintf(path, 32, "/%06zu", number);
@@ -155,7 +155,7 @@ static void short_and_other_requests_are_left_alone(void **state)
     assert_false(set_watches_is_next(head));
 }
 
-/* Cuts until something is wrong or missing. */
+/* Splits the request until it is malformed or incomplete. */
 static enum frame_state cut_all(const struct buffer *request)
 {
     struct set_watches all = {.left = 0};

@@ -307,7 +307,7 @@ static void bytes_that_are_read_are_progress_however_many_are_left(void **state)
     assert_false(stream_moves(fixture->stream, &is_slow)); /* The other side reads nothing. */
     assert_false(is_slow);
     unsent = stream_unsent_bytes(fixture->stream);
-    send_bytes(fixture, 4u * MIB); /* More than it reads now. */
+    send_bytes(fixture, 4u * MIB); /* More than the other side reads now. */
     for (int i = 0; i < TURNS_MAX && !stream_moves(fixture->stream, &is_slow); i++) {
         assert_true(recv(fixture->fd, some, sizeof(some), MSG_DONTWAIT) > 0 || errno == EAGAIN);
         TURN(fixture);
@@ -386,7 +386,7 @@ static void dialing_where_nobody_listens_breaks_with_that_reason(void **state)
     target.port = port;
     other.stream = stream_dial(&fixture->hub, &target, &events, &other);
     assert_non_null(other.stream);
-    assert_false(stream_is_reached(other.stream)); /* It only tries. */
+    assert_false(stream_is_reached(other.stream)); /* The dial is still in progress. */
     TURN_UNTIL(fixture, other.closed);
     (void)close(holder);
     assert_int_equal(other.what, STREAM_CONNECT_FAILED);

@@ -41,7 +41,7 @@ struct pair {
     enum tls_state server_state;
     struct buffer to_client; /* in flight */
     struct buffer to_server;
-    struct buffer at_client; /* plain */
+    struct buffer at_client; /* decrypted bytes received */
     struct buffer at_server;
 };
 

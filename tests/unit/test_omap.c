@@ -173,7 +173,7 @@ struct model_row {
     bool present;
     bool deleted;
     uint32_t value;
-    size_t value_len; /* so many copies of the value's lowest byte */
+    size_t value_len; /* the value is this many copies of its lowest byte */
 };
 
 static int compare_rows(const void *a, const void *b)

@@ -130,7 +130,7 @@ static void the_end_of_a_client_does_not_look_at_the_writes_of_others(void **sta
         proposals_drop_client(proposals, &second);
     }
     assert_int_equal(proposals_count(proposals), PROPOSALS_MAX);
-    add(proposals, 7, &second); /* asked again by another connection */
+    add(proposals, 7, &second); /* another connection repeats the command */
     proposals_drop_client(proposals, &first);
     assert_int_equal(proposals_count(proposals), 1);
     proposals_drop_client(proposals, &second);
@@ -147,17 +147,17 @@ static void bytes_are_counted_and_a_removed_proposal_is_not_offered(void **state
     for (uint64_t i = 1; i <= 4; i++) {
         add(proposals, i, &first);
     }
-    add(proposals, 4, &first); /* asked again: counted once */
+    add(proposals, 4, &first); /* a repeated command counts once */
     assert_int_equal(proposals_bytes(proposals), 4);
     proposals_offer(proposals, 100, 1000, take, &taken);
-    proposals_remove(proposals, proposals_find(proposals, &key)); /* the next one */
+    proposals_remove(proposals, proposals_find(proposals, &key)); /* the next to be offered */
     assert_int_equal(proposals_bytes(proposals), 3);
     taken.max = 8;
     proposals_offer(proposals, 100, 1000, take, &taken);
     assert_int_equal(taken.count, 3);
     assert_int_equal(taken.sequence[1], 3);
     assert_int_equal(taken.sequence[2], 4);
-    add(proposals, 3, &first); /* offered before: once more, and nothing else */
+    add(proposals, 3, &first); /* already offered: only this one is offered again */
     proposals_offer(proposals, 101, 1000, take, &taken);
     assert_int_equal(taken.count, 4);
     assert_int_equal(taken.sequence[3], 3);
