@@ -136,7 +136,7 @@ static void a_line_that_is_too_long_or_has_a_zero_is_refused(void **state)
     memset(text, 'h', sizeof(text));
     assert_int_equal(quorum_text_read((const uint8_t *)text, sizeof(text), &servers, &error),
                      ERR_INVALID);
-    /* A host that has no room beside its port. */
+    /* The host name is too long to fit together with its port. */
     (void)snprintf(text, sizeof(text), "server.1=%0300d:1:2", 0);
     assert_int_equal(read_text(text, &servers, &error), ERR_INVALID);
     buffer_done(&error);

@@ -14,7 +14,7 @@
 
 #include "tests/lib/raft_ensemble.h"
 
-/* The members of node `id` with other voters: bit i is node i + 1. */
+/* Returns the members of node `id` with the bit set `voters` as voters: bit i is node i + 1. */
 static struct raft_members voters_are(const struct ensemble *e, uint64_t id, unsigned voters)
 {
     struct raft_members members = *raft_members(e->node[id].raft);
@@ -51,8 +51,7 @@ static struct ensemble *begin_change(size_t count, size_t learners, unsigned vot
     return e;
 }
 
-/* All have the joint members on disk, and node 1 dies before it learns that: nobody has committed
- * them. */
+/* All nodes save the joint members, but node 1 dies before it learns that, so no node has committed them. */
 static void leader_dies_before_it_knows(struct ensemble *e)
 {
     ensemble_sync(e, 1);
@@ -129,7 +128,7 @@ static void a_former_voter_does_not_count_in_elections(void **state)
         (void)ensemble_step(e, id, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 1});
     }
     ensemble_wait(e, 700);
-    ensemble_tick(e, 2); /* has no vote any more */
+    ensemble_tick(e, 2); /* node 2 is no longer a voter */
     assert_int_equal(ensemble_status(e, 2).role, RAFT_FOLLOWER);
     ensemble_timeout(e, 4);
     settle_among(e, 0x0E); /* 2 and 3 would vote, but do not count */
@@ -213,14 +212,14 @@ static void a_removed_replica_does_not_disrupt(void **state)
     ensemble_elect(e, 1);
     wanted = without(e, 1, 4);
     assert_int_equal(ensemble_change(e, 1, &wanted), ERR_OK);
-    settle_among(e, 0x07); /* 4 does not hear of it */
+    settle_among(e, 0x07); /* node 4 does not hear of its removal */
     term = ensemble_status(e, 1).term;
     assert_int_equal(ensemble_status(e, 1).role, RAFT_LEADER);
     for (size_t i = 0; i < 20; i++) {
         ensemble_wait(e, 50);
         ensemble_tick(e, 1);
         settle_among(e, 0x07);
-        ensemble_timeout(e, 4); /* it asks again and again */
+        ensemble_timeout(e, 4); /* node 4 keeps asking for votes */
         ensemble_settle(e);
     }
     assert_int_equal(ensemble_status(e, 1).role, RAFT_LEADER);
@@ -336,7 +335,7 @@ static void a_snapshot_that_failed_is_asked_for_again_after_a_while(void **state
     heartbeats(e, 3);
     ensemble_snapshot(e, 1, 3, false /* not taken */);
     heartbeats(e, 2);
-    assert_int_equal(ensemble_snapshot_wanted(e, 1), 0); /* not at once */
+    assert_int_equal(ensemble_snapshot_wanted(e, 1), 0); /* the leader does not retry at once */
     heartbeats(e, 15);
     assert_int_equal(ensemble_snapshot_wanted(e, 1), 3);
     ensemble_free(e);

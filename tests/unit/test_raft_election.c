@@ -52,7 +52,7 @@ static void closed(struct ensemble *e, uint64_t id, uint64_t peer)
         ERR_OK);
 }
 
-/* The oldest packet of this type to `to`, taken out; fails if there is none. */
+/* Removes and returns the oldest packet of this type for `to`. Fails if there is none. */
 static struct raft_message take(struct ensemble *e, enum raft_message_type type, uint64_t to)
 {
     struct ensemble_packet *packet = ensemble_find(e, type, to);
@@ -142,7 +142,7 @@ static void no_message_carries_a_term_that_is_not_durable(void **state)
     assert_null(ensemble_find(e, RAFT_MSG_VOTE, 0));
     ensemble_sync(e, 1);
     assert_int_equal(take(e, RAFT_MSG_VOTE, 2).term, 2);
-    /* The same for a follower's answer. */
+    /* A follower's answer also waits until its vote is durable. */
     tell(e, (struct raft_message){
                 .type = RAFT_MSG_VOTE, .from = 2, .term = 5, .log_index = 1, .log_term = 1});
     assert_null(ensemble_find(e, RAFT_MSG_VOTE_ANSWER, 2));
@@ -202,7 +202,7 @@ static void a_replica_votes_once_a_term(void **state)
     ask.from = 3;
     tell(e, ask);
     assert_false(is_granted(e, RAFT_MSG_VOTE_ANSWER, 3));
-    ask.from = 2; /* the answer was lost */
+    ask.from = 2; /* node 2 asks again, as if the answer was lost */
     tell(e, ask);
     assert_true(is_granted(e, RAFT_MSG_VOTE_ANSWER, 2));
     ensemble_free(e);
@@ -274,7 +274,7 @@ static void a_log_that_is_behind_gets_no_vote(void **state)
     }
 }
 
-/* Entries of term 2 that lie in memory only. */
+/* Appends entries of term 2 that are in memory only. */
 static void append_unsynced(struct ensemble *e)
 {
     struct raft_entry *entry = raft_entry_new(RAFT_ENTRY_COMMAND, "x", 1);
@@ -305,7 +305,7 @@ static void a_node_does_not_campaign_with_entries_that_are_not_durable(void **st
     ensemble_wait(e, 1000);
     ensemble_tick(e, 1);
     assert_int_equal(role(e, 1), RAFT_FOLLOWER);
-    ensemble_sync(e, 1); /* then it does, at once */
+    ensemble_sync(e, 1); /* once they are durable, it campaigns at once */
     assert_int_equal(role(e, 1), RAFT_PRE_CANDIDATE);
     assert_int_equal(take(e, RAFT_MSG_PREVOTE, 2).log_index, 2);
     ensemble_free(e);
@@ -388,13 +388,13 @@ static void a_node_that_lost_the_connection_to_its_leader_grants_votes(void **st
     (void)state;
     hear_leader(e, 3, 2);
     ensemble_sync(e, 1);
-    closed(e, 1, 2); /* some other connection */
+    closed(e, 1, 2); /* not the leader's connection */
     tell(e, ask);
     assert_false(is_granted(e, RAFT_MSG_PREVOTE_ANSWER, 2));
     closed(e, 1, 3);
     tell(e, ask);
     assert_true(is_granted(e, RAFT_MSG_PREVOTE_ANSWER, 2));
-    hear_leader(e, 3, 2); /* it was a short break */
+    hear_leader(e, 3, 2); /* the leader was only briefly away */
     tell(e, ask);
     assert_false(is_granted(e, RAFT_MSG_PREVOTE_ANSWER, 2));
     ensemble_free(e);
@@ -519,7 +519,7 @@ static void a_leader_without_a_majority_steps_down(void **state)
     }
     ensemble_crash(e, 3, 0);
     uint64_t begin_ms = e->now_ms;
-    /* A new replica with the number of a member may ask for votes before it is one. */
+    /* A new replica with a member's id may ask for votes before it is a member. */
     const struct raft_message ask = {
         .type = RAFT_MSG_PREVOTE, .from = 3, .to = 1, .term = 3, .log_index = 1, .log_term = 1};
     while (role(e, 1) == RAFT_LEADER) {
@@ -550,7 +550,7 @@ static void a_leader_that_only_speaks_and_never_hears_is_replaced(void **state)
             }
         }
         for (size_t i = 0; i < 20; i++) {
-            ensemble_drop_all(e, 0, 1); /* one way */
+            ensemble_drop_all(e, 0, 1); /* only messages to node 1 are lost */
             ensemble_sync(e, 1);
             ensemble_sync(e, 2);
             ensemble_sync(e, 3);
@@ -578,7 +578,7 @@ static void a_follower_that_hears_nothing_does_not_disturb(void **state)
             }
         }
         for (size_t k = 0; k < 40; k++) {
-            ensemble_drop_all(e, 1, 3); /* one way, from the leader only */
+            ensemble_drop_all(e, 1, 3); /* only messages from the leader to node 3 are lost */
             if (e->packets != NULL) {
                 ensemble_deliver(e, e->packets);
             }
@@ -643,7 +643,7 @@ static void a_vote_counts_once_and_only_for_its_term(void **state)
     tell(e, yes);
     tell(e, yes); /* doubled by the network */
     yes.from = 3;
-    yes.term = 1; /* of an older term */
+    yes.term = 1; /* a vote of an older term */
     tell(e, yes);
     yes.from = 9; /* not a member */
     yes.term = 2;
@@ -664,7 +664,7 @@ static void a_learner_never_campaigns_but_votes(void **state)
     ensemble_tick(e, 3);
     assert_int_equal(role(e, 3), RAFT_FOLLOWER);
     ensemble_crash(e, 2, 0);
-    ensemble_timeout(e, 1); /* two of three, but there are two voters: its vote does not count */
+    ensemble_timeout(e, 1); /* two of three nodes are up, but the learner's vote does not count */
     ensemble_settle(e);
     assert_int_equal(role(e, 1), RAFT_PRE_CANDIDATE);
     assert_int_equal(ensemble_message(e, (struct raft_message){.type = RAFT_MSG_VOTE,
@@ -674,7 +674,7 @@ static void a_learner_never_campaigns_but_votes(void **state)
                                                                .log_index = 9,
                                                                .log_term = 8}),
                      ERR_OK);
-    ensemble_sync(e, 3); /* It may be a voter already, and not know it. */
+    ensemble_sync(e, 3); /* A learner may already be a voter and not know it. */
     assert_true(is_granted(e, RAFT_MSG_VOTE_ANSWER, 1));
     ensemble_free(e);
 }

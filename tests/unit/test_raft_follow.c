@@ -63,7 +63,7 @@ static enum err append(struct ensemble *e, uint64_t term, uint64_t index, uint64
 /* A list of terms that ends with 0. */
 #define TERMS(...) ((const uint64_t[]){__VA_ARGS__})
 
-/* The newest answer to an append; UINT64_MAX: none, or a rejection if that is not wanted. */
+/* Returns the newest answer to an append. Its log_index is UINT64_MAX if there is none. */
 static struct raft_message answer(const struct ensemble *e)
 {
     struct raft_message found = {.log_index = UINT64_MAX};
@@ -149,11 +149,11 @@ a_follower_rejects_a_position_of_another_term_with_a_hint_that_skips_the_term(vo
     struct ensemble *e = follower(TERMS(2, 0));
 
     (void)state;
-    /* 3 to 6 are of term 3, seen by this process. */
+    /* Entries 3 to 6 have term 3, and arrive after the node's start. */
     assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 3, 3, 0), 1), ERR_OK);
     ensemble_sync(e, 1);
     ensemble_drop_all(e, 0, 0);
-    /* The leader of term 5 has term 2 up to 6. */
+    /* The leader of term 5 has entries of term 2 up to index 6. */
     assert_int_equal(append(e, 5, 6, 2, TERMS(5, 0), 1), ERR_OK);
     ensemble_sync(e, 1);
     assert_rejected(e, 6, 2, 2);
@@ -214,9 +214,11 @@ static void an_overtaken_save_does_not_count_for_the_entries_that_replaced_it(vo
     struct ensemble *e = follower(TERMS(2, 0));
 
     (void)state;
-    assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 0), 1), ERR_OK); /* save: term; entries */
+    /* two saves: the term, then the entries */
+    assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 0), 1), ERR_OK);
     assert_int_equal(append(e, 4, 2, 2, TERMS(4, 0), 1), ERR_OK);
-    assert_int_equal(append(e, 5, 2, 2, TERMS(3, 3, 0), 1), ERR_OK); /* the first ones again: ABA */
+    /* the first entries again (ABA) */
+    assert_int_equal(append(e, 5, 2, 2, TERMS(3, 3, 0), 1), ERR_OK);
     ensemble_drop_all(e, 0, 0);
     assert_true(ensemble_sync_one(e, 1));
     assert_int_equal(e->node[1].entry_count, 4);
@@ -250,7 +252,8 @@ static void matching_entries_on_disk_are_not_written_again(void **state)
     struct ensemble *e = follower(TERMS(2, 2, 3, 3, 0));
 
     (void)state;
-    /* Their terms are not known at first. A later entry that matches shows that all of them match. */
+    /* The node does not know the terms of its old entries at first. A later entry that matches proves that they all
+     * match. */
     assert_int_equal(append(e, 4, 1, 1, TERMS(2, 2, 3, 3, 4, 0), 1), ERR_OK);
     assert_int_equal(e->node[1].fetches, 0);
     assert_int_equal(e->node[1].saved_entries, 1);
@@ -285,7 +288,7 @@ static void many_entries_on_disk_are_read_in_parts(void **state)
 
     (void)state;
     assert_int_equal(append(e, 7, 9, 4, TERMS(7, 0), 1), ERR_OK);
-    assert_int_equal(e->node[1].fetches, 3); /* of four entries each */
+    assert_int_equal(e->node[1].fetches, 3); /* each fetch reads four entries */
     assert_int_equal(append(e, 7, 9, 4, TERMS(7, 0), 1), ERR_OK);
     ensemble_sync(e, 1);
     assert_rejected(e, 9, 8, 4);
@@ -299,7 +302,7 @@ static void the_commit_index_goes_no_further_than_the_append(void **state)
     (void)state;
     assert_int_equal(append(e, 3, 2, 2, TERMS(3, 3, 3, 0), 1), ERR_OK);
     ensemble_sync(e, 1);
-    /* The next leader has committed up to 5, but of other entries. */
+    /* The next leader has committed up to index 5, but its entries differ. */
     assert_int_equal(append(e, 5, 2, 2, TERMS(0), 5), ERR_OK);
     assert_int_equal(ensemble_status(e, 1).commit_index, 2);
     assert_int_equal(append(e, 5, 2, 2, TERMS(4, 0), 5), ERR_OK);
@@ -352,9 +355,9 @@ static void malformed_messages_are_refused_and_change_nothing(void **state)
     entry->term = 3;
     assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
     entry->index = 3;
-    entry->term = 1; /* older than the one before */
+    entry->term = 1; /* older than the previous entry's term */
     assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
-    entry->term = 10; /* newer than the leader */
+    entry->term = 10; /* newer than the leader's term */
     assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
     entry->term = 3;
     entry->type = 7;
@@ -362,7 +365,7 @@ static void malformed_messages_are_refused_and_change_nothing(void **state)
     entry->type = RAFT_ENTRY_MEMBERS; /* "x" is no list of members */
     assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
     entry->type = RAFT_ENTRY_COMMAND;
-    bad.type = RAFT_MSG_HEARTBEAT; /* with entries */
+    bad.type = RAFT_MSG_HEARTBEAT; /* a heartbeat with entries */
     assert_int_equal(ensemble_message(e, bad), ERR_MALFORMED);
     bad = good;
     bad.from = 1;

@@ -107,7 +107,7 @@ static void malformed_members_are_refused(void **state)
     (void)state;
     assert_int_equal(raft_members_encode(&members, &bytes), ERR_OK);
     for (size_t len = 0; len < bytes.len; len++) {
-        uint8_t *copy = malloc(len + 1); /* so that the sanitizer sees a byte too far */
+        uint8_t *copy = malloc(len + 1); /* so that the sanitizer sees an overread */
         memcpy(copy, bytes.data, len);
         assert_int_equal(raft_members_decode(copy, len, &back), ERR_MALFORMED);
         free(copy);
@@ -120,12 +120,12 @@ static void malformed_members_are_refused(void **state)
         uint8_t value;
     } bad[] = {
         {0, 1},   /* another format */
-        {8, 2},   /* a last id below the last one */
-        {9, 0},   /* nobody */
-        {9, 17},  /* too many */
-        {9, 4},   /* more than there are */
+        {8, 2},   /* last_id below the highest id */
+        {9, 0},   /* no members */
+        {9, 17},  /* too many members */
+        {9, 4},   /* a count above the members that follow */
         {17, 0},  /* id 0 */
-        {17, 2},  /* the id of the next one */
+        {17, 2},  /* the same id as the next member */
         {26, 16}, /* an unknown flag */
         {28, 0},  /* NUL in an address */
     };
@@ -157,9 +157,9 @@ static void wanted_members_have_voters_of_known_incarnations(void **state)
 
     (void)state;
     assert_true(raft_members_can_follow(&now, &wanted));
-    wanted.member[0].incarnation = 999; /* out with one, in with another, under one id */
+    wanted.member[0].incarnation = 999; /* replaces a voter under the same id */
     assert_false(raft_members_can_follow(&now, &wanted));
-    wanted.member[0].voter = false; /* the old one still votes in the joint members */
+    wanted.member[0].voter = false; /* the old incarnation still votes in the joint members */
     assert_false(raft_members_can_follow(&now, &wanted));
     now.member[0].voter = false; /* a learner's place may be taken */
     assert_true(raft_members_can_follow(&now, &wanted));
@@ -169,7 +169,7 @@ static void wanted_members_have_voters_of_known_incarnations(void **state)
     assert_false(raft_members_can_follow(&now, &wanted));
     wanted = some_members(1);
     wanted.member[0].voter = false;
-    assert_false(raft_members_can_follow(&now, &wanted)); /* nobody would be left */
+    assert_false(raft_members_can_follow(&now, &wanted)); /* no voter would be left */
     wanted = some_members(3);
     wanted.member[1].was_voter = true;
     assert_false(raft_members_can_follow(&now, &wanted));
@@ -225,9 +225,9 @@ static void a_learner_is_promoted_by_an_entry(void **state)
     ensemble_elect(e, 1);
     members.member[3].voter = true;
     assert_int_equal(ensemble_change(e, 1, &members), ERR_OK);
-    /* It counts from the moment when it is in the log. */
+    /* The change takes effect as soon as it is in the log. */
     assert_true(raft_members(e->node[1].raft)->member[3].voter);
-    assert_int_equal(ensemble_change(e, 1, &members), ERR_LIMIT); /* one at a time */
+    assert_int_equal(ensemble_change(e, 1, &members), ERR_LIMIT); /* only one change at a time */
     ensemble_settle(e);
     for (uint64_t id = 1; id <= 4; id++) {
         assert_true(raft_members(e->node[id].raft)->member[3].voter);
@@ -271,7 +271,7 @@ static void members_that_are_truncated_are_forgotten(void **state)
     ensemble_elect(e, 1);
     members.member[3].voter = true;
     assert_int_equal(ensemble_change(e, 1, &members), ERR_OK);
-    ensemble_drop_all(e, 0, 0); /* nobody gets it */
+    ensemble_drop_all(e, 0, 0); /* no follower gets the change */
     ensemble_sync(e, 1);
     assert_true(raft_members(e->node[1].raft)->member[3].voter);
     (void)ensemble_step(e, 2, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 1});
@@ -319,7 +319,7 @@ static void the_core_reports_a_lack_of_memory(void **state)
             raft_effects_done(raft);
         }
         if (!told) {
-            told = raft_step(raft, &events[0]) == ERR_MEMORY; /* raft_effects had none */
+            told = raft_step(raft, &events[0]) == ERR_MEMORY; /* raft_effects ran out of memory */
         }
         raft_free(raft);
         allocations_left = SIZE_MAX;

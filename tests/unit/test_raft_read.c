@@ -86,7 +86,7 @@ static void one_round_serves_all_waiting_reads(void **state)
     for (uint64_t i = 2; i <= 100; i++) {
         assert_int_equal(ensemble_read(e, 1, i), ERR_OK);
     }
-    assert_int_equal(newest_round(e), first); /* the others wait for the next one */
+    assert_int_equal(newest_round(e), first); /* the later reads wait for the next round */
     answer_round(e, 2, first);
     assert_int_equal(e->node[1].read_count, 1);
     assert_int_equal(newest_round(e), first + 1);

@@ -72,7 +72,7 @@ static void an_entry_is_committed_when_a_majority_has_it_durable(void **state)
     assert_int_equal(commit(e, 1), 2);
     ensemble_sync(e, 1); /* the leader's own disk counts like the others */
     assert_int_equal(commit(e, 1), 2);
-    acknowledge(e, 2, 3); /* doubled */
+    acknowledge(e, 2, 3); /* a duplicate */
     assert_int_equal(commit(e, 1), 2);
     acknowledge(e, 3, 3);
     assert_int_equal(commit(e, 1), 3);
@@ -96,7 +96,7 @@ static void a_leader_commits_without_its_own_disk_but_does_not_apply(void **stat
 
     (void)state;
     propose(e, "x");
-    /* Their acknowledgements would commit the entries on the leader's disk. */
+    /* The followers' acknowledgements commit the entry before the leader's disk has it. */
     for (uint64_t id = 2; id <= 3; id++) {
         tell(e, (struct raft_message){
                     .type = RAFT_MSG_APPEND_ANSWER, .from = id, .log_index = 3, .commit = 2});
@@ -136,7 +136,8 @@ static void an_entry_of_an_older_term_is_not_committed_by_counting(void **state)
                 .type = RAFT_MSG_APPEND_ANSWER, .from = 2, .term = 3, .log_index = 3});
     tell(e, (struct raft_message){
                 .type = RAFT_MSG_APPEND_ANSWER, .from = 3, .term = 3, .log_index = 3});
-    assert_int_equal(commit(e, 1), 3); /* with the no-op of the own term, the older one too */
+    /* the no-op of the leader's term commits the older entry too */
+    assert_int_equal(commit(e, 1), 3);
     assert_true(ensemble_status(e, 1).leader_ready);
     ensemble_free(e);
 }
@@ -209,7 +210,7 @@ static void a_new_commit_index_is_sent_in_the_same_turn(void **state)
     ensemble_drop_all(e, 0, 0);
     acknowledge(e, 2, 3);
     assert_int_equal(ensemble_find(e, RAFT_MSG_HEARTBEAT, 2)->message.commit, 3);
-    /* 3 has not said that it has the entry: it is not told. */
+    /* Node 3 has not acknowledged the entry, so it is not told of the commit. */
     assert_null(ensemble_find(e, RAFT_MSG_HEARTBEAT, 3));
     acknowledge(e, 3, 3);
     assert_int_equal(ensemble_find(e, RAFT_MSG_HEARTBEAT, 3)->message.commit, 3);
@@ -241,7 +242,8 @@ static void the_window_bounds_messages_in_flight(void **state)
         propose(e, "x");
     }
     assert_int_equal(count_of(e, RAFT_MSG_APPEND, 2), INFLIGHT_MESSAGES_MAX);
-    acknowledge(e, 2, 4); /* two of them: room for one more message with all waiting entries */
+    /* two appends are acknowledged: one more message takes all waiting entries */
+    acknowledge(e, 2, 4);
     assert_int_equal(count_of(e, RAFT_MSG_APPEND, 2), INFLIGHT_MESSAGES_MAX + 1);
     assert_int_equal(ensemble_status(e, 1).peer[0].next_index,
                      ensemble_status(e, 1).last_index + 1);
@@ -325,7 +327,7 @@ static void uncommitted_entries_have_a_maximum(void **state)
     assert_int_equal(ensemble_status(e, 1).last_index, 2 + taken);
     ensemble_sync(e, 1);
     acknowledge(e, 2, 2 + taken);
-    assert_int_equal(propose_bytes(e, 1 * MIB), ERR_OK); /* committed: room again */
+    assert_int_equal(propose_bytes(e, 1 * MIB), ERR_OK); /* the commit has made room */
     ensemble_free(e);
 }
 
@@ -405,7 +407,7 @@ static size_t bytes_to(const struct ensemble *e, uint64_t to)
     return bytes;
 }
 
-/* The oldest packet to node 2 that has at most so many bytes of entries; NULL: it has more, or there is none. */
+/* Returns the oldest packet for node 2; NULL if there is none or its entries exceed `bytes_max`. */
 static struct ensemble_packet *next_to_2(const struct ensemble *e, size_t bytes_max)
 {
     struct ensemble_packet *p = e->packets;
@@ -474,9 +476,9 @@ static void a_leader_only_appends_to_its_log(void **state)
 
     (void)state;
     propose(e, "x");
-    /* Nobody else may append in its term. */
+    /* No other node may append in the leader's term. */
     assert_int_equal(ensemble_message(e, other), ERR_MALFORMED);
-    /* Rejections make it send older entries, not change them. */
+    /* Rejections make the leader send older entries, never change its log. */
     tell(e, (struct raft_message){
                 .type = RAFT_MSG_APPEND_ANSWER, .from = 2, .log_index = 3, .reject = true});
     assert_int_equal(ensemble_status(e, 1).last_index, 3);
@@ -649,12 +651,12 @@ static void entries_fetched_for_an_earlier_request_are_not_sent(void **state)
     e->ignore_fetch = true;
     (void)ensemble_step(e, 1, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = 3});
     assert_int_equal(e->node[1].fetches, 1);
-    fetched(e, 2, 5, 2); /* another place */
+    fetched(e, 2, 5, 2); /* entries at another index */
     assert_null(ensemble_find(e, RAFT_MSG_APPEND, 3));
     fetched(e, 2, 3, 3); /* an entry that is not in the log any more */
     assert_null(ensemble_find(e, RAFT_MSG_APPEND, 3));
-    assert_int_equal(e->node[1].fetches, 2); /* so it is asked for again */
-    fetched(e, 1, 3, 2);                     /* after another one */
+    assert_int_equal(e->node[1].fetches, 2); /* so the leader fetches again */
+    fetched(e, 1, 3, 2);                     /* entries that follow another predecessor */
     assert_null(ensemble_find(e, RAFT_MSG_APPEND, 3));
     fetched(e, 2, 3, 2);
     assert_int_equal(ensemble_find(e, RAFT_MSG_APPEND, 3)->message.log_index, 2);
@@ -720,7 +722,8 @@ static void effects_may_be_looked_at_twice(void **state)
     raft_entry_unref(entry);
     entry = raft_entry_new(RAFT_ENTRY_COMMAND, "y", 1);
     event.entry = entry;
-    assert_int_equal(raft_step(raft, &event), ERR_OK); /* an event between looking and taking */
+    /* an event between raft_effects and raft_effects_done */
+    assert_int_equal(raft_step(raft, &event), ERR_OK);
     raft_effects_done(raft);
     assert_int_equal(raft_effects(raft)->save_count, 1);
     assert_int_equal(raft_effects(raft)->save[0]->index, 4);
@@ -741,7 +744,8 @@ static void a_report_of_a_save_that_is_not_in_flight_is_ignored(void **state)
     propose(e, "x");
     (void)ensemble_step(e, 1,
                         (struct raft_event){.type = RAFT_EV_LOG_SAVED, .index = 3, .term = 1});
-    assert_int_equal(ensemble_status(e, 1).durable_index, 2); /* another entry 3 */
+    /* the report is for an entry 3 of another term */
+    assert_int_equal(ensemble_status(e, 1).durable_index, 2);
     (void)ensemble_step(e, 1,
                         (struct raft_event){.type = RAFT_EV_LOG_SAVED, .index = 4, .term = 2});
     assert_int_equal(ensemble_status(e, 1).durable_index, 2); /* there is no such entry */

@@ -40,7 +40,7 @@ static void take(struct recent_changes *recent, struct tree_fixture *fixture)
     add(recent, fixture->tree, fixture->result.changes, fixture->result.change_count);
 }
 
-/* The newest record, `back` before the last one. */
+/* Returns the record `back` places before the newest. */
 static const struct change_record *newest(const struct recent_changes *recent, uint64_t back)
 {
     struct change_position begin = recent_changes_begin(recent);
@@ -99,7 +99,7 @@ static void every_kind_of_change_is_recorded_under_its_path(void **state)
     recent_changes_free(recent);
 }
 
-/* The tree would have to look at each directory above. */
+/* Asking the tree would cost a read of each ancestor directory. */
 static void the_path_of_a_new_directory_is_known_without_the_tree(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -158,7 +158,7 @@ static void nodes_of_an_ended_session_are_reported_in_a_fixed_order(void **state
     assert_int_equal(1, newest(recent, 1)->number);
     assert_int_equal(2, newest(recent, 0)->number);
     assert_int_equal(newest(recent, 0)->zxid, newest(recent, 1)->zxid);
-    /* A position in the middle of the entry finds the second one. */
+    /* A position in the middle of the entry finds the second change. */
     struct change_position middle = {.zxid = newest(recent, 0)->zxid - 1, .skip = 1};
     expect(recent_changes_at(recent, recent_changes_seek(recent, &middle)), CHANGE_REMOVED, "/e/2",
            "");
@@ -253,7 +253,7 @@ static void a_path_that_is_too_long_is_cut(void **state)
     char name[NAME_BYTES_OLD + 1];
 
     memset(name, 'n', sizeof name);
-    for (size_t i = 0; i < 20; i++) { /* 20 * 256 bytes, made by number: no path names them. */
+    for (size_t i = 0; i < 20; i++) { /* 20 * 256 bytes is too long for a path: create by ino. */
         Wire__Op *op = REQUEST_CREATE(AT_NAME(ino, name, NAME_BYTES_OLD),
                                       .kind = WIRE__KIND__KIND_DIR, .mode = 0755)
                            ->op;
@@ -326,7 +326,7 @@ static void paths_are_those_of_the_tree_after_random_moves(void **state)
     recent_changes_free(recent);
 }
 
-/* Without counting again, which goes by paths. */
+/* A teardown without fixture_recount, which addresses nodes by path. */
 static int give_up(void **state)
 {
     fixture_free(*state);

@@ -177,7 +177,7 @@ static void the_survivor_is_the_only_member_of_a_new_ensemble(void **state)
     assert_true(entry->time_ns == LATE_NS); /* time never goes back in a log */
     assert_int_equal(raft_members_decode(entry->data, entry->len, &members), ERR_OK);
     assert_int_equal(members.count, 1);
-    assert_int_equal(members.last_id, 9); /* no number is used again */
+    assert_int_equal(members.last_id, 9); /* no member id is reused */
     assert_int_equal(members.member[0].id, 1);
     assert_int_equal(members.member[0].incarnation, INCARNATION);
     assert_true(members.member[0].voter);
@@ -237,7 +237,8 @@ static void members_of_the_unapplied_log_are_the_ones_that_are_dropped(void **st
     assert_non_null(strstr((const char *)fixture->text.data, "as of entry 4\n"));
 }
 
-/* The order of the writes makes this safe: a log with the new members under the old ensemble would fork its history. */
+/* The order of the writes makes this safe: a log with the new members under the old ensemble id would fork the
+ * history. */
 static void a_failure_leaves_a_log_that_names_the_others(void **state)
 {
     struct fixture *fixture = *state;

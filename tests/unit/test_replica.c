@@ -169,7 +169,8 @@ static void a_stall_of_the_process_ends_no_session(void **state)
     struct client_conn *conn = &fixture->conn[0];
     replica_fixture_connect(fixture, conn);
     replica_fixture_ask_session(fixture, conn, NULL, "0123456789abcdef");
-    replica_fixture_pass_time(fixture, 300); /* The touch of the opening is taken. */
+    /* The leader processes the touch from opening the session. */
+    replica_fixture_pass_time(fixture, 300);
     fixture->now_ms += 5 * TIMEOUT_MS;
     replica_fixture_turn(fixture);
     replica_fixture_pass_time(fixture, TIMEOUT_MS / 2);
@@ -234,7 +235,7 @@ static void an_operation_that_some_replicas_do_not_know_is_refused_at_admission(
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
     last = fixture->last;
     assert_int_equal(send_stage(fixture, conn, 1), ERR_UNSUPPORTED);
-    assert_int_equal(fixture->last, last); /* It did not come into the log. */
+    assert_int_equal(fixture->last, last); /* The command did not enter the log. */
     assert_int_equal(send_truncate(fixture, conn, 2, FILE_BYTES_MAX + 1ull, FILE_BYTES_LIMIT),
                      ERR_FILE_TOO_BIG);
 }
@@ -245,7 +246,7 @@ static void a_replica_for_small_files_takes_no_parts_of_large_ones(void **state)
     struct client_conn *conn = replica_fixture_attached(fixture);
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
     assert_int_equal(send_stage(fixture, conn, 1), ERR_FILE_TOO_BIG);
-    /* That holds whatever limit the client names. */
+    /* The replica's limit applies whatever limit the client names. */
     assert_int_equal(send_truncate(fixture, conn, 2, FILE_BYTES_MAX + 1ull, FILE_BYTES_LIMIT),
                      ERR_FILE_TOO_BIG);
     assert_int_equal(send_truncate(fixture, conn, 3, FILE_BYTES_MAX, 0), ERR_OK);
@@ -293,7 +294,7 @@ static void a_write_that_names_a_lock_is_refused_without_one(void **state)
     assert_int_equal(write_under(fixture, conn, 5, conn->session - 1), ERR_LOCK_LOST);
 }
 
-/* A replica of another version may not know of it. */
+/* A replica of another version may not know that writes can name a lock. */
 static void before_all_replicas_know_of_locks_in_writes_none_is_refused(void **state)
 {
     struct replica_fixture *fixture = *state;

@@ -18,7 +18,7 @@
 #include "server/replica.h"
 #include "tests/lib/replica_fixture.h"
 
-#define OTHER 2u /* the other replica */
+#define OTHER 2u /* the other replica's id */
 
 /* ---- the leader ---- */
 
@@ -179,7 +179,7 @@ static void a_follower_offers_the_refused_command_and_all_later_ones_again(void 
                                         .peer_send = note_forward,
                                         .peer_is_connected = is_there,
                                         .peer_has_room = is_there};
-    replica->raft = (struct raft *)(void *)follower; /* not asked */
+    replica->raft = (struct raft *)(void *)follower; /* never dereferenced */
     replica->identity = (struct replica_identity){.id = 1, .formed = true};
     replica->peers = &follower->peers;
     replica->peers->peer[0].id = OTHER;

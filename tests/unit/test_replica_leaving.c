@@ -49,7 +49,7 @@ static void hear(struct replica_fixture *fixture, struct raft_message message)
     replica_fixture_turn(fixture);
 }
 
-/* The other one votes for us, and takes the first entry of the term. */
+/* Makes this replica the leader: the other voter grants its vote and accepts the first entry of the term. */
 static void lead(struct replica_fixture *fixture)
 {
     uint64_t term = 0;
@@ -75,7 +75,7 @@ static void a_removed_replica_votes_until_the_members_without_it_are_committed(v
     struct raft_message append = {
         .type = RAFT_MSG_APPEND, .term = 2, .log_index = JOINT, .log_term = 1, .commit = JOINT};
     hear(fixture, append);
-    hear(fixture, append); /* The first one made it read its log. */
+    hear(fixture, append); /* The first append only made the replica read its log. */
     assert_int_equal(fixture->replica->applied_index, JOINT);
     hear(fixture,
          (struct raft_message){
@@ -92,8 +92,9 @@ static void a_removed_leader_leaves_when_the_removal_is_committed(void **state)
     struct replica_fixture *fixture = *state;
     lead(fixture);
     assert_int_equal(fixture->replica->applied_index, JOINT + 1);
-    assert_int_equal(fixture->last, JOINT + 2); /* The members without us. */
-    /* It is deposed before the other one has them. */
+    /* The last entry has the members without this replica. */
+    assert_int_equal(fixture->last, JOINT + 2);
+    /* The replica is deposed before the other voter has that entry. */
     hear(fixture, (struct raft_message){.type = RAFT_MSG_APPEND_ANSWER,
                                         .term = fixture->said.term + 1,
                                         .reject = true});

@@ -53,7 +53,7 @@ static void list(struct replica_fixture *fixture, struct client_conn *conn, uint
     assert_int_equal(conn->answer_err, ERR_OK);
 }
 
-/* Does not turn. */
+/* Sends the request without running a turn. */
 static void ask_kill(struct replica_fixture *fixture, struct client_conn *conn, uint64_t session)
 {
     Wire__Request *request =
@@ -127,7 +127,7 @@ static void more_sessions_than_a_page_are_listed_in_parts(void **state)
     struct client_conn *conn = replica_fixture_attached(fixture);
     size_t listed = 0;
     uint64_t after = 0;
-    /* As they would come from other clients; the log of the fixture ends before so many. */
+    /* Write the session rows directly: the fixture's log is too short to open this many sessions. */
     for (unsigned i = 0; i < SESSIONS_PAGE_MAX; i++) {
         uint8_t key[9] = {'S'};
         static const uint8_t row[61] = {1};
@@ -138,7 +138,7 @@ static void more_sessions_than_a_page_are_listed_in_parts(void **state)
     assert_int_equal(conn->session_count, SESSIONS_PAGE_MAX);
     assert_false(conn->end);
     listed = conn->session_count;
-    after = 1000 + SESSIONS_PAGE_MAX - 2; /* after the last one listed */
+    after = 1000 + SESSIONS_PAGE_MAX - 2; /* the last session listed */
     list(fixture, conn, after);
     assert_int_equal(conn->first_session, after + 1);
     assert_true(conn->end);
@@ -182,7 +182,7 @@ static void a_client_that_is_attached_anew_in_time_stays(void **state)
     client_closed(fixture->replica, victim.client);
     replica_fixture_connect(fixture, again);
     count = killer->answer_count;
-    /* Both into one turn: the attach comes first. */
+    /* Both requests arrive in one turn, the attach first. */
     replica_fixture_ask_session(fixture, again, &victim, "attached anew!!!");
     ask_kill(fixture, killer, victim.session);
     replica_fixture_turn(fixture);
@@ -272,7 +272,7 @@ static void nothing_goes_into_the_log_while_nothing_is_due(void **state)
     assert_int_equal(fixture->last, last);
 }
 
-/* Only the ensemble itself may ask for it. */
+/* Only the leader may request such a removal. */
 static void a_client_cannot_have_nodes_removed_as_due(void **state)
 {
     struct replica_fixture *fixture = *state;

@@ -115,10 +115,10 @@ static void clients_get_no_mark_until_all_events_of_an_entry_are_sent(void **sta
     assert_int_not_equal(restored_mark(fixture->replica), 0);
 }
 
-#define NAMES  900u /* of one file: a change has an event for each */
+#define NAMES  900u /* names of one file: each change has an event for each name */
 #define CHMODS 6u
 
-/* Gives /f all its names, or changes it so often; one command. */
+/* Sends one command that gives /f all its names if `links`, else changes its mode CHMODS times. */
 static void send_many(struct replica_fixture *fixture, struct client_conn *conn, uint64_t sequence,
                       bool links)
 {
@@ -191,7 +191,7 @@ static int setup_old(void **state)
 
 #define WRITES 300u
 
-/* A transaction that makes files of 1 MiB out of nothing: one of so many, again and again. */
+/* Sends a small transaction that causes much work: `writes` parts, each a truncate to 1 MiB. */
 static int32_t grow(struct replica_fixture *fixture, struct client_conn *conn, uint64_t sequence,
                     size_t writes)
 {

@@ -179,7 +179,7 @@ static void rows_that_are_read_stay_longer(void **state)
     assert_in_range(count_kept(cache, 1000, 5000), 0, 500);
 }
 
-/* Anybody can choose such names: the first word is that of the hash's secret, and a factor becomes 0. */
+/* Any client can choose colliding names: their first word equals that of the hash's secret, which makes a factor 0. */
 static void rows_with_one_hash_take_one_place(void **state)
 {
     struct row_cache *cache = *state;

@@ -24,7 +24,7 @@ struct state {
     struct store_fixture fixture;
     uv_loop_t loop;
     struct saver *saver;
-    uv_sem_t hold; /* keeps the only thread of libuv's pool */
+    uv_sem_t hold; /* blocks the only thread of libuv's pool */
 };
 
 static int setup(void **out)
@@ -68,7 +68,7 @@ static enum err ask(struct state *state, uint64_t id, bool begin, bool taken, bo
     return err;
 }
 
-/* Begins, and comes as far as the writing. */
+/* Begins a save and advances it to the point where it writes. */
 static void begin(struct state *state, uint64_t id)
 {
     bool is_ready = false;
@@ -127,7 +127,7 @@ static void who_comes_after_a_client_that_was_killed_need_not_wait(void **arg)
     saver_turn(state->saver, clock_monotonic_ms() + SILENT_MS);
     assert_int_equal(ask(state, 2, /* begin */ true, /* taken */ false, &is_ready), ERR_OK);
     uv_sem_post(&state->hold);
-    (void)uv_run(&state->loop, UV_RUN_DEFAULT); /* the end of the first client */
+    (void)uv_run(&state->loop, UV_RUN_DEFAULT); /* the first client's work ends */
     while (!store_checkpoint_poll(state->fixture.store, &err)) {
         store_fixture_wait(&state->fixture);
     }

@@ -52,8 +52,8 @@ static void a_session_expires_when_its_timeout_has_passed_untouched(void **state
     assert_true(sessions_extend(sessions, 2, 500));
     assert_int_equal(expired(sessions, 999), 0);
     assert_int_equal(expired(sessions, 1000), 1);
-    assert_int_equal(expired(sessions, 1001), 0); /* Asked for already. */
-    assert_int_equal(expired(sessions, 2100), 2); /* The first again, and the second. */
+    assert_int_equal(expired(sessions, 1001), 0); /* The close was already requested. */
+    assert_int_equal(expired(sessions, 2100), 2); /* The first session again, and the second. */
     sessions_free(sessions);
 }
 
@@ -98,7 +98,7 @@ static void a_confirmed_batch_confirms_only_its_own_pings(void **state)
     session_touch(sessions, session);
     assert_int_equal(sessions_take_batch(sessions, ids, 4, &second), 1);
     assert_int_equal(confirmed(sessions, first), 7);
-    assert_int_equal(confirmed(sessions, first), 0); /* Once. */
+    assert_int_equal(confirmed(sessions, first), 0); /* A batch confirms only once. */
     assert_int_equal(confirmed(sessions, second), 8);
     assert_int_equal(confirmed(sessions, second + 1), 0);
     sessions_free(sessions);
@@ -156,7 +156,7 @@ static void a_session_whose_close_was_proposed_is_not_extended(void **state)
     assert_true(sessions_extend(sessions, 1, 100));
     assert_int_equal(expired(sessions, 1100), 1);
     assert_false(sessions_extend(sessions, 1, 1100));
-    assert_false(sessions_extend(sessions, 2, 1100));                   /* Unknown. */
+    assert_false(sessions_extend(sessions, 2, 1100));                   /* There is no session 2. */
     assert_int_equal(sessions_set(sessions, 1, 2, 1000, 1200), ERR_OK); /* Attached anew. */
     assert_true(sessions_extend(sessions, 1, 1300));
     sessions_free(sessions);
@@ -200,7 +200,8 @@ static void each_touched_session_gets_its_turn(void **state)
     }
     assert_int_equal(taken, 0x3e);
     for (uint64_t id = 1; id <= 5; id++) {
-        sessions_remove(sessions, id); /* also where the next batch would have begun */
+        /* including the session at which the next batch would begin */
+        sessions_remove(sessions, id);
     }
     assert_int_equal(sessions_take_batch(sessions, (uint64_t[2]){0}, 2, &batch), 0);
     sessions_free(sessions);

@@ -21,7 +21,7 @@
 static uint8_t whole[600];
 static char shortened[SHORT_NAME_BYTES_MAX + 1];
 
-/* Both texts of the last event, and the first ones of other messages. */
+/* The names in the last event, or the first names in another message. */
 static struct {
     char name[1200];
     char to_name[1200];

@@ -101,7 +101,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* A snapshot of two files, all taken. */
+/* Receives a whole snapshot of two files. */
 static void take(const struct fixture *fixture)
 {
     struct snapshot_file files[] = {{"CURRENT", 3}, {"000007.sst", 5}};

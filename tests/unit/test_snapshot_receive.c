@@ -20,8 +20,8 @@
 #include "server/store/snapshot.h"
 
 #define GIVER    2u
-#define SNAPSHOT 42u /* its name */
-#define INDEX    10u /* its last entry */
+#define SNAPSHOT 42u /* the snapshot's id */
+#define INDEX    10u /* the snapshot's last entry */
 
 static struct {
     uint64_t applied;
@@ -41,7 +41,7 @@ struct fixture {
 
 /* ---- in place of server/net/peer_conn.c and server/replica.c ---- */
 
-static struct peer_conn *const bulk = (struct peer_conn *)(void *)&seen; /* only compared */
+static struct peer_conn *const bulk = (struct peer_conn *)(void *)&seen; /* never dereferenced */
 
 struct peer_conn *peer_conns_dial_bulk(struct peer_conns *conns, uint64_t replica)
 {
@@ -167,7 +167,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Two files, the second one with this name. */
+/* Offers a snapshot of two files; the second is named `second`. */
 static void offer(const struct fixture *fixture, const char *second)
 {
     Wire__SnapshotOffer__File file[2] = {WIRE__SNAPSHOT_OFFER__FILE__INIT,
@@ -209,7 +209,7 @@ static void the_log_after_a_snapshot_stays_until_the_snapshot_is_installed(void 
     assert_int_equal(seen.ended, SNAPSHOT);
     assert_true(exists(fixture, "incoming.complete"));
 
-    /* Another leader was faster than the sync. */
+    /* Another leader has sent entries while the snapshot was being synced. */
     seen.applied = 100;
     snapshots_turn(fixture->snapshots, 1);
     (void)uv_run(&fixture->loop, UV_RUN_DEFAULT);
@@ -253,7 +253,7 @@ static void a_snapshot_that_is_given_up_leaves_nothing_to_install(void **state)
 
     offer(fixture, "CURRENT"); /* twice the same name: the sizes contradict each other */
     path_of(fixture, "incoming.complete", path);
-    /* As a sync that fails late leaves it. */
+    /* A sync that fails late leaves this marker file behind. */
     mark = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     assert_true(mark >= 0);
     (void)close(mark);
