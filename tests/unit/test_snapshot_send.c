@@ -21,9 +21,9 @@ static struct {
     char data[32];
     char folder[64];
     char file[80];
-    uint64_t snapshot; /* of the offer */
-    uint64_t bytes;    /* of its file */
-    char chunk[16];    /* the newest */
+    uint64_t snapshot; /* id of the offered snapshot */
+    uint64_t bytes;    /* size of the offered file */
+    char chunk[16];    /* the last chunk sent */
     size_t chunk_len;
     unsigned chunks;
     unsigned checkpoints;
@@ -108,7 +108,7 @@ static uint64_t draw(void *context)
 
 static void read_at(struct snapshot_sender *sender, uv_loop_t *loop, uint64_t offset)
 {
-    struct peer_conn *conn = (struct peer_conn *)(void *)&seen; /* only compared */
+    struct peer_conn *conn = (struct peer_conn *)(void *)&seen; /* never dereferenced */
     unsigned before = seen.chunks;
 
     Wire__SnapshotRead *read =

@@ -51,7 +51,7 @@ static int teardown(void **state)
 
 struct names {
     char text[256];
-    size_t left; /* how many more are taken */
+    size_t left; /* how many more names the scan accepts */
 };
 
 static bool note(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
@@ -88,7 +88,7 @@ static void fill_layers(struct store_fixture *fixture, uint64_t *now_ms)
     store_fixture_put(fixture, "a6", "frozen");
     store_poll(fixture->store, *now_ms, 0);
     *now_ms += OVERLAY_FREEZE_MS;
-    store_poll(fixture->store, *now_ms, 0); /* and it is not taken back */
+    store_poll(fixture->store, *now_ms, 0); /* freezes the overlay; no later poll releases it */
     store_fixture_remove(fixture, "a4");
     store_fixture_put(fixture, "a5", "active");
     store_fixture_remove(fixture, "a6");
@@ -128,7 +128,7 @@ static void newer_layers_hide_the_rows_below(void **state)
     expect_layers(fixture);
 }
 
-/* Also where the store had read the old rows a moment ago. */
+/* This holds even if the store has just read the old rows. */
 static void rows_that_are_taken_over_hide_those_below(void **state)
 {
     struct store_fixture *fixture = *state;
@@ -186,7 +186,7 @@ static void large_and_empty_values_come_back_as_they_were(void **state)
     free(large);
 }
 
-/* A replica that waits for its ensemble has rows, and would spin. */
+/* A replica that waits for its ensemble already has rows; with a deadline its loop would spin. */
 static void rows_set_no_deadline_before_the_first_poll(void **state)
 {
     struct store_fixture *fixture = *state;
@@ -210,7 +210,7 @@ static void the_overlay_is_frozen_at_its_age_and_not_before(void **state)
     store_poll(store, 7000 + OVERLAY_FREEZE_MS - 1, 0);
     assert_int_equal(store_deadline_ms(store), 7000 + OVERLAY_FREEZE_MS);
     store_poll(store, 7000 + OVERLAY_FREEZE_MS, 0);
-    assert_true(store_deadline_ms(store) == UINT64_MAX); /* being written */
+    assert_true(store_deadline_ms(store) == UINT64_MAX); /* the rows are being written */
     store_fixture_wait(fixture);
     store_poll(store, 7000 + OVERLAY_FREEZE_MS, 0);
     assert_true(store_deadline_ms(store) == UINT64_MAX); /* all is written */
@@ -227,7 +227,7 @@ static void a_large_overlay_is_written_before_its_age(void **state)
     assert_int_equal(store_deadline_ms(fixture->store), 1 + OVERLAY_FREEZE_MS);
     fixture->kv.put(fixture->kv.context, "l", 1, value, OVERLAY_FREEZE_BYTES / 2);
     store_poll(fixture->store, 2, 0);
-    assert_true(store_deadline_ms(fixture->store) == UINT64_MAX); /* being written */
+    assert_true(store_deadline_ms(fixture->store) == UINT64_MAX); /* the rows are being written */
     free(value);
 }
 
@@ -248,8 +248,8 @@ static void a_full_store_says_so_until_it_is_written(void **state)
     struct store_fixture *fixture = *state;
     assert_false(store_is_full(fixture->store));
     put_half(fixture, 'a');
-    assert_false(store_is_full(fixture->store)); /* it can be frozen */
-    store_poll(fixture->store, 1, 0);            /* long before its age */
+    assert_false(store_is_full(fixture->store)); /* the overlay can still be frozen */
+    store_poll(fixture->store, 1, 0); /* freezes the overlay long before OVERLAY_FREEZE_MS */
     assert_false(store_is_full(fixture->store));
     put_half(fixture, 'b');
     assert_true(store_is_full(fixture->store));
@@ -261,7 +261,7 @@ static void a_full_store_says_so_until_it_is_written(void **state)
     assert_true(fixture->kv.get(fixture->kv.context, "bb", 2, &fixture->value));
 }
 
-/* That takes several turns. */
+/* Releasing the rows takes several turns. */
 static void many_rows_leave_memory_and_no_old_one_is_seen(void **state)
 {
     struct store_fixture *fixture = *state;
@@ -297,9 +297,9 @@ static void an_entry_larger_than_the_overlay_is_written_as_one(void **state)
 {
     struct store_fixture *fixture = *state;
     for (int first = 'a'; first < 'i'; first++) {
-        put_half(fixture, (char)first); /* of OVERLAY_BYTES_MAX: 128 MiB in all */
+        put_half(fixture, (char)first); /* half of OVERLAY_BYTES_MAX each: 128 MiB in all */
     }
-    assert_false(store_is_full(fixture->store)); /* it can be frozen */
+    assert_false(store_is_full(fixture->store)); /* the overlay can still be frozen */
     store_poll(fixture->store, 1, 0);
     store_fixture_wait(fixture);
     store_poll(fixture->store, 2, 0);
@@ -309,7 +309,7 @@ static void an_entry_larger_than_the_overlay_is_written_as_one(void **state)
     assert_int_equal(fixture->value.len, FILE_BYTES_MAX);
 }
 
-/* Counts the files whose name ends so. */
+/* Counts the files whose names end with `end`. */
 static unsigned count_files(const struct store_fixture *fixture, const char *end)
 {
     unsigned count = 0;
@@ -335,9 +335,10 @@ static void a_growing_log_asks_for_a_flush(void **state)
     store_poll(fixture->store, 3, base + STORE_FLUSH_LOG_BYTES);
     assert_true(store_deadline_ms(fixture->store) == UINT64_MAX);
     store_fixture_wait(fixture);
-    store_poll(fixture->store, 4, base + 2 * STORE_FLUSH_LOG_BYTES); /* rows: none, flush all */
+    /* no new rows, but the log's growth forces a flush */
+    store_poll(fixture->store, 4, base + 2 * STORE_FLUSH_LOG_BYTES);
     store_fixture_wait(fixture);
-    store_poll(fixture->store, 5, 0); /* a log that began anew asks for nothing */
+    store_poll(fixture->store, 5, 0); /* a log that restarts at 0 forces no flush */
     store_fixture_put(fixture, "l", "w");
     store_poll(fixture->store, 6, 1);
     assert_int_not_equal(store_deadline_ms(fixture->store), UINT64_MAX);
@@ -388,7 +389,7 @@ static void a_folder_in_use_is_refused(void **state)
     expect_open_error(fixture->folder, ERR_BUSY, sentence);
     store_fixture_close(fixture);
 
-    /* Another process has it: this program with the folder as its argument. */
+    /* Another process holds the folder: this program, run with the folder as its argument. */
     int ready[2];
     int leave[2];
     char byte = 0;
@@ -434,7 +435,7 @@ static void a_folder_that_cannot_be_written_is_refused(void **state)
     expect_open_error("/dev/null", ERR_IO, "cannot open the data folder /dev/null");
     expect_open_error("/dev/null/x", ERR_IO, "cannot make the data folder /dev/null/x");
 
-    /* Root may write everywhere, so it tries as nobody; that may fail above the folder already. */
+    /* Root may write everywhere, so the test runs as `nobody`, who may already be refused at a parent folder. */
     struct buffer error = {.data = NULL};
     struct store *store = NULL;
     struct store_options options = {.folder = fixture->folder};
@@ -490,7 +491,7 @@ static void damaged_folders_are_refused(void **state)
     assert_string_equal(store_fixture_get(fixture, "k"), "v");
 }
 
-/* Pages of the blob files in the folder that are in memory; `forget`: they are dropped first. */
+/* Counts the pages of the folder's blob files in the page cache. If `forget`, drops them first. */
 static size_t pages_in_memory(const char *folder, bool forget)
 {
     size_t count = 0;
@@ -532,7 +533,7 @@ static void a_start_reads_the_files_into_memory(void **state)
     fixture->kv.put(fixture->kv.context, "k", 1, value, sizeof value);
     store_fixture_close(fixture);
     if (pages_in_memory(fixture->folder, /* forget */ true) != 0) {
-        skip(); /* a tmpfs forgets nothing */
+        skip(); /* a tmpfs cannot drop its pages */
     }
     store_fixture_open(fixture);
     while (pages_in_memory(fixture->folder, /* forget */ false) == 0) {

@@ -23,12 +23,12 @@
 #include "tests/lib/store_fixture.h"
 
 #define ROUNDS    50u
-#define TURNS_MAX 20u /* of the loop beside one checkpoint */
+#define TURNS_MAX 20u /* turns of the loop during one checkpoint */
 
 struct state {
     struct store_fixture fixture;
     struct omap *model;
-    char folder[96]; /* of the checkpoint */
+    char folder[96]; /* the checkpoint's folder */
     uint64_t now_ms;
     unsigned seed;
 };
@@ -143,7 +143,7 @@ static void checkpoint_waits_behind_an_overlay_on_its_way(void **arg)
 
     change(state, 50);
     store_poll(store, 0, 0);
-    store_poll(store, OVERLAY_FREEZE_MS, 0); /* being written */
+    store_poll(store, OVERLAY_FREEZE_MS, 0); /* the rows are being written */
     change(state, 50);
     then = store_fixture_copy(state->model);
     assert_int_equal(store_checkpoint_start(store, state->folder), ERR_OK);
@@ -306,7 +306,7 @@ static void persisted_rows_are_those_of_the_last_flush(void **arg)
     assert_false(has_persisted(state, "applied", ""));
     store_fixture_drain(fixture, &state->now_ms);
     assert_string_equal(store_fixture_get(fixture, "applied"), "1");
-    assert_false(has_persisted(state, "applied", "")); /* it is in a memtable */
+    assert_false(has_persisted(state, "applied", "")); /* the row is only in a memtable */
     assert_int_equal(store_checkpoint_start(fixture->store, state->folder), ERR_OK);
     assert_int_equal(wait_for_checkpoint(state), ERR_OK);
     assert_true(has_persisted(state, "applied", "1")); /* a checkpoint flushes */

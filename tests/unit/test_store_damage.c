@@ -40,7 +40,7 @@ static void write_table(struct database *database, uint8_t first, uint8_t last)
     omap_free(map);
 }
 
-/* FILES tables side by side in one level, and a newer one with rows before and after them. */
+/* Writes FILES tables side by side in one level, and a newer table with rows before and after them. */
 static void write_tables(const char *folder)
 {
     struct database *database = open_at(folder);
@@ -63,7 +63,7 @@ static void scan(const char *folder)
     }
 }
 
-/* The exit status of a process that does this. RocksDB's threads do not survive a fork. */
+/* Runs `work` in a child process and returns its exit status. RocksDB's threads do not survive a fork. */
 static int status_of(void (*work)(const char *folder), const char *folder)
 {
     int status = 0;

@@ -18,7 +18,7 @@
 bool __wrap_database_get(const struct database *database, const void *key, size_t key_len,
                          struct buffer *out);
 
-static sem_t begun; /* a read has */
+static sem_t begun; /* posted when a read begins */
 static sem_t may_end;
 static sem_t woken;
 static char last; /* the row whose read has begun last */
@@ -74,7 +74,7 @@ static void rows_are_read_in_the_order_of_their_requests(void **state)
     for (row = busy; !is_there(fetch, *row); row++) {
         assert_int_not_equal(*row, '\0');
     }
-    assert_false(is_there(fetch, 'g')); /* in the place of that one */
+    assert_false(is_there(fetch, 'g')); /* takes the slot of the finished read */
     assert_int_equal(next(), 'f');
     assert_int_equal(next(), 'g');
     for (row = busy; *row != '\0'; row++) {

@@ -27,7 +27,7 @@
 #define STEPS         6000u
 #define KEYS          300u
 #define KILLS         6u
-#define VALUE_LEN_MAX 6000u /* some go to blob files */
+#define VALUE_LEN_MAX 6000u /* large enough that some values go to blob files */
 
 static unsigned seed_of_test(void)
 {
@@ -256,7 +256,8 @@ static int write_until_killed(const char *folder, unsigned base)
     for (uint64_t number = read_counter(fixture) + 1;; number++) {
         apply_entry(fixture, base, number);
         now_ms += 7;
-        log_bytes += STORE_FLUSH_LOG_BYTES / 1000; /* most flushes: a full memtable */
+        /* most flushes still come from a full memtable */
+        log_bytes += STORE_FLUSH_LOG_BYTES / 1000;
         store_poll(fixture->store, now_ms, log_bytes);
         /* Often enough that the disk keeps up; in between, kills find overlays in flight. */
         if (number % 32 == 0 && store_deadline_ms(fixture->store) == UINT64_MAX) {
@@ -269,7 +270,7 @@ static int write_until_killed(const char *folder, unsigned base)
     }
 }
 
-/* Runs a child until it has applied so many entries, then kills it. */
+/* Runs a child until it has applied `entries` entries, then kills it. */
 static void run_and_kill(struct store_fixture *fixture, unsigned base, unsigned entries)
 {
     int progress[2];
@@ -339,7 +340,7 @@ static void after_a_kill_the_store_is_at_the_end_of_an_entry(void **state)
     omap_free(model);
 }
 
-/* With a folder and a number it is the child that is to be killed. */
+/* With a folder and a number as arguments, this program is the child that gets killed. */
 int main(int argc, char **argv)
 {
     if (argc == 3) {

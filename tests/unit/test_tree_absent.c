@@ -77,7 +77,7 @@ static void a_busy_directory_finds_exactly_its_own_names(void **state)
     }
     for (size_t i = 0; i < STEPS; i++) {
         if (i % (STEPS / 8) == 0) {
-            fixture_reopen(fixture); /* and it learns of each directory anew, part by part */
+            fixture_reopen(fixture); /* the tree must learn each directory's names again */
         }
         step(fixture, there, &seed);
     }
@@ -97,7 +97,7 @@ static void fail_transaction(struct tree_fixture *fixture)
 
     for (size_t i = 0; i <= NAMES; i++) {
         bool is_removal = i < NAMES / 2;
-        /* The last one is there. */
+        /* The last part creates a name that already exists. */
         size_t name = i < NAMES ? i : NAMES - 1;
         assert_true(snprintf(parts[i].path, sizeof(parts[i].path), "/d/%s%zu",
                              is_removal || i == NAMES ? "" : "new", name) > 0);
@@ -132,7 +132,7 @@ static void names_that_a_failed_transaction_had_removed_are_found(void **state)
         assert_true(snprintf(path, sizeof(path), "/d/%zu", i) > 0);
         assert_int_equal(fixture_create(fixture, path, NODE_FILE, NULL), ERR_OK);
     }
-    fixture_reopen(fixture); /* it knows no name any more */
+    fixture_reopen(fixture); /* the tree forgets all names */
     fail_transaction(fixture);
     for (size_t i = 0; i < NAMES; i++) {
         assert_true(snprintf(path, sizeof(path), "/d/%zu", i) > 0);

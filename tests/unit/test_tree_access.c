@@ -191,7 +191,7 @@ static void an_owner_with_the_file_open_in_a_mount_writes_it_whatever_its_mode(v
     for (size_t i = 0; i < 2; i++) {
         const char *path = i == 0 ? "/old" : "/new";
         Wire__WriteOp write = WIRE__WRITE_OP__INIT;
-        write.keeps_face = true; /* the writes of mounts */
+        write.keeps_face = true; /* as in the writes of mounts */
         (void)fixture_raise(fixture, levels[i]);
         make(fixture, path, NODE_FILE, 0444, ALICE);
         alice(fixture);
@@ -275,7 +275,7 @@ static void rights_that_yield_keep_the_changes_of_others(void **state)
     assert_int_equal(fixture_setattr(fixture, "/f", newer), ERR_OK);
     older.uid = 0;
     assert_int_equal(fixture_setattr(fixture, "/f", &older), ERR_OK);
-    assert_int_equal(fixture_attr(fixture, "/f").mode, 04600); /* The owner is no new one. */
+    assert_int_equal(fixture_attr(fixture, "/f").mode, 04600); /* The owner has not changed. */
     older.uid = 7;
     assert_int_equal(fixture_setattr(fixture, "/f", &older), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/f").mode, 0600);

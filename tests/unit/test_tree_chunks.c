@@ -170,7 +170,7 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* Often near the end of a chunk, or of the file. */
+/* Returns an offset, often near the end of a chunk or of the file. */
 static uint64_t random_offset(const struct model *model, uint64_t *random)
 {
     uint64_t choice = fixture_random(random) % 4;
@@ -212,7 +212,7 @@ static void fill(uint8_t *bytes, size_t len, uint64_t *random)
     }
 }
 
-/* One patch, to the tree and to the model. */
+/* Applies one random patch to the tree and to the model. */
 static void random_patch(struct tree_fixture *fixture, struct tree_fixture *other,
                          struct model *model, uint8_t *scratch, uint64_t *random)
 {

@@ -18,7 +18,7 @@
 #define OTHER "server.2=h:1:0:participant\n"
 #define EPOCH ((uint64_t)1 << 32)
 
-/* As the leader does it. */
+/* Writes the members as the leader does. */
 static enum err configure(struct tree_fixture *fixture, const char *members)
 {
     Wire__Command *command =
@@ -86,7 +86,7 @@ static void a_node_that_comes_later_has_the_members(void **state)
     make_node(fixture);
     expect_config(fixture, ONE, entry);
     attr = fixture_attr(fixture, PATH);
-    assert_int_equal(attr.mzxid, entry); /* as if it had been there */
+    assert_int_equal(attr.mzxid, entry); /* as if the node had existed at that entry */
     assert_int_equal(attr.czxid, 0);
     fixture_reopen(fixture);
     expect_config(fixture, ONE, entry);
@@ -134,7 +134,7 @@ static void a_version_is_a_zxid_as_it_is_shown(void **state)
     assert_int_equal(configure(fixture, ONE), ERR_OK);
     entry = tree_applied_index(fixture->tree);
     assert_int_equal(fixture_apply(fixture, REQUEST_ZXID(EPOCH)->op), ERR_OK);
-    expect_config(fixture, ONE, entry); /* as it was told */
+    expect_config(fixture, ONE, entry); /* the version already reported does not change */
     assert_int_equal(configure(fixture, OTHER), ERR_OK);
     expect_config(fixture, OTHER, 2 * EPOCH + 1);
 }

@@ -15,7 +15,7 @@
 
 #define MUTATIONS 20000u
 
-/* A command of each kind, packed, that would be applied to an empty tree with one session. */
+/* Packs one command of each kind, valid for an empty tree with one session. */
 static size_t make_seeds(struct tree_fixture *fixture, struct buffer *seeds, size_t max)
 {
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
@@ -47,7 +47,7 @@ static size_t make_seeds(struct tree_fixture *fixture, struct buffer *seeds, siz
     return count;
 }
 
-/* Some bytes changed, cut off or doubled. */
+/* Copies the seed with some bytes changed, cut off or doubled. */
 static void mutate(uint64_t *random, const struct buffer *seed, struct buffer *out)
 {
     size_t len = seed->len;
@@ -91,7 +91,7 @@ static void any_bytes_give_a_result_that_is_the_same_on_every_replica(void **sta
             fixture_recount(second);
         }
     }
-    /* Else the mutations were too wild, or too tame, to show anything. */
+    /* Outside this range the mutations are too strong or too weak to show anything. */
     assert_true(malformed > MUTATIONS / 10 && malformed < MUTATIONS * 9 / 10);
     for (size_t i = 0; i < count; i++) {
         buffer_done(&seeds[i]);
@@ -202,7 +202,7 @@ static void digest_tells_different_histories_apart(void **state)
     assert_int_equal(fixture_create(first, "/a", NODE_FILE, "x"), ERR_OK);
     assert_int_equal(fixture_create(second, "/a", NODE_FILE, "y"), ERR_OK);
     assert_true(tree_digest(first->tree) != tree_digest(second->tree));
-    /* Once different, always different. */
+    /* Digests that have differed once stay different. */
     assert_int_equal(fixture_write(first, "/a", "same"), ERR_OK);
     assert_int_equal(fixture_write(second, "/a", "same"), ERR_OK);
     assert_true(tree_digest(first->tree) != tree_digest(second->tree));

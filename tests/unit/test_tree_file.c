@@ -370,7 +370,7 @@ static void large_data_is_copied_whole(void **state)
 {
     enum {
         BYTES = 9 * DATA_CHUNK_BYTES + 5
-    }; /* more than a window */
+    }; /* more than one window of a patch */
     struct tree_fixture *fixture = with_posix(state);
     Wire__Range range = WIRE__RANGE__INIT;
     Wire__Range *ranges[] = {&range};
@@ -406,7 +406,7 @@ static void copying_a_file_needs_read_permission(void **state)
     assert_int_equal(fixture_setattr(fixture, "/to", mode), ERR_OK);
     fixture_become(fixture, 1000, 1000);
     assert_int_equal(write_from(fixture, "/to", "/f"), ERR_ACCESS);
-    assert_int_equal(write_from(fixture, "/to", "/"), ERR_OK); /* it has no data */
+    assert_int_equal(write_from(fixture, "/to", "/"), ERR_OK); /* the root has no data */
     fixture_expect_data(fixture, "/to", "+");
 }
 

@@ -79,7 +79,7 @@ static void freedom_of_modes_needs_its_level(void **state)
     assert_int_equal(create_of_mode(fixture, "/p", NODE_PLAIN, 0644), ERR_OK);
 }
 
-/* Below the level both are the same, and stay so in the rows of other replicas. */
+/* Below FEATURE_GUARDS an open ACL is stored as no ACL, so that the rows equal those of older replicas. */
 static void an_open_acl_differs_from_none_where_a_mode_binds(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -104,7 +104,7 @@ static void an_open_acl_differs_from_none_where_a_mode_binds(void **state)
     assert_int_equal(fixture_write(fixture, "/f", "y"), ERR_ACCESS);
 }
 
-/* quorumctl create --plain makes them so; an import gives each an ACL. */
+/* quorumctl create --plain makes such nodes; an import gives each node an ACL. */
 static void a_plain_node_without_an_acl_is_bound_by_the_mode_that_it_was_made_with(void **state)
 {
     struct tree_fixture *fixture = *state;

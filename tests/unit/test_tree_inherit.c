@@ -41,7 +41,7 @@ static enum err make(struct tree_fixture *fixture, const char *path, enum node_k
     return fixture_create_with(fixture, path, create);
 }
 
-/* /p of a client with this ACL, and /new of a mount. */
+/* Creates /p as a ZooKeeper client, with this ACL, and /new as a mount. */
 static struct tree_fixture *with_nodes(void **state, const uint8_t *acl, size_t acl_len)
 {
     struct tree_fixture *fixture = *state;
@@ -107,7 +107,7 @@ static void other_files_that_are_replaced_leave_nothing(void **state)
     assert_int_equal(make(fixture, "/f", NODE_FILE, "old", NULL, 0), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/new", "/f", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(write_as_client(fixture, "/f"), ERR_ACCESS);
-    /* An application's node stays one, whatever it replaces. */
+    /* An application's node remains the application's, whatever it replaces. */
     assert_int_equal(fixture_rename(fixture, "/p", "/f", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(write_as_client(fixture, "/f"), ERR_OK);
 }
@@ -168,7 +168,7 @@ static void nothing_is_kept_of_a_node_that_is_gone(void **state)
     assert_false(has_left_rows(fixture));
 }
 
-/* Older replicas do neither. */
+/* Older replicas neither inherit nor record former names. */
 static void below_its_level_nothing_is_inherited(void **state)
 {
     struct tree_fixture *fixture = *state;

@@ -22,7 +22,7 @@ static enum err raise_in_session(struct tree_fixture *fixture, uint32_t level)
                                      WIRE(FeatureLevelOp, feature_level_op, .level = level)));
 }
 
-/* Opens the tree with the state row as a program of that time wrote it: `len` bytes of this format. */
+/* Reopens the tree with a state row as an older program wrote it: `len` bytes in this format. */
 static void reopen_with_row(struct tree_fixture *fixture, uint8_t format, size_t len)
 {
     struct row_key key = key_of_state();
@@ -106,7 +106,7 @@ static void state_rows_of_older_programs_are_read(void **state)
     uint64_t digest = tree_digest(fixture->tree);
     uint64_t index = tree_applied_index(fixture->tree);
 
-    reopen_with_row(fixture, 1, 65); /* without a level: it is the first */
+    reopen_with_row(fixture, 1, 65); /* a row without a level means FEATURE_BASE */
     assert_int_equal(tree_feature_level(fixture->tree), FEATURE_BASE);
     assert_true(tree_digest(fixture->tree) == digest);
     assert_int_equal(tree_applied_index(fixture->tree), index);
@@ -128,7 +128,7 @@ static void expect_only_from(uint32_t level, struct tree_fixture *fixture, Wire_
     assert_int_equal(fixture_raise(fixture, level - 1), ERR_OK);
     assert_int_equal(fixture_apply(fixture, op), ERR_MALFORMED);
     assert_int_equal(omap_count(fixture->rows), rows);
-    /* The same number again: no answer was kept. */
+    /* The same sequence number works again, because no answer was saved. */
     assert_int_equal(fixture_raise(fixture, level), ERR_OK);
     assert_int_equal(fixture_apply_as(fixture, fixture->sequence, op), ERR_OK);
     assert_false(fixture->result.replayed);
@@ -241,7 +241,7 @@ static void a_new_field_with_the_value_zero_needs_the_level_too(void **state)
     assert_int_equal(fixture_apply_bytes(fixture, command, sizeof(command)), ERR_OK);
 }
 
-/* A length that is too great must be refused as an older replica does it, with a saved answer. */
+/* An excessive length must be refused as an older replica refuses it: with a saved answer. */
 static void without_the_level_the_old_limit_of_data_applies(void **state)
 {
     struct tree_fixture *fixture = *state;

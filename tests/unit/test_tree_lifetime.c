@@ -99,7 +99,7 @@ static void directories_inherit_the_lifetime(void **state)
     assert_int_equal(fixture_attr(fixture, "/d/d").owner, 0);
 }
 
-/* The row has room for all at once, in any order. */
+/* A node's row can hold all of these at once, set in any order. */
 static void lifetime_attributes_data_and_session_lie_side_by_side(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -164,7 +164,7 @@ static void an_ephemeral_node_of_zookeeper_has_no_children(void **state)
     assert_int_equal(create(fixture, "/p/a", NODE_PLAIN), ERR_EPHEMERAL_CHILDREN);
     assert_int_equal(create(fixture, "/a", NODE_PLAIN), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/a", "/p/a", FIXTURE_RENAME), ERR_EPHEMERAL_CHILDREN);
-    /* Below an ephemeral directory it is a node as any other. */
+    /* Below an ephemeral directory, an ephemeral plain node may have children like any other node. */
     assert_int_equal(fixture_create_ephemeral(fixture, "/d", NODE_DIR), ERR_OK);
     assert_int_equal(fixture_create_ephemeral(fixture, "/d/p", NODE_PLAIN), ERR_OK);
     assert_int_equal(create(fixture, "/d/p/a", NODE_PLAIN), ERR_OK);
@@ -180,7 +180,7 @@ static void a_renamed_node_keeps_its_owner(void **state)
     assert_int_equal(fixture_rename(fixture, "/e", "/svc/e", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/svc/e").owner, fixture->session);
     assert_int_equal(fixture_attr(fixture, "/svc/e/f").within, fixture->session);
-    /* Into another directory of the same session too. */
+    /* A move into another directory of the same session works too. */
     assert_int_equal(fixture_create_ephemeral(fixture, "/e2", NODE_DIR), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/svc/e", "/e2/e", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(fixture_attr(fixture, "/e2/e").owner, fixture->session);

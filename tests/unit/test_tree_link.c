@@ -195,7 +195,7 @@ static void names_move_and_are_replaced_like_others(void **state)
     assert_int_equal(fixture_attr(fixture, "/other").ino, ino);
     fixture_recount(fixture);
 
-    /* Over one of the names: the other one stays. */
+    /* A rename over one of the names leaves the other name. */
     assert_int_equal(fixture_rename(fixture, "/dir/c", "/a", FIXTURE_RENAME), ERR_OK);
     assert_true(fixture->result.changes[0].replaced);
     assert_int_equal(fixture->result.changes[0].replaced_attr.links, 1);
@@ -346,7 +346,8 @@ static void quotas_count_a_file_once(void **state)
     assert_int_equal(fixture_write(fixture, "/q/sub/c", "1234567890+"), ERR_QUOTA);
     assert_int_equal(fixture_link(fixture, "/q/a", "/out"), ERR_CROSS_QUOTA);
 
-    set_quota(fixture, "/q/sub", 10, ERR_CROSS_QUOTA); /* one name is in it, two are not */
+    /* one name of the file is below /q/sub, two are not */
+    set_quota(fixture, "/q/sub", 10, ERR_CROSS_QUOTA);
     set_quota(fixture, "/q", 0, ERR_OK);
     set_quota(fixture, "/", 10, ERR_OK);
     assert_true(tree_quota_get(fixture->tree, ROOT_INO, &quota));
@@ -421,13 +422,13 @@ static void a_cancelled_link_is_removed_again(void **state)
     assert_int_equal(fixture_lookup(fixture, "/lock", &attr), ERR_NO_NODE);
     assert_int_equal(fixture_attr(fixture, "/tmp").links, 1);
 
-    /* Also when the first name has gone meanwhile. */
+    /* The link is also removed if the first name is gone by then. */
     link_to(fixture, "/tmp", "/lock");
     assert_int_equal(fixture_remove(fixture, "/tmp", WIRE__REMOVE_WHAT__REMOVE_ANY), ERR_OK);
     assert_int_equal(cancel(fixture, fixture->sequence - 1), ERR_CANCELED);
     assert_int_equal(fixture_lookup(fixture, "/lock", &attr), ERR_NO_NODE);
 
-    /* A create whose file has got another name. */
+    /* Cancel a create whose file has got a second name. */
     make(fixture, "/tmp", NODE_FILE);
     link_to(fixture, "/tmp", "/lock");
     assert_int_equal(cancel(fixture, fixture->sequence - 1), ERR_CANCELED);

@@ -17,7 +17,7 @@
 
 #define SESSIONS 3u
 
-/* The sessions of a test, with the number of the newest command. */
+/* The sessions of a test, and the sequence number of the last command. */
 struct party {
     struct tree_fixture *fixture;
     uint64_t session[SESSIONS];
@@ -61,7 +61,7 @@ static enum err range(struct party *party, unsigned who, uint64_t owner, enum lo
     return apply_lock(party, who, lock);
 }
 
-/* A slot of the root, of so many. */
+/* Requests one of `slots` slots of the root's semaphore; `slots` 0 releases it. */
 static enum err slot(struct party *party, unsigned who, uint64_t owner, uint64_t slots, bool wait)
 {
     Wire__LockOp *lock = LOCK_OP(.space = WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS, .owner = owner,
@@ -83,7 +83,7 @@ static enum err cancel(struct party *party, unsigned who, enum lock_space space,
     return apply_lock(party, who, LOCK_OP(.space = (Wire__LockSpace)space, .cancel = ticket));
 }
 
-/* The ticket of a lock that has to be waited for. */
+/* Requests an flock that must wait, and returns its ticket. */
 static uint64_t waiting(struct party *party, unsigned who, enum lock_type type)
 {
     assert_int_equal(flock(party, who, type, true), ERR_OK);
@@ -230,7 +230,8 @@ static void a_cancelled_request_no_longer_waits(void **state)
     assert_int_equal(flock(&party, 0, LOCK_READ, false), ERR_OK);
     writer = waiting(&party, 1, LOCK_WRITE);
     reader = waiting(&party, 2, LOCK_READ);
-    assert_int_equal(cancel(&party, 2, LOCK_FLOCK, writer), ERR_OK); /* not its own: nothing */
+    /* another session's ticket: no effect */
+    assert_int_equal(cancel(&party, 2, LOCK_FLOCK, writer), ERR_OK);
     assert_true(tree_lock_waits(party.fixture->tree, 0, LOCK_FLOCK, writer));
     assert_int_equal(cancel(&party, 1, LOCK_FLOCK, writer), ERR_CANCELED);
     expect_grants(&party, &reader, 1);
@@ -305,12 +306,13 @@ static void malformed_locks_are_refused(void **state)
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
     Wire__LockOp lock = WIRE__LOCK_OP__INIT;
 
-    assert_int_equal(apply_lock(&party, 0, &lock), ERR_MALFORMED); /* no space */
+    assert_int_equal(apply_lock(&party, 0, &lock), ERR_MALFORMED); /* the lock space is missing */
     assert_int_equal(range(&party, 0, 1, LOCK_READ, 5, 4, false), ERR_MALFORMED);
     assert_int_equal(range(&party, 0, 1, LOCK_NONE, 0, 4, true), ERR_MALFORMED);
     lock.space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK;
     lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_READ;
-    assert_int_equal(apply_lock(&party, 0, &lock), ERR_MALFORMED); /* a part of the node */
+    /* an flock must cover the whole node */
+    assert_int_equal(apply_lock(&party, 0, &lock), ERR_MALFORMED);
     lock.end = UINT64_MAX;
     lock.cancel = 1;
     assert_int_equal(apply_lock(&party, 0, &lock), ERR_MALFORMED);
@@ -335,7 +337,8 @@ static void a_lock_whose_request_is_cancelled_is_released(void **state)
     ticket = waiting(&party, 1, LOCK_WRITE);
     assert_int_equal(take_back(&party, 0, asked), ERR_CANCELED);
     expect_grants(&party, &ticket, 1);
-    assert_int_equal(take_back(&party, 0, asked), ERR_CANCELED); /* There is nothing any more. */
+    /* A repeated cancel finds no lock left. */
+    assert_int_equal(take_back(&party, 0, asked), ERR_CANCELED);
     expect_grants(&party, NULL, 0);
     assert_int_equal(range(&party, 0, 1, LOCK_READ, 3, 5, false), ERR_OK);
     assert_int_equal(take_back(&party, 0, party.sequence), ERR_CANCELED);
@@ -369,10 +372,12 @@ static void a_lock_that_its_owner_had_or_has_again_survives_a_cancel(void **stat
     assert_int_equal(flock(&party, 0, LOCK_WRITE, false), ERR_OK);
     asked = party.sequence;
     assert_int_equal(flock(&party, 0, LOCK_WRITE, false), ERR_OK);
-    assert_int_equal(take_back(&party, 0, party.sequence), ERR_OK); /* It was there before. */
+    /* The owner had the lock before this command. */
+    assert_int_equal(take_back(&party, 0, party.sequence), ERR_OK);
     assert_int_equal(flock(&party, 0, LOCK_NONE, false), ERR_OK);
     assert_int_equal(flock(&party, 0, LOCK_WRITE, false), ERR_OK);
-    assert_int_equal(take_back(&party, 0, asked), ERR_OK); /* It is a later one. */
+    /* The lock now held comes from a later command. */
+    assert_int_equal(take_back(&party, 0, asked), ERR_OK);
     assert_false(is_free(&party, LOCK_FLOCK, LOCK_READ, 0, UINT64_MAX));
 
     assert_int_equal(range(&party, 0, 1, LOCK_READ, 0, 9, false), ERR_OK);
@@ -383,7 +388,7 @@ static void a_lock_that_its_owner_had_or_has_again_survives_a_cancel(void **stat
 
 /* ---- against a model of each owner's lock on each byte ---- */
 
-#define OWNERS 6u /* two of each session */
+#define OWNERS 6u /* two owners per session */
 #define BYTES  12u
 #define WAITS  64u
 #define STEPS  20000u
@@ -622,8 +627,8 @@ static void slots_are_granted_in_the_order_of_the_requests(void **state)
 
     assert_int_equal(slot(&party, 0, 1, 2, false), ERR_OK);
     assert_int_equal(slot(&party, 0, 2, 2, false), ERR_OK);
-    tickets[0] = waiting_slot(&party, 1, 1, 1); /* needs both to go */
-    tickets[1] = waiting_slot(&party, 2, 1, 5); /* could have one, but came later */
+    tickets[0] = waiting_slot(&party, 1, 1, 1); /* needs both holders to release */
+    tickets[1] = waiting_slot(&party, 2, 1, 5); /* would fit, but must not overtake */
     assert_int_equal(slot(&party, 2, 2, 5, false), ERR_LOCKED);
     tickets[2] = waiting_slot(&party, 2, 3, 2);
     assert_int_equal(slot(&party, 0, 1, 0, false), ERR_OK);
@@ -648,7 +653,8 @@ static void a_wait_for_a_slot_can_be_cancelled_and_queried(void **state)
     assert_true(tree_lock_waits(party.fixture->tree, 0, LOCK_SLOTS, tickets[1]));
     assert_int_equal(cancel(&party, 1, LOCK_SLOTS, tickets[0]), ERR_CANCELED);
     expect_grants(&party, tickets + 1, 1);
-    assert_int_equal(cancel(&party, 2, LOCK_SLOTS, tickets[1]), ERR_OK); /* it has it */
+    /* the slot is already granted */
+    assert_int_equal(cancel(&party, 2, LOCK_SLOTS, tickets[1]), ERR_OK);
 }
 
 static void slots_are_released_with_their_session(void **state)
@@ -682,7 +688,7 @@ static void a_slot_is_taken_whole_and_by_writers_only(void **state)
     assert_int_equal(apply_lock(&party, 0, lock), ERR_OK);
 }
 
-/* quorumfs(8), ENOLCK. */
+/* quorumfs(8) documents this limit under ENOLCK. */
 static void a_session_has_a_limit_of_locks(void **state)
 {
     struct party party = party_at(state, FEATURE_LEVEL_MAX);
@@ -711,7 +717,7 @@ static void a_session_has_a_limit_of_locks(void **state)
     assert_int_equal(err_errno(ERR_LOCKS_FULL), ENOLCK);
 }
 
-/* Their rows are of the format of that time. */
+/* The rows of such locks have the older format. */
 static void locks_from_before_a_level_are_passed_on_after_it(void **state)
 {
     struct party party = party_at(state, FEATURE_FILES);

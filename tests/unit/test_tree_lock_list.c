@@ -14,7 +14,7 @@
 
 #define SESSIONS 3u
 
-/* A lock of the root by one of the sessions. */
+/* Locks the root as `session`. */
 static enum err take(struct tree_fixture *fixture, uint64_t session, enum lock_space space,
                      enum lock_type type)
 {

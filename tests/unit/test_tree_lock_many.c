@@ -16,8 +16,8 @@
 #include "tests/lib/tree_fixture.h"
 
 #define WAITS     2000u
-#define READERS   10000u /* of an flock: a waiter does not make the next one cost more */
-#define ROWS_EACH 16u    /* that may be read for each lock of the node */
+#define READERS   10000u /* readers of one flock: a waiter must not make the next cost more */
+#define ROWS_EACH 16u    /* rows that may be read for each lock of the node */
 
 /* ---- a kv that counts the rows that are read ---- */
 
@@ -176,7 +176,7 @@ static void writers_of_a_byte_each_get_them_at_once(void **state)
     assert_int_equal(lock(fixture, space, 0, WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, 0, UINT64_MAX),
                      ERR_OK);
     for (uint64_t i = 1; i <= WAITS; i++) {
-        /* Not in the order of their bytes. */
+        /* The locks are requested out of byte order. */
         uint64_t byte = i * 7919 % WAITS;
         assert_int_equal(lock(fixture, space, i, WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, byte, byte),
                          ERR_OK);
@@ -213,7 +213,7 @@ static void a_search_for_a_deadlock_reads_each_lock_once(void **state)
     assert_int_equal(lock(fixture, space, 0, WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, 0, UINT64_MAX),
                      ERR_OK);
     assert_true(fixture->result.queued);
-    /* The lock that each holds, the lock that it waits for, and that lock's place. */
+    /* Three rows per owner: the lock that it holds, the lock that it waits for, and that lock's place. */
     assert_in_range(rows_read, owners, owners * 3 + ROWS_EACH);
     assert_int_equal(lock(fixture, space, owners + 1, WIRE__LOCK_TYPE__LOCK_TYPE_READ, 0, 0),
                      ERR_DEADLOCK);
