@@ -28,8 +28,8 @@ struct run {
     uint64_t random;
     struct tree_fixture *fixture;
     struct model model;
-    struct buffer entries; /* be32 length, bytes; one after the other */
-    struct buffer digests; /* be64 after each entry */
+    struct buffer entries; /* a sequence of records: be32 length, then bytes */
+    struct buffer digests; /* the digest after each entry, as be64 */
 };
 
 /* ---- the run ---- */
@@ -51,7 +51,7 @@ static void random_path(struct run *run, char path[static PATH_TEXT])
     path[2 * depth] = '\0';
 }
 
-/* Mostly short, sometimes too long for a node's row. */
+/* Makes random data: mostly short, sometimes too long for a node's row. */
 static size_t random_bytes(struct run *run, uint8_t bytes[static MODEL_BYTES])
 {
     size_t len = below(run, 4) == 0 ? below(run, MODEL_BYTES) : below(run, 20);
@@ -140,7 +140,7 @@ static enum err step_link(struct run *run, enum err *out_expected)
     return fixture_link(run->fixture, path, to);
 }
 
-/* Mostly generous enough for operations to succeed. */
+/* Sets a random quota, mostly generous enough for operations to succeed. */
 static enum err step_quota(struct run *run, enum err *out_expected)
 {
     Wire__QuotaOp op = WIRE__QUOTA_OP__INIT;
@@ -224,7 +224,7 @@ static void expect_equal_rows(const struct omap *a, const struct omap *b)
     assert_true(x == NULL && y == NULL);
 }
 
-/* The recorded entries once again, on a second tree. */
+/* Applies the recorded entries to a second tree. */
 static void replay(struct run *run)
 {
     struct tree_fixture *second = fixture_new();

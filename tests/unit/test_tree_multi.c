@@ -206,7 +206,7 @@ static void all_parts_are_one_change(void **state)
         assert_int_equal(fixture->result.changes[i].zxid, before + 1);
     }
     assert_memory_equal(fixture->result.parts[0].name.bytes, "n-0000000000", 12);
-    /* Each sees those before it, and shows the node as it was then. */
+    /* Each part sees the earlier parts, and its result shows the node at that point. */
     assert_int_equal(fixture->result.parts[1].attr.version, 1);
     assert_int_equal(fixture->result.parts[3].attr.ino, fixture_attr(fixture, "/d/y").ino);
     assert_int_equal(fixture_attr(fixture, "/d").children, 2);
@@ -236,7 +236,7 @@ static void one_failing_part_undoes_all_parts(void **state)
     assert_memory_equal(&after, &before, sizeof(after));
     assert_int_equal(tree_node_count(fixture->tree), nodes);
     assert_int_equal(tree_data_bytes(fixture->tree), bytes);
-    /* Not even a number of the sequence has been used. */
+    /* The failed transaction has not even used up a sequential number. */
     struct multi again = {0};
     add_create(&again, "/d/n-", NODE_FILE)->sequential = true;
     assert_int_equal(apply(fixture, &again), ERR_OK);
@@ -275,11 +275,11 @@ static void the_answer_is_kept_whole(void **state)
     assert_int_equal(fixture->result.parts[0].name.len, 12);
     assert_memory_equal(fixture->result.parts[0].name.bytes, "n-0000000000", 12);
     assert_true(fixture->result.parts[0].has_attr);
-    assert_false(fixture->result.parts[1].has_attr); /* It is gone. */
+    assert_false(fixture->result.parts[1].has_attr); /* The node is gone. */
     assert_int_equal(fixture_attr(fixture, "/d").children, 1);
 }
 
-/* In the answer as in the one that is given again. */
+/* Checks that a part reports the removed node, in a first or a replayed answer. */
 static void expect_removed(const struct tree_fixture *fixture, size_t part, uint64_t ino)
 {
     assert_true(fixture->result.parts[part].removed);
@@ -304,7 +304,7 @@ static void a_part_that_removes_reports_the_removed_node(void **state)
     ino = fixture->result.parts[0].ino;
     assert_int_equal(apply(fixture, &one), ERR_OK);
     expect_removed(fixture, 0, ino);
-    /* One part is answered as the same without a transaction. */
+    /* A transaction of one part is also answered like the plain operation. */
     assert_true(fixture->result.removed);
     assert_int_equal(fixture->result.ino, ino);
     assert_int_equal(apply_as(fixture, &one, fixture->sequence), ERR_OK);
@@ -471,7 +471,7 @@ static void add_random(struct multi *multi, uint64_t *random)
     }
 }
 
-/* All rows but those of the state and of saved answers, as one run of bytes. */
+/* Concatenates all rows except the state and the saved answers. */
 static void gather_rows(const struct tree_fixture *fixture, struct buffer *out)
 {
     const struct omap_entry *row = omap_seek(fixture->rows, NULL, 0);
@@ -485,7 +485,7 @@ static void gather_rows(const struct tree_fixture *fixture, struct buffer *out)
     }
 }
 
-/* The parts as commands of their own, which must do what they did as a multi. */
+/* Applies each part as a separate command, which must have the same effect as in the transaction. */
 static void apply_apart(struct tree_fixture *fixture, const struct multi *multi)
 {
     for (size_t i = 0; i < multi->count; i++) {
@@ -576,7 +576,7 @@ static void a_transaction_writes_no_more_than_memory_has_room_for(void **state)
     }
     assert_int_equal(apply(fixture, &multi), ERR_LIMIT);
     assert_int_equal(fixture_attr(fixture, "/d/1").data_bytes, 0);
-    /* To write the same again takes no more. */
+    /* Writing the same file again counts only once. */
     for (size_t i = 0; i < 5; i++) {
         multi.parts[i].at.path = wire_bytes(paths[0], strlen(paths[0]));
     }
@@ -591,7 +591,8 @@ static void a_link_is_a_part_too(void **state)
 
     add_check(&multi, "/f", true, 0);
     add_link(&multi, "/f", "/d/g");
-    assert_int_equal(apply(fixture, &multi), ERR_MALFORMED); /* to replicas below that level */
+    /* links in transactions need FEATURE_POSIX */
+    assert_int_equal(apply(fixture, &multi), ERR_MALFORMED);
     assert_int_equal(fixture_raise(fixture, FEATURE_POSIX), ERR_OK);
     assert_int_equal(apply(fixture, &multi), ERR_OK);
     fixture_expect_data(fixture, "/d/g", "old");

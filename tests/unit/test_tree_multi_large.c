@@ -139,7 +139,7 @@ static void a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage(vo
         assert_int_equal(fixture_lookup(fixture, path, &attr), ERR_OK);
         assert_int_equal(attr.ino, fixture->result.parts[i].ino);
     }
-    /* The stage goes with each. */
+    /* Each transaction, failed or not, has dropped its stage. */
     Wire__StageOp *again = STAGE_OP(.append = wire_bytes("x", 1));
     assert_int_equal(fixture_stage(fixture, STAGE, 0, again), ERR_OK);
 }
@@ -185,7 +185,7 @@ static void a_stage_is_dropped_with_its_transaction_in_any_case(void **state)
     Wire__Op *op = OP(MULTI, multi, &body);
     body.stage = STAGE;
     for (body.stage_parts = 2; body.stage_parts > 0; body.stage_parts--) {
-        body.part_count = body.stage_parts; /* but there are two changes in a part */
+        body.part_count = body.stage_parts; /* too few: each staged part holds two changes */
         stage.append = wire_bytes(packed.data, packed.len);
         assert_int_equal(fixture_stage(fixture, STAGE, 0, &stage), ERR_OK);
         assert_int_equal(fixture_apply(fixture, op),

@@ -36,7 +36,7 @@ static const char *long_path(size_t name_len, char last)
     return path;
 }
 
-/* The path by which a mount with room for less names it. */
+/* Returns the short name by which a mount with a lower name limit addresses the node. */
 static const char *short_path(const char *path)
 {
     static char text[SHORT_NAME_BYTES_MAX + 2] = "/";

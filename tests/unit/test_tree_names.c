@@ -370,7 +370,7 @@ static void remove_of_another_version_is_refused(void **state)
 /* ---- listing ---- */
 
 struct page {
-    size_t room; /* entries that are taken, but for equal cookies */
+    size_t room; /* entries that fit; equal cookies may exceed this */
     size_t count;
     size_t total;
     uint64_t cookie;

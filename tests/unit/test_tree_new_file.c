@@ -18,7 +18,7 @@ static enum err make(struct tree_fixture *fixture, const char *path, Wire__Kind 
         fixture, path, WIRE(CreateOp, create_op, .kind = kind, .mode = 0600, .unfinished = true));
 }
 
-/* The rights that the creator of the file has set, which come with its content. */
+/* Applies the rights that the file's creator has set, which arrive with the content. */
 static void set_late(struct tree_fixture *fixture, bool none_set)
 {
     Wire__Rights *known = WIRE(Rights, rights, .mode = 0600, .none_set = none_set);
@@ -86,7 +86,7 @@ static void a_mode_that_was_set_to_the_same_value_is_newer(void **state)
     assert_int_equal(fixture_attr(fixture, "/f").gid, 7);
 }
 
-/* It may have set the mode itself. */
+/* An older mount may have set the mode itself. */
 static void an_older_mount_has_its_rights_compared_by_value(void **state)
 {
     struct tree_fixture *fixture = *state;

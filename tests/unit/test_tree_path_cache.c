@@ -36,7 +36,7 @@ static const struct bytes open_acl = BYTES("\0\0\0\x1f" ANYONE);
 static const struct bytes only_ann = BYTES("\0\0\0\x1f" ANN);
 static const struct bytes no_acl = {NULL, 0};
 
-/* NULL: a mount. */
+/* Acts as this ZooKeeper client from now on, or as a mount if `client` is NULL. */
 static void become(struct tree_fixture *fixture, const struct bytes *client)
 {
     fixture->identity = (Wire__Identity)WIRE__IDENTITY__INIT;
@@ -119,7 +119,7 @@ static void a_client_that_an_acl_admits_opens_the_path_to_no_other(void **state)
     assert_int_equal(write_as(fixture, &stranger, "/a/a/a/a"), ERR_ACCESS);
 }
 
-/* Most names are "a", so that paths meet. */
+/* Most names are "a", so that paths collide. */
 static void random_path(uint64_t *seed, char path[static 2 * DEPTH_MAX + 1])
 {
     size_t depth = 1 + fixture_random(seed) % DEPTH_MAX;

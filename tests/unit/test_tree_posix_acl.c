@@ -156,7 +156,7 @@ static void list_one(void *arg, const uint8_t *name, size_t name_len, const uint
     assert_int_equal(buffer_append(list, ";", 1), ERR_OK);
 }
 
-/* The mode and the attributes of a node, as the present identity sees them. */
+/* Checks the mode and attributes of a node, as the current identity sees them. */
 static void expect(struct tree_fixture *fixture, const char *path, uint32_t mode, const char *text)
 {
     struct tree_address at = {.path = (const uint8_t *)path, .path_len = strlen(path)};
@@ -246,7 +246,8 @@ static void an_acl_and_the_mode_of_its_node_follow_each_other(void **state)
     /* An ACL that says no more than a mode is stored as the mode. */
     assert_int_equal(set_acl(fixture, "/f", ACCESS_ACL, "u::rw- g::r-- o::r--"), ERR_OK);
     expect(fixture, "/f", 0644, "");
-    assert_int_equal(unset(fixture, "/f", ACCESS_ACL), ERR_OK); /* as on ext4: there is none */
+    /* as on ext4, removing a missing ACL succeeds */
+    assert_int_equal(unset(fixture, "/f", ACCESS_ACL), ERR_OK);
     expect(fixture, "/f", 0644, "");
     assert_int_equal(set_acl(fixture, "/f", ACCESS_ACL, "u::rw- g::r-- m::rw- o::r--"), ERR_OK);
     assert_int_equal(unset(fixture, "/f", ACCESS_ACL), ERR_OK);
@@ -285,7 +286,7 @@ static void setting_an_acl_takes_setgid_from_those_outside_the_group(void **stat
     assert_int_equal(fixture_attr(fixture, "/f").mode, 04755);
 }
 
-/* Returns the permissions of this user, as `rwx`. */
+/* Checks the user's read and write permission on /f against `text`, such as "r-". */
 static void expect_rights(struct tree_fixture *fixture, uint32_t uid, uint32_t group,
                           const char *text)
 {
@@ -315,11 +316,11 @@ static void untrusted_users_get_the_permissions_of_the_acl(void **state)
                              "u::rw- u:1001:rw- u:1002:--- g::--- g:50:r-- g:51:-w- m::rw- o::rw-"),
                      ERR_OK);
     expect_rights(fixture, ALICE, 0, "rw");
-    expect_rights(fixture, BOB, STAFF, "--"); /* an entry for the user counts before its groups, */
-    expect_rights(fixture, CAROL, STAFF, "r-"); /* and groups before others */
+    expect_rights(fixture, BOB, STAFF, "--"); /* a user's entry takes precedence over its groups */
+    expect_rights(fixture, CAROL, STAFF, "r-"); /* groups take precedence over others */
     expect_rights(fixture, CAROL, 51, "-w");
     expect_rights(fixture, CAROL, 99, "rw");
-    change_mode(fixture, "/f", 0646); /* the mask */
+    change_mode(fixture, "/f", 0646); /* chmod sets the mask */
     expect_rights(fixture, ALICE, 0, "r-");
     expect_rights(fixture, CAROL, 51, "--");
     change_mode(fixture, "/f", 0606);
@@ -373,12 +374,12 @@ static void a_umask_gives_back_no_more_than_permissions(void **state)
     assert_int_equal(create(fixture, "/d/f", NODE_FILE, 04755, 04022), ERR_MALFORMED);
 }
 
-/* The node is made and opened by a ZooKeeper client, which opens it to everybody else. */
+/* A ZooKeeper client creates the node and sets an ACL that opens it to everybody. */
 static void an_acl_for_zookeeper_clients_opens_nothing_that_users_have_closed(void **state)
 {
     struct tree_fixture *fixture = *state;
     static const uint8_t anyone[] = "\0\0\0\0\5world\0\6anyone";
-    static const uint8_t closed[] = "\0\0\0\x1e\5world\0\6anyone"; /* all but to read */
+    static const uint8_t closed[] = "\0\0\0\x1e\5world\0\6anyone"; /* all permissions except read */
 
     change_mode(fixture, "/d", 0777);
     assert_int_equal(set_acl(fixture, "/d", DEFAULT_ACL, "u::rwx u:1001:r-x g::--- m::r-x o::---"),

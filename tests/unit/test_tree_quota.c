@@ -98,7 +98,8 @@ static void bytes_above_the_limit_are_refused(void **state)
     assert_int_equal(fixture_write(fixture, "/q/f", "123456789"), ERR_QUOTA);
     assert_int_equal(create(fixture, "/q/g", NODE_FILE, "1"), ERR_QUOTA);
     assert_int_equal(create(fixture, "/q/g", NODE_FILE, NULL), ERR_OK);
-    assert_int_equal(fixture_write(fixture, "/q", "123"), ERR_QUOTA); /* its own count too */
+    /* the directory's own data counts too */
+    assert_int_equal(fixture_write(fixture, "/q", "123"), ERR_QUOTA);
     assert_int_equal(fixture_write(fixture, "/q", "1"), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/q/f", "123456789"), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/q/f", "987654321"), ERR_OK); /* the same length */
@@ -114,7 +115,8 @@ static void usage_above_a_new_limit_stays_but_does_not_grow(void **state)
     assert_int_equal(create(fixture, "/q/b", NODE_FILE, "1234"), ERR_OK);
     assert_int_equal(set_quota(fixture, "/q", 1, 3), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/q/a", "12345"), ERR_QUOTA);
-    assert_int_equal(fixture_write(fixture, "/q/a", "123"), ERR_OK); /* less, though still over */
+    /* shrinking is allowed while over the quota */
+    assert_int_equal(fixture_write(fixture, "/q/a", "123"), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/q/a", "/q/c", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(create(fixture, "/q/d", NODE_FILE, NULL), ERR_QUOTA);
     assert_int_equal(fixture_remove_any(fixture, "/q/b"), ERR_OK);
@@ -333,7 +335,7 @@ static void the_number_of_quotas_is_limited(void **state)
         assert_int_equal(set_quota(fixture, path, 1, 0), i < QUOTAS_MAX ? ERR_OK : ERR_LIMIT);
     }
     fixture_reopen(fixture);
-    assert_int_equal(set_quota(fixture, "/7", 2, 0), ERR_OK); /* it has one */
+    assert_int_equal(set_quota(fixture, "/7", 2, 0), ERR_OK); /* /7 already has a quota */
     assert_int_equal(fixture_remove_any(fixture, "/7"), ERR_OK);
     assert_int_equal(set_quota(fixture, path, 1, 0), ERR_OK);
 }

@@ -28,7 +28,7 @@ static enum err create_ttl(struct tree_fixture *fixture, const char *path, uint6
         fixture, path, CREATE_OP(.kind = WIRE__KIND__KIND_PLAIN, .mode = 0755, .ttl_ms = ttl_ms));
 }
 
-/* As the leader does it. */
+/* Reaps the nodes as the leader does. */
 static enum err reap(struct tree_fixture *fixture, uint64_t *inos, size_t count)
 {
     return fixture_apply_command(
@@ -77,7 +77,7 @@ static void a_container_is_removed_after_its_last_child(void **state)
     ino = fixture->result.ino;
     assert_true(fixture->result.attr.container);
     assert_int_equal(fixture->result.attr.owner, 0);
-    assert_false(is_due(fixture, ino)); /* it has had none yet */
+    assert_false(is_due(fixture, ino)); /* the container has had no child yet */
     assert_int_equal(reap(fixture, &ino, 1), ERR_OK);
     assert_int_equal(fixture->result.change_count, 0);
     assert_int_equal(fixture_create(fixture, "/c/a", NODE_FILE, NULL), ERR_OK);
@@ -219,7 +219,7 @@ static void a_node_has_at_most_one_reason_to_expire(void **state)
     assert_int_equal(fixture_create_with(fixture, "/b", create), ERR_INVALID);
 }
 
-/* It goes with the directory, or earlier for its own reason. */
+/* Such a container is removed with the directory, or earlier when it is due. */
 static void containers_lie_in_ephemeral_directories_too(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -241,7 +241,7 @@ static void containers_lie_in_ephemeral_directories_too(void **state)
     assert_int_equal(tree_node_count(fixture->tree), 1);
 }
 
-/* No client can write one into the log. */
+/* No client can write a reap into the log. */
 static void a_reap_in_the_name_of_a_session_is_malformed(void **state)
 {
     struct tree_fixture *fixture = *state;

@@ -14,7 +14,7 @@
 #include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
-/* /d/f "f", /e, /x "x" */
+/* Creates the directories /d and /e, and the files /d/f with "f" and /x with "x". */
 static struct tree_fixture *with_nodes(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -241,7 +241,7 @@ static void a_node_knows_the_newest_rename_of_its_path(void **state)
     assert_int_equal(fixture_rename(fixture, "/e/d/f", "/e/d/g", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(moved(fixture, "/e/d/g"), fixture->result.zxid);
     assert_int_equal(moved(fixture, "/e/d"), first);
-    /* It stays, whatever else changes of the node. */
+    /* The zxid of the move survives other changes of the node. */
     Wire__XattrOp *op = XATTR_OP(.name = wire_bytes("user.a", 6), .value = wire_bytes("1", 1));
     assert_int_equal(fixture_xattr(fixture, "/e/d", op), ERR_OK);
     assert_int_equal(fixture_write(fixture, "/e/d/g", "other"), ERR_OK);
@@ -321,7 +321,7 @@ static void a_whiteout_finds_its_place_after_many_changes(void **state)
     parts[MADE].rename =
         WIRE(RenameOp, rename_op, .from = AT("/d/f"), .to = AT("/e/g"), .whiteout = true);
     Wire__Op *op = REQUEST_MULTI(pointers, MADE + 1)->op;
-    (void)mallopt(M_PERTURB, 0xa5); /* A read beyond its end would be noticed. */
+    (void)mallopt(M_PERTURB, 0xa5); /* makes a read beyond the list's end noticeable */
     assert_int_equal(fixture_apply(fixture, op), ERR_OK);
     (void)mallopt(M_PERTURB, 0);
     assert_int_equal(fixture_attr(fixture, "/d/f").kind, NODE_CHAR_DEVICE);

@@ -32,7 +32,7 @@ struct session {
 
 static struct tree_fixture *fixture;
 static struct tree_rollout_reader reader;
-static struct buffer seen; /* by the last read, a line for each report */
+static struct buffer seen; /* result of the last read, one line per report */
 
 /* ---- helpers ---- */
 
@@ -203,7 +203,7 @@ static const char *hosts_of(const char *path)
     return (const char *)seen.data;
 }
 
-/* UINT64_MAX: the path has no history. */
+/* Returns the newest state that the host may see; UINT64_MAX if the path has no history. */
 static uint64_t allowed(const char *host, const char *path)
 {
     struct tree_rollout_page *page = NULL;

@@ -14,7 +14,7 @@
 #include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
-/* A create of /name under a number of our choice. */
+/* Creates a directory as the command with this sequence number. */
 static enum err create_as(struct tree_fixture *fixture, uint64_t sequence, const char *path,
                           bool sequential)
 {
@@ -358,7 +358,7 @@ static void cancel_leaves_a_file_that_somebody_has_written(void **state)
     }
 }
 
-/* As a program does that moves a file by link(2) and unlink(2). */
+/* A program may move a file by link(2) and unlink(2). */
 static void cancel_leaves_the_last_name_of_a_file(void **state)
 {
     struct tree_fixture *fixture = *state;

@@ -116,7 +116,7 @@ static void a_long_write_takes_several_turns_and_is_seen_when_it_is_done(void **
     fixture->between_turns = expect_old_data;
     assert_int_equal(commit(fixture, 1, parts, WRITE_OP(.bytes_max = FILE_BYTES_LIMIT)), ERR_OK);
     fixture->between_turns = NULL;
-    /* To look at the parts, and to write two chunks, takes a turn each. */
+    /* Reading the parts takes one turn, and so does writing each two chunks. */
     assert_in_range(turns, parts / 2 + 1, parts);
     assert_int_equal(fixture_attr(fixture, "/f").data_bytes, 10 + parts * sizeof data);
     assert_int_equal(staged_rows(fixture), 0);
@@ -131,7 +131,7 @@ static void a_stage_is_used_once(void **state)
     assert_int_equal(commit(fixture, 1, 1, &op), ERR_OK);
     assert_int_equal(commit(fixture, 1, 1, &op), ERR_STAGE_LOST);
     fixture_expect_data(fixture, "/f", "0123456789x");
-    /* And its number may be used again. */
+    /* The stage's number may be used again. */
     assert_int_equal(stage_append(fixture, 1, 0, "y", 1), ERR_OK);
     assert_int_equal(commit(fixture, 1, 1, &op), ERR_OK);
     fixture_expect_data(fixture, "/f", "0123456789xy");

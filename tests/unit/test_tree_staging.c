@@ -36,7 +36,7 @@ static void make(struct tree_fixture *fixture, const char *path, enum node_kind 
     assert_int_equal(fixture_create(fixture, path, kind, kind == NODE_DIR ? NULL : "text"), ERR_OK);
 }
 
-/* Files in /s/t, and in a directory of it. */
+/* Creates files in /s/t and in a subdirectory. */
 static void fill(struct tree_fixture *fixture, unsigned count)
 {
     char path[32];
@@ -49,7 +49,7 @@ static void fill(struct tree_fixture *fixture, unsigned count)
     }
 }
 
-/* Returns the number of entries that it took. */
+/* Ends the session and returns the number of entries that this took. */
 static unsigned end_session(struct tree_fixture *fixture, uint64_t session)
 {
     struct tree_session ending;
@@ -57,7 +57,7 @@ static unsigned end_session(struct tree_fixture *fixture, uint64_t session)
 
     assert_int_equal(fixture_close(fixture, session, 1), ERR_OK);
     for (; tree_session_ending(fixture->tree, &ending); entries++) {
-        /* A removal, and its report on the directories. */
+        /* Each entry has a bounded number of changes. */
         assert_true(fixture->result.change_count <= ENDING_NODES_MAX);
         if (entries == 2) {
             fixture_reopen(fixture); /* The progress is stored in rows only. */
@@ -84,7 +84,7 @@ static void nodes_left_in_a_staging_place_are_removed_in_parts_with_its_session(
     assert_int_equal(tree_node_count(fixture->tree), nodes);
 }
 
-/* Of a tree in which a session has ended that had a staging place among other nodes. */
+/* Returns the digest of a tree after the end of a session that had a staging place among other nodes. */
 static uint64_t digest_behind_end(bool restarts)
 {
     struct tree_fixture *fixture = NULL;
@@ -251,7 +251,7 @@ static void become(struct tree_fixture *fixture, const char *writer)
     fixture->identity.writer = wire_bytes(writer, strlen(writer));
 }
 
-/* Whatever else its row has: flags, a holder, data in it or apart. */
+/* This holds whatever else the row has: flags, a holder, inline or separate data. */
 static void the_last_writer_stays_with_the_data(void **state)
 {
     struct tree_fixture *fixture = *state;

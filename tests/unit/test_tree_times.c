@@ -46,7 +46,7 @@ static void dates_go_back_when_a_wrong_clock_is_corrected(void **state)
     assert_true(tree_applied_time_ns(fixture->tree) == right_ns);
 }
 
-/* The time of its names after one more was added at this time. */
+/* Adds a name to the directory at `now_ns`, and returns the mtime of its children. */
 static int64_t names_time_after(struct tree_fixture *fixture, int64_t now_ns)
 {
     static unsigned number;
@@ -73,7 +73,7 @@ static void time_of_a_directory_changes_with_each_change_and_stays_near_the_date
         assert_int_equal(fixture_setattr(fixture, "/d", setattr), ERR_OK);
         assert_true(names_time_after(fixture, now_ns) == now_ns);
     }
-    /* While the date stands still, and when it is corrected by a little or by much. */
+    /* The mtime advances while the date stands still, and when the date is corrected by a little or by much. */
     before_ns = names_time_after(fixture, now_ns);
     for (int i = 0; i < 10; i++) {
         int64_t after_ns = names_time_after(fixture, i < 5 ? now_ns : now_ns - S / 2);
@@ -139,7 +139,7 @@ static void time_to_live_is_counted_by_age_whatever_the_date(void **state)
 
     create_ttl(fixture, "/t", 1000);
     fixture->now_ns += 2 * DAY;
-    assert_true(look_at(fixture, 500)); /* born */
+    assert_true(look_at(fixture, 500)); /* the time to live starts at this age */
     assert_true(fixture_exists(fixture, "/t"));
     fixture->now_ns -= 4 * DAY;
     assert_false(look_at(fixture, 1500));
@@ -174,7 +174,7 @@ static void the_age_never_falls_and_is_logged_while_a_node_depends_on_it(void **
 {
     struct tree_fixture *fixture = *state;
 
-    assert_false(look_at(fixture, 100000000)); /* nobody does */
+    assert_false(look_at(fixture, 100000000)); /* no node depends on the age yet */
     create_ttl(fixture, "/t", TTL_MS_MAX);
     create_ttl(fixture, "/u", TTL_MS_MAX);
     assert_true(look_at(fixture, 5000));
@@ -182,14 +182,14 @@ static void the_age_never_falls_and_is_logged_while_a_node_depends_on_it(void **
     assert_true(look_at(fixture, 5000 + 600001));
     assert_int_equal(tree_age_ms(fixture->tree), 605001);
     create_ttl(fixture, "/v", 1000);
-    assert_true(look_at(fixture, 1)); /* by a leader that knows less */
+    assert_true(look_at(fixture, 1)); /* a leader with an older age */
     assert_int_equal(tree_age_ms(fixture->tree), 605001);
     assert_false(look_at(fixture, 606001));
     assert_true(look_at(fixture, 606002));
     assert_false(fixture_exists(fixture, "/v"));
 }
 
-/* Made at the level before, and due by its date. */
+/* The node is created at the previous level, and is due by its date. */
 static void the_time_to_live_of_older_nodes_starts_with_the_level(void **state)
 {
     struct tree_fixture *fixture = *state;

@@ -53,7 +53,7 @@ static void list_one(void *arg, const uint8_t *name, size_t name_len, const uint
                      ERR_OK);
 }
 
-/* The attributes and the holder of a node, as text. */
+/* Checks the attributes and the holder of a node, given as text. */
 static void expect(struct tree_fixture *fixture, const char *path, const char *text,
                    const char *holder)
 {
@@ -96,7 +96,7 @@ static void attributes_are_set_changed_and_removed_in_order_of_their_names(void 
     fixture_expect_data(fixture, "/f", "small data");
 }
 
-/* A row without attributes is as it was before there were any. */
+/* A row without attributes has the format from before attributes existed. */
 static void the_row_of_a_node_has_flags_only_while_it_has_attributes(void **state)
 {
     struct tree_fixture *fixture = *state;
@@ -277,7 +277,7 @@ static void the_time_of_the_data_of_a_directory_can_be_set(void **state)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
 
 #define MANY       3000u
-#define MANY_MS    200u /* of the processor; one after the other took a second */
+#define MANY_MS    200u /* CPU time; setting them one by one took a second */
 #define NAME_BYTES 10u
 
 /* Makes a file with `count` attributes user.0000 and so on, the highest first, each twice: 1, then 2. */

@@ -50,7 +50,7 @@ static const char *in_quota(const char *path, const char *name)
     return text;
 }
 
-/* A quota as zkCli.sh sets it, of a path of one name, or below another quota. */
+/* Sets a quota as zkCli.sh does. The path has one name, or lies below another quota. */
 static void set_limits(struct tree_fixture *fixture, const char *path, const char *limits)
 {
     make(fixture, in_quota(path, ""), "");
@@ -103,7 +103,7 @@ static void counting_is_no_change_that_zookeeper_shows(void **state)
     assert_int_equal(after.mzxid, before.mzxid);
     assert_int_equal(after.mtime_ns, before.mtime_ns);
     assert_int_equal(after.data_bytes, strlen("count=2,bytes=10"));
-    /* But mounts see it. */
+    /* Mounts do see the change of the counts. */
     assert_true(after.counts);
     assert_int_equal(after.azxid, fixture->result.zxid);
     assert_int_equal(fixture->result.change_count, 2);
@@ -176,12 +176,13 @@ static void a_quota_of_the_quotas_counts_them_but_not_its_own_counting(void **st
     struct tree_fixture *fixture = *state;
 
     Wire__QuotaOp *own = QUOTA_OP(.set_nodes = true, .nodes_max = 100);
-    assert_int_equal(fixture_quota(fixture, "/", own), ERR_OK); /* counts what counts, too */
+    /* this quota also counts ZooKeeper's stats nodes */
+    assert_int_equal(fixture_quota(fixture, "/", own), ERR_OK);
     set_limits(fixture, "/zookeeper", "count=99,bytes=99");
     set_limits(fixture, "/q", "count=9,bytes=9");
     make(fixture, "/q", "12345");
     expect(fixture, "/q", 1, 5);
-    /* It counts its own length, as it is written: the second time that does not change. */
+    /* The stats node counts its own length as written; a second write does not change that length. */
     assert_int_equal(
         fixture_write(fixture, in_quota("/zookeeper", "zookeeper_stats"), "count=0,bytes=0"),
         ERR_OK);
@@ -192,7 +193,7 @@ static void a_quota_of_the_quotas_counts_them_but_not_its_own_counting(void **st
     fixture_reopen(fixture);
     assert_int_equal(fixture_rename(fixture, "/zookeeper", "/elsewhere", FIXTURE_RENAME),
                      ERR_CROSS_QUOTA);
-    /* Below the node that counts. */
+    /* A node below the stats node is counted too. */
     make(fixture, "/zookeeper/quota/zookeeper/zookeeper_stats/in", "x");
     expect(fixture, "/zookeeper", 1, 1);
     assert_int_equal(fixture_remove_any(fixture, "/zookeeper/quota/zookeeper/zookeeper_stats/in"),
@@ -267,7 +268,7 @@ static void a_rename_takes_its_count_along(void **state)
     assert_int_equal(fixture_rename(fixture, "/q/a", "/r/a", FIXTURE_RENAME), ERR_OK);
     expect(fixture, "/q", 2, 2);
     expect(fixture, "/r", 3, 8);
-    /* Within one, and where another is replaced: no more nodes. */
+    /* A rename within one quota, or over another node, adds no node. */
     fixture->enforces_limits = true;
     assert_int_equal(fixture_rename(fixture, "/r/a", "/r/d", FIXTURE_RENAME), ERR_OK);
     assert_int_equal(fixture_rename(fixture, "/q/b", "/r/b", FIXTURE_RENAME), ERR_QUOTA);
@@ -341,7 +342,7 @@ static void limits_that_are_moved_bind_where_they_are(void **state)
 
 /* ---- transactions, sessions, anything ---- */
 
-/* One of two parts fails if `fails`. */
+/* Applies a transaction of two parts, one of which fails if `fails`. */
 static enum err create_two(struct tree_fixture *fixture, const char *path, bool fails)
 {
     Wire__Address at[2] = {WIRE__ADDRESS__INIT, WIRE__ADDRESS__INIT};
@@ -364,7 +365,7 @@ static void a_transaction_that_fails_has_counted_nothing(void **state)
 {
     struct tree_fixture *fixture = *state;
 
-    /* The first quota of all is taken back, too. */
+    /* The tree's very first quota is rolled back too. */
     assert_int_equal(create_two(fixture, "/zookeeper/quota/q", /* fails */ true), ERR_NO_NODE);
     set_limits(fixture, "/q", "count=9,bytes=9");
     assert_int_equal(create_two(fixture, "/q", /* fails */ true), ERR_NO_NODE);
@@ -434,7 +435,7 @@ static void random_step(struct tree_fixture *fixture, uint64_t *random)
     }
 }
 
-/* Another stats of the same path counts all anew: both must say the same. */
+/* Recreates the path's stats node, which recounts everything. The old and new counts must be equal. */
 static void expect_recounted(struct tree_fixture *fixture, const char *path)
 {
     struct tree_address at = {.path = (const uint8_t *)in_quota(path, "zookeeper_stats")};

@@ -158,7 +158,7 @@ static void an_acl_binds_clients_and_follows_into_the_mode(void **state)
     assert_int_equal(tree_acl(fixture->tree, &at, &who, &attr, &found, &is_of_mode), ERR_OK);
     assert_int_equal(found.len, acl.len);
     assert_memory_equal(found.data, acl.data, acl.len);
-    /* All for everybody is no ACL at all. */
+    /* An ACL that grants everything to everybody is stored as no ACL. */
     buffer_clear(&acl);
     line_of(&acl, ACL_ALL, "world", "anyone");
     assert_int_equal(set_acl(fixture, "/a", &acl), ERR_OK);
@@ -169,7 +169,7 @@ static void an_acl_binds_clients_and_follows_into_the_mode(void **state)
     buffer_done(&ids);
 }
 
-/* A mount may follow any link that it can reach; to these clients it is a node with data. */
+/* A mount may follow any symlink that it can reach; to ZooKeeper clients a symlink is a node with data. */
 static void the_acl_of_a_link_binds_its_readers(void **state)
 {
     struct buffer ids = {0};
@@ -302,7 +302,7 @@ static void a_client_may_have_more_ephemerals_than_go_in_one_entry(void **state)
     assert_true(fixture->result.session_closed);
     assert_int_equal(fixture->result.change_count, ENDING_NODES_OLD);
 
-    /* To its client it has ended. */
+    /* For its client the session has already ended. */
     assert_false(tree_session_get(fixture->tree, client, &session));
     assert_int_equal(fixture_create_with(fixture, "/x", create), ERR_SESSION_EXPIRED);
     assert_int_equal(fixture_attach(fixture, client, 77, 1), ERR_SESSION_EXPIRED);
@@ -332,7 +332,8 @@ static void mounts_have_sessions_left_when_clients_have_used_theirs(void **state
     fixture_reopen(fixture);
     assert_int_equal(tree_zookeeper_sessions(fixture->tree), ZK_SESSIONS_MAX);
     assert_int_equal(open_session(fixture, ZK_SESSIONS_MAX + 3, true), ERR_LIMIT);
-    assert_int_equal(open_session(fixture, 1, true), ERR_OK); /* sent again */
+    /* a repeated open of an existing session */
+    assert_int_equal(open_session(fixture, 1, true), ERR_OK);
     assert_int_equal(fixture_close(fixture, fixture->result.session, 1), ERR_OK);
     assert_int_equal(open_session(fixture, ZK_SESSIONS_MAX + 3, true), ERR_OK);
 }
@@ -377,7 +378,7 @@ static void names_are_those_that_zookeeper_allows(void **state)
         {"\xf0\x9f\x98\x80", false}, /* two units of UTF-16 */
         {"\xc3", false},
         {"\x80", false},
-        {"\xc0\xaf", false}, /* longer than need be */
+        {"\xc0\xaf", false}, /* an overlong encoding */
         {"\xff", false},
     };
 

@@ -34,8 +34,7 @@ static void pack_command(struct buffer *out)
     assert_int_equal(wire_pack(&command->base, out), ERR_OK);
 }
 
-/* The same bytes in a block of exactly their length, so that the address sanitizer sees every
- * read beyond them. */
+/* Unpacks a copy in a block of exactly `len` bytes, so that the address sanitizer sees every overread. */
 static enum err unpack_copy(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
                             size_t len, bool strict)
 {
@@ -222,7 +221,7 @@ static void every_cut_of_a_message_is_refused_or_a_message(void **state)
             refused++;
         }
     }
-    /* Cuts between two fields are messages too, all others are not. */
+    /* A cut between two fields leaves a valid message; every other cut is refused. */
     assert_true(refused + 6 > packed.len);
     buffer_done(&packed);
 }
@@ -241,7 +240,7 @@ static void random_bytes_do_no_harm(void **state)
     for (unsigned round = 0; round < RANDOM_ROUNDS; round++) {
         size_t len = fixture_random(&seed) % sizeof(bytes);
         for (size_t i = 0; i < len; i++) {
-            /* Small numbers are tags and lengths that fit more often. */
+            /* Small numbers are valid tags and lengths more often. */
             uint64_t value = fixture_random(&seed);
             bytes[i] = (uint8_t)((value & 0x300) != 0 ? value % 64 : value);
         }
@@ -302,11 +301,11 @@ static void our_parser_agrees_with_protobuf_c(void **state)
         uint8_t bytes[18];
     } fields[] = {
         {2, {0x08, 1}},                                               /* session */
-        {4, {0x08, 0x81, 0x80, 0}},                                   /* the same */
-        {3, {0x88, 0, 5}},                                            /* the same */
+        {4, {0x08, 0x81, 0x80, 0}},                                   /* session, overlong value */
+        {3, {0x88, 0, 5}},                                            /* session, overlong tag */
         {11, {0x10, 255, 255, 255, 255, 255, 255, 255, 255, 255, 1}}, /* epoch */
         {2, {0x38, 1}},                                               /* enforces_limits */
-        {3, {0x38, 0x80, 2}},                                         /* the same */
+        {3, {0x38, 0x80, 2}},                                         /* enforces_limits = 256 */
         {8, {0x2a, 6, 0x10, 9, 0xba, 1, 1, 'w'}},                     /* identity { uid writer } */
         {6, {0x2a, 4, 0x22, 2, 4, 24}},                               /* identity { groups } */
         {4, {0x2a, 2, 0x18, 7}},                                      /* identity { gid } */
@@ -315,9 +314,9 @@ static void our_parser_agrees_with_protobuf_c(void **state)
         {8, {0x32, 6, 0x12, 0, 0x0a, 2, 0x10, 2}},             /* op { write create { kind } } */
         {6, {0x32, 4, 0x0a, 2, 0x10, 99}},                     /* op { create { kind } }, unknown */
         {4, {0x2a, 2, 0xba, 1}},                               /* cut off */
-        {3, {0xe0, 0x76, 1}},                                  /* unknown */
+        {3, {0xe0, 0x76, 1}},                                  /* an unknown field */
         {7, {0x88, 0x80, 0x80, 0x80, 0x80, 0, 5}},             /* a session whose tag is too long */
-        {9, {0x2a, 0x82, 0x80, 0x80, 0x80, 0x80, 0, 0x18, 7}}, /* an identity whose length is */
+        {9, {0x2a, 0x82, 0x80, 0x80, 0x80, 0x80, 0, 0x18, 7}}, /* identity, overlong length */
     };
     uint64_t seed = 3;
 
@@ -350,7 +349,7 @@ static void message_that_would_take_far_more_memory_than_its_bytes_is_refused(vo
         bytes[i + 1] = 0;
     }
     assert_int_equal(unpack_copy(&wire__reclaim__descriptor, bytes, len, false), ERR_MALFORMED);
-    /* A page of it is fine. */
+    /* A Reclaim of 4096 bytes is accepted. */
     assert_int_equal(unpack_copy(&wire__reclaim__descriptor, bytes, 4096, false), ERR_OK);
     /* Longer than a frame can be. */
     assert_int_equal(unpack_copy(&wire__reclaim__descriptor, bytes, len + 1, false), ERR_MALFORMED);
