@@ -97,7 +97,7 @@ static void a_listing_does_not_show_later_writes_of_its_session(void **state)
     asker_ask(fixture, conn, ZK_EXISTS, "/many/new");
     settle(fixture);
     listing = 4 + get_be32(conn->bytes.data);
-    assert_true(conn->bytes.len > listing); /* The other two are answered. */
+    assert_true(conn->bytes.len > listing); /* The other two requests are answered. */
     conn->bytes.len = listing;
     assert_false(lists(conn, "new", &count));
     assert_int_equal(count, ASKER_MANY);
@@ -196,7 +196,7 @@ static void a_word_is_answered_and_one_that_is_not_allowed_is_not(void **state)
                      ERR_MALFORMED);
 }
 
-/* So does ZooKeeper. */
+/* ZooKeeper accepts such a request too. */
 static void a_connect_request_of_another_version_with_extra_bytes_is_accepted(void **state)
 {
     struct replica_fixture *fixture = *state;
@@ -231,7 +231,7 @@ static void every_cut_of_a_connect_request_is_refused_or_answered(void **state)
     buffer_done(&packet);
 }
 
-/* Requests with random bits turned and ends cut off: answered, or refused by the connection. */
+/* Requests with random bits flipped and ends cut off are answered, or refused by the connection. */
 static void random_bytes_are_answered_or_refused(void **state)
 {
     struct replica_fixture *fixture = *state;

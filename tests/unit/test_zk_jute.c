@@ -31,7 +31,7 @@ static void write_all(struct buffer *buffer)
     assert_int_equal(out.err, ERR_OK);
 }
 
-/* Reads the same fields; how many elements the vector had. */
+/* Reads the fields that were written. Returns the number of elements in the vector. */
 static size_t read_all(struct jute_in *in)
 {
     size_t count = 0;
@@ -120,7 +120,7 @@ static void impossible_lengths_are_bad(void **state)
         assert_true(text.bad);
         assert_int_equal(jute_count(&vector, 1), 0);
         assert_true(vector.bad);
-        /* From then on all is zero. */
+        /* After an error every read returns zero. */
         assert_int_equal(jute_int(&text), 0);
         assert_int_equal(jute_bytes(&text).len, 0);
     }
@@ -169,7 +169,7 @@ static void a_full_buffer_is_reported_once_and_stays_full(void **state)
     jute_put_int(&out, 1);
     jute_put_long(&out, 1);
     assert_int_equal(out.err, ERR_TOO_BIG);
-    jute_put_bool(&out, true); /* there would be room */
+    jute_put_bool(&out, true); /* would fit, but the error is sticky */
     assert_int_equal(buffer.len, 4);
     buffer_done(&buffer);
 }

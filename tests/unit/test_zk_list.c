@@ -17,10 +17,10 @@
 #include "tests/lib/asker.h"
 #include "tests/lib/messages.h"
 
-#define NAMES       21000u /* that there may be in each directory */
+#define NAMES       21000u /* possible names in each directory */
 #define DIRS        2u
 #define ROUNDS      15u
-#define CHANGES_MAX 30u /* in an entry */
+#define CHANGES_MAX 30u /* changes in one entry */
 #define TURNS_MAX   40u
 
 static struct zk_dir_cache *dir_cache_of(const struct replica_fixture *fixture)
@@ -43,7 +43,7 @@ static int tear_down_without_dir_cache(void **state)
     return replica_fixture_teardown(state);
 }
 
-/* Nobody has listed anything for long. */
+/* Empties the cache, as if no client had listed a directory for a long time. */
 static void clear_dir_cache(struct replica_fixture *fixture)
 {
     struct zk_dir_cache *dir_cache = dir_cache_of(fixture);
@@ -103,7 +103,7 @@ static void turn_until_whole(struct replica_fixture *fixture, struct client_conn
     assert_true(is_whole(conn));
 }
 
-/* The names, which are numbers: each once. */
+/* Reads the names, which are numbers. Each may appear only once. */
 static void take_names(struct jute_in *in, bool out_there[static NAMES])
 {
     size_t count = jute_count(in, 4);
@@ -197,7 +197,7 @@ static void make_change(struct model *model, struct name_change *change)
     }
 }
 
-/* One entry with some of them. */
+/* Applies one entry with several random changes. */
 static void change_some(struct model *model)
 {
     struct name_change changes[CHANGES_MAX];
@@ -233,7 +233,7 @@ static void begin_model(struct model *model, struct replica_fixture *fixture,
 
 /* ---- tests ---- */
 
-/* That holds whether the names are in memory, are being loaded, or are read twice. */
+/* This holds whether the names are in memory, are being loaded, or are read twice. */
 static void a_listing_shows_the_moment_when_its_sending_begins(void **state)
 {
     struct replica_fixture *fixture = *state;
@@ -257,7 +257,7 @@ static void a_listing_shows_the_moment_when_its_sending_begins(void **state)
             if (!has_begun && conn->bytes.len != 0) {
                 memcpy(expected, model->there[0], sizeof expected);
             }
-            conn->is_slow = true; /* while the changes take their turns */
+            conn->is_slow = true; /* the client reads nothing while the changes are applied */
             change_some(model);
             conn->is_slow = false;
         }
@@ -293,7 +293,7 @@ static void a_part_of_a_multi_read_is_the_state_of_its_beginning(void **state)
                      conn->bytes.len - ASKER_HEADER_BYTES - 9);
         take_names(&in, there);
         assert_memory_equal(there, expected, sizeof there);
-        assert_int_equal(in.left, 9); /* the end */
+        assert_int_equal(in.left, 9); /* the end marker of the multiRead */
     }
     free(model);
 }
@@ -472,7 +472,7 @@ static void listings_of_several_clients_are_sent_side_by_side(void **state)
     assert_memory_equal(conn->bytes.data, other->bytes.data, conn->bytes.len);
 }
 
-/* No bytes hold the end of a packet and the beginning of another. */
+/* A single send must not hold both the end of one packet and the start of the next. */
 static void take_apart(void *context, struct client_conn *conn, const void *bytes, size_t len)
 {
     size_t before = conn->bytes.len;
@@ -517,7 +517,7 @@ static void packets_that_come_while_a_listing_is_sent_follow_it_in_order(void **
 
     in = jute_in(conn->bytes.data, conn->bytes.len);
     assert_int_equal(jute_bytes(&in).len, get_be32(conn->bytes.data));
-    in = jute_in(in.at + 4, in.left - 4); /* the length of the event */
+    in = jute_in(in.at + 4, in.left - 4); /* skips the length of the event */
     assert_int_equal(jute_int(&in), ZK_XID_EVENT);
     (void)jute_long(&in);
     (void)jute_int(&in);
@@ -585,7 +585,7 @@ static void packets_that_wait_for_a_listing_have_a_limit(void **state)
     jute_put_int(&out, 1);
     jute_put_int(&out, ZK_ADD_WATCH);
     jute_put_bytes(&out, "/", 1);
-    jute_put_int(&out, 1); /* and all below */
+    jute_put_int(&out, 1); /* recursive mode */
     assert_int_equal(asker_hand_in(fixture, conn, &packet), ERR_OK);
     buffer_clear(&conn->bytes);
     list(fixture, conn, "/0", /* watches */ false);

@@ -19,7 +19,7 @@
 #include "tests/lib/messages.h"
 
 #define TURNS_MAX 40u
-#define READS     20 /* of much, at a time */
+#define READS     20 /* large reads sent at a time */
 #define PAIRS     200
 
 /* ---- requests ---- */
@@ -71,7 +71,7 @@ static void authenticate(struct replica_fixture *fixture, struct client_conn *co
 
 /* ---- answers ---- */
 
-/* Turns until so many answers have come whole. */
+/* Runs turns until `count` complete answers have arrived. */
 static void turn_until(struct replica_fixture *fixture, const struct client_conn *conn,
                        size_t count)
 {
@@ -123,7 +123,8 @@ static void expect_data(struct jute_in *in, char first)
 
 /* ---- tests ---- */
 
-/* The names are more than are read in a turn, before the listing is asked for or not. */
+/* Lists a directory with more names than one turn reads. If `before`, the names exist before the listing is requested;
+ * else their creation is still pending. */
 static void list_between_writes(struct replica_fixture *fixture, bool before)
 {
     struct client_conn *conn = asker_attached(fixture);
@@ -170,7 +171,7 @@ static void a_read_of_a_directory_that_becomes_large_does_not_show_later_writes(
     list_between_writes(*state, /* before */ false);
 }
 
-/* A client that takes nothing, and the node /a. */
+/* Creates /a and returns a client that reads no answers. */
 static struct client_conn *slow_with_node(struct replica_fixture *fixture)
 {
     struct client_conn *conn = asker_attached(fixture);
@@ -228,7 +229,7 @@ static void a_slow_client_is_not_sent_much_and_gets_it_in_order(void **state)
     expect_code(&in, ZK_OK);
 }
 
-/* Else each would cost a round of the log. */
+/* Otherwise each write would cost its own round of the log. */
 static void many_small_listings_do_not_split_the_writes_between_them(void **state)
 {
     static const char data[1000];
@@ -310,7 +311,7 @@ static void send_multi(struct replica_fixture *fixture, struct client_conn *conn
     asker_send(fixture, conn, &packet);
 }
 
-/* A client that gets two answers to a request leaves. */
+/* A client disconnects if it gets two answers to one request. */
 static void a_transaction_in_packets_has_one_answer_also_where_nothing_is_changed(void **state)
 {
     struct replica_fixture *fixture = *state;
@@ -354,7 +355,7 @@ static void a_transaction_with_a_packet_that_has_no_room_in_the_log_is_refused(v
     expect_code(&in, ZK_BAD_ARGUMENTS);
 }
 
-/* Also below a name that is shown in another way (server/zk/zk_name.h). */
+/* This also holds below an escaped name (server/zk/zk_name.h). */
 static void a_transaction_answers_the_paths_that_it_was_asked_for(void **state)
 {
     static const char path[] = "/caf%e9/x";
@@ -397,7 +398,7 @@ static void a_transaction_that_removes_one_of_several_names_answers_that(void **
     struct client_conn *mount = replica_fixture_attached(fixture);
     struct client_conn *conn = asker_attached_at(fixture, 1);
 
-    asker_ask(fixture, conn, ZK_CREATE, "/none"); /* that send_multi removes */
+    asker_ask(fixture, conn, ZK_CREATE, "/none"); /* send_multi removes this node */
     set_data(fixture, conn, "/none", "x", 1);     /* Without data it would be a directory. */
     replica_fixture_turn(fixture);
     replica_fixture_send_op(fixture, mount, 1, REQUEST_LINK(AT("/none"), .to = AT("/other"))->op);
@@ -409,7 +410,7 @@ static void a_transaction_that_removes_one_of_several_names_answers_that(void **
     assert_int_equal(get_be32(conn->bytes.data + ASKER_HEADER_BYTES), ZK_DELETE);
 }
 
-/* That makes room. */
+/* Removals free space. */
 static void a_transaction_in_packets_may_remove_nodes_while_the_disk_is_low(void **state)
 {
     struct replica_fixture *fixture = *state;
@@ -428,7 +429,7 @@ static void a_transaction_in_packets_may_remove_nodes_while_the_disk_is_low(void
     expect_code(&in, ZK_OK); /* The parts have errors of their own. */
 }
 
-/* That holds for any kind of waiting request. */
+/* This holds for any kind of waiting request. */
 static void a_client_with_many_waiting_requests_is_no_longer_read(void **state)
 {
     static const int32_t types[] = {ZK_SYNC, ZK_EXISTS, ZK_CREATE, ZK_AUTH};
@@ -453,7 +454,7 @@ static void a_client_with_many_waiting_requests_is_no_longer_read(void **state)
     }
 }
 
-/* The environment has cut its long data out, which goes to the log before its turn comes. */
+/* The environment has cut the request's long data out. That data goes to the log while the request still waits. */
 static void a_client_with_a_large_waiting_request_is_no_longer_read(void **state)
 {
     static const uint8_t bytes[ZK_PIECE_BYTES];

@@ -29,7 +29,7 @@ static int set_up(void **state)
     return status;
 }
 
-/* A request that is being made. */
+/* Begins a request of this type. */
 static struct jute_out begin(struct buffer *packet, int32_t type)
 {
     struct jute_out out = {.buffer = packet};
@@ -51,7 +51,7 @@ static void a_ping_is_answered_under_the_number_of_pings(void **state)
     struct client_conn *conn = asker_attached(fixture);
     struct buffer packet = {0};
 
-    (void)begin(&packet, ZK_PING); /* with the number 1 */
+    (void)begin(&packet, ZK_PING); /* with xid 1 */
     asker_send(fixture, conn, &packet);
     assert_int_equal(conn->bytes.len, ASKER_HEADER_BYTES);
     assert_int_equal((int32_t)get_be32(conn->bytes.data + 4), ZK_XID_PING);
@@ -244,7 +244,7 @@ static void a_client_that_reads_a_large_file_slowly_blocks_no_other_reader(void 
     struct client_conn *slow = asker_attached_at(fixture, 1);
     struct client_conn *other = asker_attached_at(fixture, 2);
 
-    make_large(fixture, slow, 4 * MIB); /* which is read by several turns */
+    make_large(fixture, slow, 4 * MIB); /* reading it takes several turns */
     asker_ask(fixture, slow, ZK_GET_DATA, "/large");
     while (slow->bytes.len == 0) {
         asker_turn_once(fixture);
@@ -266,7 +266,7 @@ static void a_client_that_reads_a_large_file_slowly_blocks_no_other_reader(void 
 
 /* ---- many nodes ---- */
 
-/* Counts the nodes below a path, which must take this many turns. */
+/* Checks the number of nodes below a path. The answer must come without a turn exactly if `at_once`. */
 static void expect_below(struct replica_fixture *fixture, struct client_conn *conn,
                          const char *path, uint32_t count, bool at_once)
 {
@@ -328,7 +328,7 @@ static const char *ask_word(struct replica_fixture *fixture, const char *word)
     assert_int_equal(zk_word(fixture->replica, conn->client, (const uint8_t *)word), ERR_OK);
     assert_int_equal(buffer_append_u8(&conn->bytes, 0), ERR_OK);
     asker_leave(fixture, conn);
-    return (const char *)conn->bytes.data; /* cleared, but there */
+    return (const char *)conn->bytes.data; /* the buffer is cleared, but its bytes remain */
 }
 
 /* exists() with a watch. */
@@ -345,7 +345,7 @@ static int32_t watch_once(struct replica_fixture *fixture, struct client_conn *c
     return asker_code(conn);
 }
 
-/* The same on a path of `len` bytes that is made of a number. */
+/* Like watch_once, on a path of `len` bytes made from `number`. */
 static int32_t watch_long(struct replica_fixture *fixture, struct client_conn *conn, size_t len,
                           int number)
 {
@@ -388,12 +388,12 @@ static void watches_of_a_connection_have_a_limit(void **state)
     assert_false(conn->closed);
     /* The client may ask again for a path that it already watches. */
     assert_int_equal(watch_long(fixture, conn, PATH_BYTES_MAX - 1, 0), ZK_NO_NODE);
-    /* The next connection has its own. */
+    /* The next connection has its own limit. */
     asker_leave(fixture, conn);
     assert_int_equal(watch_long(fixture, asker_attached(fixture), 100, 1), ZK_NO_NODE);
 }
 
-/* Asks for a watch, or about one: a path and a number. */
+/* Sends a request that adds, checks or removes a watch in this mode. */
 static int32_t ask_watch(struct replica_fixture *fixture, struct client_conn *conn, int32_t type,
                          int32_t mode)
 {
@@ -423,14 +423,14 @@ static void each_kind_of_watch_is_removed_by_its_name(void **state)
         assert_int_equal(ask_watch(fixture, conn, ZK_ADD_WATCH, mode), ZK_OK);
     }
     assert_int_equal(watch_once(fixture, conn, "/w"), ZK_NO_NODE);
-    /* The names of the others take only those, as long as there are any. */
+    /* Removing DATA watches leaves persistent watches alone, as long as a one-time watch exists. */
     assert_int_equal(ask_watch(fixture, conn, ZK_REMOVE_WATCHES, DATA), ZK_OK);
     assert_int_equal(ask_watch(fixture, conn, ZK_CHECK_WATCHES, PERSISTENT), ZK_OK);
     assert_int_equal(ask_watch(fixture, conn, ZK_REMOVE_WATCHES, PERSISTENT), ZK_OK);
     assert_int_equal(ask_watch(fixture, conn, ZK_CHECK_WATCHES, PERSISTENT), ZK_NO_WATCHER);
     assert_int_equal(ask_watch(fixture, conn, ZK_REMOVE_WATCHES, RECURSIVE), ZK_OK);
     assert_int_equal(ask_watch(fixture, conn, ZK_CHECK_WATCHES, ANY), ZK_NO_WATCHER);
-    /* Clients before 3.9 have no other name for persistent ones. */
+    /* Clients before 3.9 can name persistent watches only as DATA or CHILDREN. */
     assert_int_equal(ask_watch(fixture, conn, ZK_ADD_WATCH, 0), ZK_OK);
     assert_int_equal(ask_watch(fixture, conn, ZK_REMOVE_WATCHES, DATA), ZK_OK);
     assert_int_equal(ask_watch(fixture, conn, ZK_REMOVE_WATCHES, CHILDREN), ZK_OK);

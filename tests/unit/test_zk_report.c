@@ -30,7 +30,7 @@ static int setup(void **state)
     return status;
 }
 
-/* The client watches WATCHES paths from /FIRST on, where nothing is. */
+/* The client watches WATCHES paths that do not exist, numbered from `first`. */
 static void watch_many(struct replica_fixture *fixture, struct client_conn *conn, int first)
 {
     for (int i = first; i < first + WATCHES; i++) {
@@ -58,7 +58,7 @@ static struct client_conn *begin(struct replica_fixture *fixture, size_t at, con
     return conn;
 }
 
-/* Turns until all has come; how many lines. */
+/* Runs turns until the whole answer has arrived. Returns its number of lines. */
 static int finish(struct replica_fixture *fixture, struct client_conn *conn)
 {
     int lines = 0;
@@ -158,7 +158,7 @@ static void assert_watched(struct replica_fixture *fixture, int connections, int
     asker_leave(fixture, conn);
 }
 
-/* They are counted as they come and go, not when somebody asks. */
+/* Watches are counted as they come and go, not on request. */
 static void the_sums_of_all_watches_are_known(void **state)
 {
     struct replica_fixture *fixture = *state;
@@ -178,7 +178,7 @@ static void the_sums_of_all_watches_are_known(void **state)
     assert_watched(fixture, 1, WATCHES, WATCHES);
 }
 
-/* A connection without a session: it asks for one that cannot be. */
+/* Makes a connection without a session, by asking for an impossible session. */
 static void connect_in_vain(struct replica_fixture *fixture, struct client_conn *conn)
 {
     static const struct client_origin origin = {.uid = 65534, .address = "127.0.0.1:1"};
@@ -208,7 +208,7 @@ static void connections_are_reported_in_pages_and_may_close_meanwhile(void **sta
         connect_in_vain(fixture, &conns[i]);
     }
     conn = begin(fixture, 0, "dump");
-    assert_in_range(finish(fixture, conn), CLIENTS + 7, CLIENTS + 9); /* some heads */
+    assert_in_range(finish(fixture, conn), CLIENTS + 7, CLIENTS + 9); /* plus some headings */
     asker_leave(fixture, conn);
     conn = begin(fixture, 0, "cons");
     /* The newest come first: most of these are reported by now, and the next page begins among them. */

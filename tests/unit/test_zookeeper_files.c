@@ -27,7 +27,7 @@
 struct fixture {
     char folder[64];
     struct buffer acl;
-    struct buffer bytes; /* of the snapshot */
+    struct buffer bytes; /* the snapshot's bytes */
 };
 
 static void put(struct files_writer *writer, const char *path, const char *data,
@@ -110,7 +110,7 @@ static void a_snapshot_is_read_back(void **state)
     buffer_done(&error);
 }
 
-/* The heap has nothing of them, and of the scratch file no more than its share is held. */
+/* The nodes take no heap, and only a bounded part of the scratch file stays in memory. */
 static void memory_does_not_grow_with_the_nodes(void **state)
 {
     enum {
@@ -157,7 +157,7 @@ static void memory_does_not_grow_with_the_nodes(void **state)
     assert_int_equal(rmdir(folder), 0);
 }
 
-/* Where a file of the fixture lies; until the next call. */
+/* Returns the path of a fixture's file, valid until the next call. */
 static const char *path_of(const struct fixture *fixture, const char *name)
 {
     static char path[160];
@@ -177,7 +177,7 @@ static void remove_file(const struct fixture *fixture, const char *name)
     assert_int_equal(unlink(path_of(fixture, name)), 0);
 }
 
-/* Reads the files again. Gives the zxid, and whether missing changes are reported. */
+/* Reads the files again. Checks the zxid, and whether missing changes are reported. */
 static void expect_read(const char *folder, const char *logs, uint64_t zxid, bool is_alone)
 {
     struct buffer said = {0};
@@ -208,7 +208,7 @@ static void pack_snappy(const struct buffer *bytes, struct buffer *out)
     }
 }
 
-/* A backup has no more; the newest one that is whole counts. */
+/* A backup may hold only snapshots; the newest complete snapshot is used. */
 static void a_snapshot_without_its_log_is_read_with_a_warning(void **state)
 {
     struct fixture *fixture = *state;
@@ -417,7 +417,7 @@ static void write_two(const struct fixture *fixture, uint64_t zxid, size_t cut)
 static void transactions_that_are_missing_between_logs_are_reported(void **state)
 {
     static const struct {
-        size_t cut; /* of the first log, which has ZXID + 1 and ZXID + 2 */
+        size_t cut; /* bytes cut off the first log, which has ZXID + 1 and ZXID + 2 */
         uint64_t second;
         enum err err;
         const char *said; /* NULL: nothing */
@@ -451,7 +451,7 @@ static void transactions_that_are_missing_between_logs_are_reported(void **state
     remove_file(fixture, "log.100000001");
 }
 
-/* ZooKeeper logs them with the parts that would have succeeded. */
+/* ZooKeeper logs failed transactions with the parts that would have succeeded. */
 static void a_transaction_that_failed_changes_nothing(void **state)
 {
     static const struct {
@@ -495,7 +495,7 @@ static void a_transaction_that_failed_changes_nothing(void **state)
     }
 }
 
-/* The snapshot has a number for it, but its table was written before. */
+/* The node refers to an ACL by number, but the snapshot's ACL table was written before that ACL existed. */
 static void an_acl_that_a_snapshot_lacks_is_taken_from_the_log(void **state)
 {
     static const struct {
