@@ -142,7 +142,7 @@ static void no_message_carries_a_term_that_is_not_durable(void **state)
     assert_null(ensemble_find(e, RAFT_MSG_VOTE, 0));
     ensemble_sync(e, 1);
     assert_int_equal(take(e, RAFT_MSG_VOTE, 2).term, 2);
-    /* A follower's answer also waits until its vote is durable. */
+    /* A follower's answer also waits until its term is durable. */
     tell(e, (struct raft_message){
                 .type = RAFT_MSG_VOTE, .from = 2, .term = 5, .log_index = 1, .log_term = 1});
     assert_null(ensemble_find(e, RAFT_MSG_VOTE_ANSWER, 2));

@@ -57,7 +57,7 @@ static unsigned end_session(struct tree_fixture *fixture, uint64_t session)
 
     assert_int_equal(fixture_close(fixture, session, 1), ERR_OK);
     for (; tree_session_ending(fixture->tree, &ending); entries++) {
-        /* Each entry has a bounded number of changes. */
+        /* The bound covers the removals and their reports on the directories. */
         assert_true(fixture->result.change_count <= ENDING_NODES_MAX);
         if (entries == 2) {
             fixture_reopen(fixture); /* The progress is stored in rows only. */
