@@ -270,6 +270,17 @@ static enum err check_data(struct replica *replica, const struct client *client,
     return is_known ? ERR_OK : err;
 }
 
+/* For reads of today's state only: the node that had a path earlier may now be where the client has no access. */
+static enum err check_present(struct replica *replica, const struct client *client,
+                              const ProtobufCMessage *message)
+{
+    const Wire__Address *at = message->descriptor == &wire__locks_read__descriptor
+                                  ? ((const Wire__LocksRead *)(const void *)message)->at
+                                  : ((const Wire__StatfsRead *)(const void *)message)->at;
+
+    return at != NULL && at->zxid != 0 ? ERR_INVALID : check_nodes(replica, client, message);
+}
+
 /* A session may ask about its own locks, wherever the node is now. */
 static enum err check_lock(struct replica *replica, const struct client *client,
                            const ProtobufCMessage *message)
@@ -312,7 +323,7 @@ static const struct read {
     [WIRE__REQUEST__BODY_CHILDREN] = {read_children, check_nodes},
     [WIRE__REQUEST__BODY_XATTRS] = {read_xattrs, check_nodes},
     [WIRE__REQUEST__BODY_LOCK] = {read_lock, check_lock},
-    [WIRE__REQUEST__BODY_STATFS] = {read_statfs, check_nodes},
+    [WIRE__REQUEST__BODY_STATFS] = {read_statfs, check_present},
     [WIRE__REQUEST__BODY_SYNC] = {read_sync, check_nodes},
     [WIRE__REQUEST__BODY_STATUS] = {read_status, check_nodes},
     [WIRE__REQUEST__BODY_MEMBERS] = {read_members, check_nodes},
@@ -321,7 +332,7 @@ static const struct read {
     [WIRE__REQUEST__BODY_SESSION_KILL] = {session_kill, check_admin},
     [WIRE__REQUEST__BODY_KEYS] = {read_keys, check_admin},
     [WIRE__REQUEST__BODY_SAVE] = {save_answer, check_admin},
-    [WIRE__REQUEST__BODY_LOCKS] = {read_locks, check_nodes},
+    [WIRE__REQUEST__BODY_LOCKS] = {read_locks, check_present},
     [WIRE__REQUEST__BODY_HISTORY] = {read_history, check_nodes},
     [WIRE__REQUEST__BODY_LOG] = {read_log, check_nodes},
     [WIRE__REQUEST__BODY_ROLLOUT] = {read_rollout, check_nodes},

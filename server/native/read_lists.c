@@ -104,13 +104,15 @@ void read_xattrs(struct replica *replica, struct client *client, const Wire__Req
     if (err == ERR_OK) {
         attr_to_wire(&attr, &wire_attr);
         answer.attr = &wire_attr;
-        read_quota(replica, attr.ino, &quota, &answer);
+        if (!answer.past) { /* Quotas and locks have no past. */
+            read_quota(replica, attr.ino, &quota, &answer);
+            answer.fence = tree_lock_fence(replica->tree, attr.ino);
+        }
         answer.holder = writer_shown(client, &holder);
         answer.acl = wire_bytes(acl.data, acl.len);
         answer.acl_of_mode = is_of_mode;
         const uint8_t *name = (const uint8_t *)memrchr(path.data, '/', path.len) + 1;
         answer.whole_name = wire_bytes(name, (size_t)(path.data + path.len - name));
-        answer.fence = tree_lock_fence(replica->tree, attr.ino);
         answer_promise(replica, client, &answer, attr.ino);
         err = xattrs_send(replica, client, &xattrs, &answer);
         answer.attr = NULL;

@@ -373,6 +373,27 @@ static void a_create_is_not_undone_after_its_node_has_moved_outside(void **state
     assert_int_equal(bound_ask_root(REQUEST_LOOKUP(AT("/" OUT_MARK "/new"))), ERR_OK);
 }
 
+static void the_past_of_a_node_does_not_show_its_present_outside(void **state)
+{
+    Wire__Address *then = AT("/in/dir");
+
+    (void)state;
+    assert_int_equal(
+        bound_ask_root(REQUEST_OP(HISTORY, history, WIRE(HistoryOp, history_op, .at = AT("/")))),
+        ERR_OK);
+    then->zxid = bound.fixture->replica->applied_index;
+    assert_int_equal(bound_ask_root(REQUEST_RENAME(AT("/in/dir"), .to = AT("/" OUT_MARK "/moved"))),
+                     ERR_OK);
+    assert_int_equal(
+        bound_ask_root(REQUEST_QUOTA(AT("/" OUT_MARK "/moved"), .set_nodes = true, .nodes_max = 7)),
+        ERR_OK);
+    assert_int_equal(bound_ask(REQUEST(LOCKS, locks, WIRE(LocksRead, locks_read, .at = then))),
+                     ERR_INVALID);
+    assert_int_equal(bound_ask(REQUEST_STATFS(then)), ERR_INVALID);
+    assert_int_equal(bound_ask(REQUEST_XATTRS(then)), ERR_OK);
+    assert_false(bound.conn->has_quota);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, bound_setup, bound_teardown)
@@ -389,6 +410,7 @@ int main(void)
         TEST(a_key_cannot_move_its_own_directory),
         TEST(without_its_directory_a_key_sees_nothing),
         TEST(a_create_is_not_undone_after_its_node_has_moved_outside),
+        TEST(the_past_of_a_node_does_not_show_its_present_outside),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
