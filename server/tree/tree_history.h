@@ -76,7 +76,8 @@ bool tree_history_log(struct tree *tree, const struct tree_history *history, str
                       struct tree_log_cursor *cursor, tree_logged_fn *each, void *arg);
 
 /* The zxid of the newest change that tree_history_log lists for this path; that of the start of the history
- * if there is none. */
+ * if there is none. For a path deeper than the index, the search may end after a turn's share of work; the result is then
+ * an upper bound. */
 uint64_t tree_history_newest(struct tree *tree, const struct tree_history *history,
                              struct node_name path);
 

@@ -16,7 +16,7 @@
 
 #define JOURNAL_FORMAT 1u
 #define PART_RECORDS   64u
-#define INDEX_DEPTH    8u   /* the index knows this many levels; readers filter the deeper paths */
+#define INDEX_DEPTH    16u  /* the index knows this many levels; readers filter the deeper paths */
 #define TURN_ENTRIES   256u /* entries that one call of tree_history_log examines */
 
 enum part_offset {
@@ -503,7 +503,8 @@ uint64_t tree_history_newest(struct tree *tree, const struct tree_history *histo
     struct tree_log_cursor cursor = {.zxid = tree->index};
     uint64_t zxid = 0;
 
-    while (zxid == 0 && !tree_history_log(tree, history, path, &cursor, take_zxid, &zxid)) {
+    if (!tree_history_log(tree, history, path, &cursor, take_zxid, &zxid) && zxid == 0) {
+        return cursor.zxid;
     }
     return zxid != 0 ? zxid : history_get(tree, history->ino)->start_zxid;
 }

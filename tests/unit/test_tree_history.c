@@ -284,9 +284,9 @@ static void the_log_pages_through_a_large_entry_and_finds_deep_paths(void **stat
     char path[64] = "/h";
 
     (void)state;
-    for (size_t i = 0; i < 12; i++) {
+    for (size_t i = 0; i < 18; i++) {
         (void)snprintf(path + 2 + 2 * i, 3, "/%c", 'a');
-        OK(fixture_create(f, path, i < 11 ? NODE_DIR : NODE_FILE, NULL));
+        OK(fixture_create(f, path, i < 17 ? NODE_DIR : NODE_FILE, NULL));
     }
     Wire__Part *write =
         WIRE(Part, part, .body_case = WIRE__PART__BODY_WRITE, .write = WRITE_OP(.at = AT(path)));
@@ -295,11 +295,43 @@ static void the_log_pages_through_a_large_entry_and_finds_deep_paths(void **stat
         OK(buffer_printf(&expected, "w%s ", path + 2));
     }
     OK(fixture_apply(f, REQUEST_MULTI(parts, 200)->op));
-    OK(fixture_create(f, "/h/a/a/a/a/a/a/a/a/a/a/other", NODE_FILE, NULL));
+    OK(fixture_create(f, "/h/a/a/a/a/a/a/a/a/a/a/a/a/a/a/a/a/other", NODE_FILE, NULL));
     OK(buffer_printf(&expected, "c%s ", path + 2));
     OK(buffer_append(&expected, "", 1));
     expect_log(path + 2, (const char *)expected.data);
     buffer_done(&expected);
+}
+
+/* Returns the newest change of a new file at this depth, after many writes to its neighbour. */
+static uint64_t newest_beside_busy_file(char letter, size_t depth, uint64_t *out_created)
+{
+    char path[64] = "/h";
+    char busy[64];
+
+    for (size_t i = 0; i < depth; i++) {
+        (void)snprintf(path + 2 + 2 * i, 3, "/%c", letter);
+        OK(fixture_create(f, path, i + 1 < depth ? NODE_DIR : NODE_FILE, NULL));
+    }
+    *out_created = now();
+    memcpy(busy, path, sizeof(busy));
+    busy[1 + 2 * depth] = 'z';
+    OK(fixture_create(f, busy, NODE_FILE, NULL));
+    for (size_t i = 0; i < 600; i++) {
+        OK(fixture_write(f, busy, "x"));
+    }
+    const struct tree_history history = history_of("/h");
+    return tree_history_newest(f->tree, &history, name_of(path + 2));
+}
+
+static void the_search_for_the_newest_change_of_a_deep_path_is_limited(void **state)
+{
+    uint64_t created = 0;
+
+    (void)state;
+    uint64_t newest = newest_beside_busy_file('a', 16, &created);
+    assert_int_equal(newest, created);
+    newest = newest_beside_busy_file('b', 17, &created);
+    assert_in_range(newest, now() - 300, now());
 }
 
 static void the_log_has_a_file_that_an_ephemeral_node_displaces(void **state)
@@ -476,6 +508,7 @@ int main(void)
         TEST(the_permissions_of_then_guard_the_past),
         TEST(the_log_of_a_path_has_its_changes_and_the_renames_above),
         TEST(the_log_pages_through_a_large_entry_and_finds_deep_paths),
+        TEST(the_search_for_the_newest_change_of_a_deep_path_is_limited),
         TEST(the_log_has_a_file_that_an_ephemeral_node_displaces),
         TEST(a_time_names_the_last_change_before_it),
         TEST(changes_expire_by_the_age_of_the_ensemble_not_by_the_date),
