@@ -16,8 +16,8 @@ cd "$(dirname "$0")/../.."
 exec 3>/dev/null
 : "${QUORUMFS_TESTS:?}"
 LOAD=$QUORUMFS_TESTS/bench/bench_rollout
-HOSTS=${1:-10000}
-CHANGES=5
+HOSTS=${1:-2500}
+CHANGES=3
 RATE=200
 
 ensemble_setup

@@ -249,7 +249,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     ! grep secret "$T/all"
 }
 
-# Long patterns make the pages short. HOSTS=10000 is the long form.
+# Long patterns make the pages short. HOSTS=1000 is the long form.
 @test "the reports of many hosts are added up over several pages" {
     local count=${HOSTS:-200}
     ctl 1 create /config/main
