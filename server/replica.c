@@ -495,6 +495,7 @@ static uint64_t run_steps(struct replica *replica)
         deadline = least(deadline, leases_turn(replica));
         effects_round(replica);
         apply_committed(replica);
+        reaper_turn(replica);
         if (!replica_is_notifying(replica)) {
             follow_serving(replica);
             clients_resume(replica);
@@ -508,7 +509,6 @@ static uint64_t run_steps(struct replica *replica)
     if (upkeep_turn(replica)) {
         clients_end(replica, "the disk is full");
     }
-    reaper_turn(replica);
     agreement_turn(replica);
     reconfig_turn(replica);
     if (!replica_is_notifying(replica)) {

@@ -41,7 +41,7 @@ writes()
 {
     local flight folder i
     start_ensemble 3
-    ctl 1 create --dir /with
+    ctl 1 create --dir /with >/dev/null
     ctl 1 history --keep 30d /with >/dev/null
     for flight in 1 64; do
         for ((i = 0; i < ROUNDS; i++)); do
@@ -97,7 +97,7 @@ versions()
     fill /without
     echo "without a history: $(($(rss_kib "${PIDS[1]}") / 1024)) MiB under load"
     restart "without a history"
-    ctl 1 create --dir /with
+    ctl 1 create --dir /with >/dev/null
     ctl 1 history --keep 30d --bytes 10G /with >/dev/null
     middle=$(($(applied 1) + VERSIONS / 2))
     fill /with
@@ -107,7 +107,8 @@ versions()
         "ls -l of 1,000 files $(ms ctl 1 ls -l /with/000000) ms, then $(ms ctl 1 ls -l --at $middle /with/000000) ms"
     longest "all versions expire" forget
     longest "reading after that" ctl 1 log $file
-    head -c 64M /dev/urandom | ctl 1 create /with/large -
+    ctl 1 create /with/large >/dev/null
+    head -c 64M /dev/urandom | ctl 1 set /with/large - >/dev/null
     longest "64 MiB are emptied" ctl 1 set /with/large ''
     longest "64 MiB expire" forget
 }
