@@ -144,7 +144,7 @@ static void apply_entry(struct replica *replica, const struct raft_entry *entry)
         replica->env.fail(replica->env.context, ERR_UNSUPPORTED,
                           "the feature level of the ensemble");
     }
-    spend(replica, 1 + entry->len / WORK_BYTES);
+    spend(replica, 1 + entry->len / WORK_BYTES + result.expired_rows);
     if (tree_entry.command) {
         notify_begin(replica, entry->index, &result);
         continue_notifying(replica);

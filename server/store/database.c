@@ -219,12 +219,11 @@ static size_t bound_of_prefix(const void *prefix, size_t prefix_len, char *bound
 }
 
 struct database_cursor *database_cursor_open(const struct database *database, const void *from,
-                                             size_t from_len, size_t prefix_len)
+                                             size_t from_len, const void *last, size_t last_len)
 {
     struct database_cursor *cursor = malloc(sizeof(*cursor));
     size_t bound_len = 0;
 
-    CHECK_OP(prefix_len, <=, from_len);
     if (cursor == NULL) {
         store_die("read_failed", err_text(ERR_MEMORY));
     }
@@ -235,7 +234,7 @@ struct database_cursor *database_cursor_open(const struct database *database, co
      * and the scan skips rows. */
     rocksdb_readoptions_set_ignore_range_deletions(cursor->options, 1);
     /* With the bound RocksDB does not walk over deleted rows after the last one that we want. */
-    bound_len = bound_of_prefix(from, prefix_len, cursor->bound);
+    bound_len = bound_of_prefix(last, last_len, cursor->bound);
     if (bound_len != 0) {
         rocksdb_readoptions_set_iterate_upper_bound(cursor->options, cursor->bound, bound_len);
     }
@@ -301,7 +300,7 @@ bool database_read_page(const struct database *database, const void *from, size_
     if (only_looks) {
         no_wait_begin();
     }
-    cursor = database_cursor_open(database, from, from_len, prefix_len);
+    cursor = database_cursor_open(database, from, from_len, from, prefix_len);
     while (cursor->rows < PAGE_ROWS && rocksdb_iter_valid(cursor->iterator)) {
         database_cursor_next(cursor);
     }

@@ -59,10 +59,9 @@ enum err database_flush(struct database *database, bool wait);
  * the folder and its parent. ERR_NO_SPACE and ERR_IO leave no folder. ERR_EXISTS leaves the existing one. */
 enum err database_checkpoint(struct database *database, const char *folder);
 
-/* Rows with a key >= from that begin with the first prefix_len bytes of from. `from` must stay
- * until the cursor is closed. */
+/* Rows with a key >= from, up to those that begin with `last`. `from` must stay until the cursor is closed. */
 struct database_cursor *database_cursor_open(const struct database *database, const void *from,
-                                             size_t from_len, size_t prefix_len);
+                                             size_t from_len, const void *last, size_t last_len);
 void database_cursor_close(struct database_cursor *cursor);
 
 /* The row at the cursor, valid until the next step; false at the end. Beyond the end it may show

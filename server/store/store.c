@@ -226,21 +226,21 @@ static void merge_next(struct merge *merge)
     }
 }
 
-static void row_scan(void *context, const void *from, size_t from_len, size_t prefix_len,
-                     bool (*each)(void *arg, const uint8_t *key, size_t key_len,
-                                  const uint8_t *value, size_t value_len),
-                     void *arg)
+typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                    size_t value_len);
+
+/* Scans from `from` up to the keys that begin with `last`. */
+static void scan_range(const struct store *store, const void *from, size_t from_len,
+                       const void *last, size_t last_len, row_fn *each, void *arg)
 {
-    const struct store *store = context;
     struct merge merge = {.order = 0};
 
-    CHECK_OP(prefix_len, <=, from_len);
     overlay_seek(&store->overlay, from, from_len, &merge.upper);
-    merge.lower = database_cursor_open(store->database, from, from_len, prefix_len);
+    merge.lower = database_cursor_open(store->database, from, from_len, last, last_len);
     while (merge_peek(&merge)) {
         const struct omap_entry *row = &merge.row;
-        if (row->key_len < prefix_len ||
-            omap_compare(row->key, prefix_len, from, prefix_len) != 0) {
+        if (omap_compare(row->key, row->key_len < last_len ? row->key_len : last_len, last,
+                         last_len) > 0) {
             break;
         }
         if (!row->deleted && !each(arg, row->key, row->key_len, row->value, row->value_len)) {
@@ -249,6 +249,19 @@ static void row_scan(void *context, const void *from, size_t from_len, size_t pr
         merge_next(&merge);
     }
     database_cursor_close(merge.lower);
+}
+
+static void row_scan(void *context, const void *from, size_t from_len, size_t prefix_len,
+                     row_fn *each, void *arg)
+{
+    CHECK_OP(prefix_len, <=, from_len);
+    scan_range(context, from, from_len, from, prefix_len, each, arg);
+}
+
+static void row_scan_to(void *context, const void *from, const void *last, size_t len, row_fn *each,
+                        void *arg)
+{
+    scan_range(context, from, len, last, len, each, arg);
 }
 
 static bool row_get_durable(void *context, const void *key, size_t key_len, struct buffer *out)
@@ -269,6 +282,7 @@ struct kv store_kv(struct store *store)
         .remove = row_remove,
         .take = row_take,
         .scan = row_scan,
+        .scan_to = row_scan_to,
     };
 }
 

@@ -39,6 +39,12 @@ struct kv {
                  bool (*each)(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                               size_t value_len),
                  void *arg);
+    /* Like `scan`, up to the key `last` of the same length as `from`. For ranges that many removed rows may follow,
+     * which a scan would have to pass. NULL: removed rows cost nothing. */
+    void (*scan_to)(void *context, const void *from, const void *last, size_t len,
+                    bool (*each)(void *arg, const uint8_t *key, size_t key_len,
+                                 const uint8_t *value, size_t value_len),
+                    void *arg);
 };
 
 #endif

@@ -75,8 +75,9 @@ static bool has_expired(const struct history *history)
                                          history->shown.bytes > history->shown.bytes_max);
 }
 
-void expire_batch(struct tree *tree, struct history *history)
+void expire_batch(const struct apply *apply, struct history *history)
 {
+    struct tree *tree = apply->tree;
     /* RocksDB is slow at passing removed rows, so the scan begins at the first one that is left. */
     const struct row_key from = journal_key(history->shown.ino, history->oldest_zxid, 0);
     uint64_t bytes_max = history->shown.bytes_max;
@@ -102,6 +103,7 @@ void expire_batch(struct tree *tree, struct history *history)
     if (history->shown.bytes == 0) {
         history->oldest_zxid = 0;
     }
+    apply->out->expired_rows += rows;
     buffer_done(&batch.rows);
 }
 
@@ -198,7 +200,7 @@ enum err tree_expire(struct apply *apply, const void *message)
               false)) {
         history->due_zxid = history->newest_zxid;
     }
-    expire_batch(tree, history);
+    expire_batch(apply, history);
     history_store(tree, history);
     return ERR_OK;
 }

@@ -386,7 +386,7 @@ static enum err set(const struct apply *apply, const struct node_attr *attr,
     switch_to(apply, history, is_on ? STATE_ON : STATE_NONE);
     history->shown.keep_ms = op->keep_ms != 0 ? op->keep_ms : history->shown.keep_ms;
     history->shown.bytes_max = op->bytes_max != 0 ? op->bytes_max : history->shown.bytes_max;
-    expire_batch(tree, history);
+    expire_batch(apply, history);
     history_store(tree, history);
     return ERR_OK;
 }
@@ -423,7 +423,7 @@ static enum err forget_past(const struct apply *apply, uint64_t ino)
         return ERR_NO_HISTORY;
     }
     forget(apply, history);
-    expire_batch(apply->tree, history);
+    expire_batch(apply, history);
     history_store(apply->tree, history);
     return ERR_OK;
 }
@@ -475,7 +475,7 @@ static void write_journals(const struct apply *apply)
         put_be64(next, history->shown.ino + 1);
         journal_write(apply, history);
         if (history->shown.bytes > history->shown.bytes_max) {
-            expire_batch(tree, history);
+            expire_batch(apply, history);
         }
         history_store(tree, history);
         row = omap_seek(tree->histories.added, next, sizeof(next));

@@ -414,16 +414,27 @@ static bool take_newer(void *arg, const uint8_t *key, size_t key_len, const uint
     return false;
 }
 
-/* The newest entry up to `zxid` that the index has for this path; 0: there is none. */
-static uint64_t index_find(struct tree *tree, uint64_t dir, struct node_name path, uint64_t zxid)
+/* Raises *newest to the newest entry up to `zxid` under one key of the index. Expired entries lie behind the others. */
+static void index_seek(struct tree *tree, const struct tree_history *history, enum index_kind kind,
+                       struct node_name path, uint64_t zxid, uint64_t *newest)
 {
-    struct row_key from = index_key(dir, INDEX_BELOW, path_head(path, INDEX_DEPTH), zxid);
+    const struct row_key from = index_key(history->ino, kind, path, zxid);
+    const struct row_key last = index_key(history->ino, kind, path, history->since_zxid + 1);
+
+    if (zxid > history->since_zxid) {
+        row_scan_to(tree, &from, &last, from.len - 8, take_newer, newest);
+    }
+}
+
+/* The newest entry up to `zxid` that the index has for this path; at most since_zxid if there is none. */
+static uint64_t index_find(struct tree *tree, const struct tree_history *history,
+                           struct node_name path, uint64_t zxid)
+{
     uint64_t newest = 0;
 
-    row_scan(tree, &from, from.len - 8, take_newer, &newest);
+    index_seek(tree, history, INDEX_BELOW, path_head(path, INDEX_DEPTH), zxid, &newest);
     for (size_t depth = 1; depth < INDEX_DEPTH && path_head(path, depth).len < path.len; depth++) {
-        from = index_key(dir, INDEX_RENAME, path_head(path, depth), zxid);
-        row_scan(tree, &from, from.len - 8, take_newer, &newest);
+        index_seek(tree, history, INDEX_RENAME, path_head(path, depth), zxid, &newest);
     }
     return newest;
 }
@@ -477,7 +488,7 @@ bool tree_history_log(struct tree *tree, const struct tree_history *history, str
     bool is_at_end = false;
 
     for (size_t count = 0; count < TURN_ENTRIES; count++) {
-        uint64_t zxid = index_find(tree, history->ino, path, cursor->zxid);
+        uint64_t zxid = index_find(tree, history, path, cursor->zxid);
         is_at_end = zxid <= history->since_zxid;
         if (zxid != cursor->zxid) {
             *cursor = (struct tree_log_cursor){.zxid = zxid};

@@ -154,6 +154,9 @@ typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t
                     size_t value_len);
 void row_scan(struct tree *tree, const struct row_key *from, size_t prefix_len, row_fn *each,
               void *arg);
+/* Like row_scan, but may stop after `last`, a key of the same length without a name. See kv.scan_to. */
+void row_scan_to(struct tree *tree, const struct row_key *from, const struct row_key *last,
+                 size_t prefix_len, row_fn *each, void *arg);
 /* A counter stored in its own row; a count of 0 has no row. Overwrites tree->scratch.value. */
 uint64_t row_count(struct tree *tree, const struct row_key *key);
 void row_count_set(struct tree *tree, const struct row_key *key, uint64_t count);

@@ -120,6 +120,6 @@ bool journal_next_key(struct journal_part *part, struct row_key *out);
 /* ---- tree_expire.c ---- */
 
 /* Drops a batch of the oldest entries that have expired or do not fit. The caller stores the setting. */
-void expire_batch(struct tree *tree, struct history *history);
+void expire_batch(const struct apply *apply, struct history *history);
 
 #endif

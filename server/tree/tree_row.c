@@ -231,6 +231,17 @@ void row_scan(struct tree *tree, const struct row_key *from, size_t prefix_len, 
     merge_draft(&merge, NULL, 0);
 }
 
+void row_scan_to(struct tree *tree, const struct row_key *from, const struct row_key *last,
+                 size_t prefix_len, row_fn *each, void *arg)
+{
+    CHECK(from->name.len == 0 && from->len == last->len);
+    if (tree->draft != NULL || tree->kv.scan_to == NULL) {
+        row_scan(tree, from, prefix_len, each, arg);
+        return;
+    }
+    tree->kv.scan_to(tree->kv.context, from->bytes, last->bytes, from->len, each, arg);
+}
+
 /* ---- the draft ---- */
 
 void draft_begin(struct tree *tree)

@@ -187,13 +187,13 @@ struct tree_result {
     bool replayed; /* the command had been applied before: this is its saved answer */
     uint64_t zxid; /* of the entry that did it (replayed: of the first one) */
     bool has_attr;
-    uint64_t ino;          /* node made, changed, removed */
-    struct node_attr attr; /* as it is after this entry (replayed: as it is now, if it is there) */
     bool has_parent_attr;
-    struct node_attr parent_attr;
     bool has_to_parent_attr;
-    struct node_attr to_parent_attr;
     bool has_replaced_attr; /* rename: of the node that had the name, if it is still there */
+    uint64_t ino;           /* node made, changed, removed */
+    struct node_attr attr;  /* as it is after this entry (replayed: as it is now, if it is there) */
+    struct node_attr parent_attr;
+    struct node_attr to_parent_attr;
     struct node_attr replaced_attr;
     struct node_name name;  /* create: the name, with its sequence number */
     bool created;           /* `ino` was created, and nothing else was done */
@@ -218,6 +218,7 @@ struct tree_result {
     struct tree_quota_excess over;     /* the last limit that this entry exceeded */
     bool queued;               /* lock: waiting (replayed: still waiting); zxid is its ticket */
     struct node_name pin_path; /* rollout: the pin of this path has changed; empty: none has */
+    size_t expired_rows;       /* that histories have dropped: a measure of work */
     size_t grant_count;
     const struct tree_grant *grants; /* valid until the next tree_apply */
 };

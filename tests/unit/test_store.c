@@ -73,6 +73,14 @@ static void expect_scan(struct store_fixture *fixture, const char *from, size_t 
     assert_string_equal(names.text, expected);
 }
 
+static void expect_scan_to(struct store_fixture *fixture, const char *from, const char *last,
+                           const char *expected)
+{
+    struct names names = {.left = SIZE_MAX};
+    fixture->kv.scan_to(fixture->kv.context, from, last, strlen(from), note, &names);
+    assert_string_equal(names.text, expected);
+}
+
 /* One row in each layer and in each pair of layers. */
 static void fill_layers(struct store_fixture *fixture, uint64_t *now_ms)
 {
@@ -111,6 +119,9 @@ static void expect_layers(struct store_fixture *fixture)
     expect_scan(fixture, "a3", 0, 99, "a5=active a7=active b1=disk ");
     expect_scan(fixture, "", 0, 1, "a1=disk ");
     expect_scan(fixture, "c", 1, 99, "");
+    expect_scan_to(fixture, "a1", "a1", "a1=disk ");
+    expect_scan_to(fixture, "a2", "a5", "a2=frozen a5=active ");
+    expect_scan_to(fixture, "a6", "b0", "a7=active ");
     expect_scan(fixture, "\xff\xff", 2, 99, "");
 }
 

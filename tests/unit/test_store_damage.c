@@ -55,7 +55,7 @@ static void write_tables(const char *folder)
 
 static void scan(const char *folder)
 {
-    struct database_cursor *cursor = database_cursor_open(open_at(folder), NULL, 0, 0);
+    struct database_cursor *cursor = database_cursor_open(open_at(folder), NULL, 0, NULL, 0);
     struct omap_entry row;
 
     while (database_cursor_get(cursor, &row)) {
