@@ -147,7 +147,7 @@ struct client {
     uint64_t leader;
     uint64_t replica_zxid;
     uint64_t file_bytes_max;
-    bool quotas, histories; /* the newest answer says that there are some */
+    bool quotas, histories;              /* the newest answer says that there are some */
     uint8_t ensemble[ENSEMBLE_ID_BYTES]; /* of the first replica; others are not used */
     bool has_ensemble;
     bool other_ensemble_logged; /* a replica of another ensemble was met and logged */
@@ -157,7 +157,7 @@ struct client {
     bool read_only;
     bool no_root;
     uint32_t replica_level; /* as in Welcome; before the first: FEATURE_LEVEL_MAX */
-    char *root;         /* of the key, owned; NULL: the whole tree */
+    char *root;             /* of the key, owned; NULL: the whole tree */
 
     /* Pings of this link. */
     uint64_t last_ping;

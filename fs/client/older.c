@@ -64,6 +64,7 @@ enum err older_downgrade(const struct client *client, Wire__Request *request)
     if (client->replica_level < FEATURE_HISTORY && needs_history(request)) {
         return ERR_OLD_REPLICAS;
     }
-    return client->replica_level == 0 && request->body_case == WIRE__REQUEST__BODY_OP ? downgrade(request->op)
-                                                                            : ERR_OK;
+    return client->replica_level == 0 && request->body_case == WIRE__REQUEST__BODY_OP
+               ? downgrade(request->op)
+               : ERR_OK;
 }

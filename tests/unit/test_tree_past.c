@@ -298,7 +298,8 @@ static Wire__Part random_part(struct run *run, struct scratch *scratch)
         scratch->remove = *WIRE(RemoveOp, remove_op, .at = at);
     } else if (kind == WIRE__PART__BODY_RENAME) {
         /* The directory with the history keeps its path. */
-        scratch->rename = *WIRE(RenameOp, rename_op, .from = at->path.len > 2 ? at : to, .to = to, .exchange = coin && to->path.len > 2);
+        scratch->rename = *WIRE(RenameOp, rename_op, .from = at->path.len > 2 ? at : to, .to = to,
+                                .exchange = coin && to->path.len > 2);
     } else {
         scratch->link = *WIRE(LinkOp, link_op, .at = at, .to = to);
     }
