@@ -7,6 +7,7 @@
 #   make SAN=address,undefined ...  builds and tests with sanitizers
 #   make CC=clang ...               builds and tests with clang
 #   make ARCH=arm64 deb             builds for arm64; `unit` runs its tests under qemu-user
+#   make PGO=1 ...                  optimises with the profile of a short load; also for `deb` and `check`
 #   make ROCKSDB=PREFIX ...         links the static RocksDB that is installed in PREFIX
 
 # ARCH counts only on the command line: other tools export ARCH with different architecture names.
@@ -46,6 +47,9 @@ ifdef FUZZ
 BUILD := build/fuzz
 else ifdef PLANTS
 BUILD := build/plants
+else ifdef PGO
+$(if $(compiler)$(SAN),$(error PGO=$(PGO): needs gcc for this machine; leave out CC, ARCH and SAN))
+BUILD := build/$(if $(filter training,$(PGO)),pgo-training,pgo)
 else
 BUILD := build/$(or $(subst $() ,-,$(strip $(compiler) $(addprefix san-,$(dash_san)))),release)
 endif
@@ -77,6 +81,13 @@ else
 WARNINGS += -Wnull-dereference -Werror
 HARDENING := -O2 -fstack-protector-strong -D_FORTIFY_SOURCE=2
 LINKING := -Wl,-z,relro,-z,now
+endif
+ifeq ($(BUILD),build/pgo-training)
+HARDENING += -fprofile-generate
+LINKING += -fprofile-generate
+else ifeq ($(BUILD),build/pgo)
+# Code that the load does not reach is optimised as usual. Threads race on the counters, hence the correction.
+HARDENING += -fprofile-use -fprofile-partial-training -fprofile-correction -Wno-missing-profile
 endif
 ifdef FUZZ
 HARDENING += -fsanitize=fuzzer-no-link
@@ -338,6 +349,15 @@ $(BUILD)/obj/tests/unit/%.o: private C_FLAGS += -O0 -U_FORTIFY_SOURCE
 
 $(WIRE).o: $(WIRE).c $(WIRE).h $(BUILD)/flags
 	$(call say,CC,$<) $(CC) $(C_FLAGS) -w -c -o $@ $<
+
+ifeq ($(BUILD),build/pgo)
+$(call objects,$(SOURCES_common) $(SOURCES_net) $(SOURCES_server) server/host/main.c) $(WIRE).o: $(BUILD)/profile
+$(BUILD)/profile: FORCE
+	@packaging/deps.sh test
+	@$(MAKE) PGO=training build/pgo-training/bin/quorumd
+	@$(MAKE) PGO= $(addprefix build/release/,bin/quorumctl tests/cluster/free_ports tests/bench/bench_zookeeper)
+	@test $@ -nt build/pgo-training/bin/quorumd || { packaging/profile.sh && touch $@; }
+endif
 
 $(LIB_common): $(call objects,$(SOURCES_common)) $(WIRE).o
 $(LIB_net): $(call objects,$(SOURCES_net))
