@@ -134,7 +134,7 @@ def text_of(table, x_title, name_of_x):
 def text_of_memory(table):
     out = ['| nodes | | quorumfs | ZooKeeper | times |', '|---|---|---|---|---|']
     for what, title in (('memory', 'memory, MiB'), ('list first', 'the first listing, ms'), ('list again', 'the next one, ms'),
-                        ('list changed', 'one behind a change, ms')):
+                        ('list changed', 'one after a change, ms')):
         out += [f'| {short(x)} | {title} | {pair(ours, theirs, True)} |' for x, ours, theirs in table.get(what, ())]
     return out
 
