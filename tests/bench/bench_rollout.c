@@ -171,13 +171,19 @@ static void run_hosts(size_t count, char **servers, size_t server_count)
 {
     static uv_loop_t loops[LOOPS_MAX];
     static struct host hosts[HOSTS_MAX];
+    struct buffer list = {0};
     size_t loop_count = 0;
 
     for (size_t i = 0; i < count; i++) {
         if (i % IN_LOOP_MAX == 0) {
             CHECK(uv_loop_init(&loops[loop_count++]) == 0);
         }
-        host_start(&hosts[i], i, &loops[loop_count - 1], servers[i % server_count]);
+        /* With one address only, a client reconnects at the first late pong. */
+        buffer_clear(&list);
+        for (size_t k = 0; k < server_count; k++) {
+            expect_ok(buffer_printf(&list, k != 0 ? ",%s" : "%s", servers[(i + k) % server_count]));
+        }
+        host_start(&hosts[i], i, &loops[loop_count - 1], (const char *)list.data);
         (void)uv_run(&loops[loop_count - 1], UV_RUN_NOWAIT);
         while (ready_count + (i + 1 < count ? COMING_MAX : 0) <= i) {
             turn(loops, loop_count);

@@ -255,7 +255,8 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     ctl 1 create /config/main
     ctl 1 rollout only "*,$(printf 'a%.0s' {1..1000})" /config/main
     ctl 1 key add many >"$T/many.key"
-    in_background "$QUORUMFS_TESTS/bench/bench_rollout" hosts "$T/many.key" "$count" "127.0.0.1:${CLIENT_PORTS[2]}" >/dev/null
+    in_background "$QUORUMFS_TESTS/bench/bench_rollout" hosts "$T/many.key" "$count" \
+        "127.0.0.1:${CLIENT_PORTS[2]}" "127.0.0.1:${CLIENT_PORTS[3]}" >/dev/null
     ctl 1 rollout wait -w 60 -n "$count" /config
     ctl 1 set /config/main 1
     ctl 1 --json rollout wait -w 60 --long /config >"$T/all"
