@@ -137,3 +137,13 @@ PYTHON
     mount_tree b 2 3 1
     [ "$(figure=calls cost "assert len([os.lstat('many/' + name) for name in os.listdir('many')]) == 1000")" -lt 250 ]
 }
+
+@test "new names in a directory that this host has made need no lookup, and names from other hosts still appear" {
+    mkdir "$B/new"
+    [ "$(figure=calls cost "[os.mknod(f'new/{i}') for i in range(50)]")" -lt 75 ]
+    [ ! -e "$B/new/asked" ]
+    ctl 1 create /new/asked
+    ctl 1 create /new/unasked
+    sync "$B"
+    stat "$B/new/asked" "$B/new/unasked" "$B/new/"{0..49}
+}

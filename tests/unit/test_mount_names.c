@@ -104,6 +104,53 @@ static void the_oldest_names_are_evicted_first(void **state)
     assert_int_equal(known(root, name), 100 + NAMES_KNOWN_MAX);
 }
 
+static void forget(struct inode *in, const char *name)
+{
+    names_forget(&fixture.mount, in, name, strlen(name));
+}
+
+static void a_new_directory_knows_missing_names_until_an_unknown_one_changes(void **state)
+{
+    (void)state;
+    names_learn_empty(&fixture.mount, dir);
+    learn(dir, "own", NAMES_NO_NODE);
+    forget(dir, "own");
+    assert_int_equal(known(dir, "own"), 0);
+    assert_int_equal(known(dir, "other"), NAMES_NO_NODE);
+    forget(dir, "foreign");
+    assert_int_equal(known(dir, "foreign"), 0);
+    assert_int_equal(known(dir, "own"), 0);
+    assert_int_equal(known(dir, "other"), 0);
+}
+
+static void a_long_name_or_a_lost_promise_ends_the_knowledge_of_missing_names(void **state)
+{
+    char name[SHORT_NAME_BYTES_MAX + 2] = "";
+    (void)state;
+    memset(name, 'n', sizeof name - 1);
+    names_learn_empty(&fixture.mount, dir);
+    learn(dir, name, NAMES_NO_NODE);
+    forget(dir, name);
+    assert_int_equal(known(dir, "other"), 0);
+    names_learn_empty(&fixture.mount, dir);
+    names_forget_all(dir);
+    learn(dir, "a", 5);
+    assert_int_equal(known(dir, "other"), 0);
+}
+
+static void an_evicted_name_is_not_taken_for_a_missing_one(void **state)
+{
+    char name[16];
+    (void)state;
+    names_learn_empty(&fixture.mount, dir);
+    learn(dir, "first", 5);
+    for (unsigned i = 0; i < NAMES_KNOWN_MAX; i++) {
+        (void)snprintf(name, sizeof name, "%u", i);
+        learn(root, name, 100 + i);
+    }
+    assert_int_equal(known(dir, "first"), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -113,6 +160,9 @@ int main(void)
         TEST(a_change_of_a_name_forgets_only_that_name),
         TEST(a_directory_that_loses_its_promise_forgets_all_names),
         TEST(the_oldest_names_are_evicted_first),
+        TEST(a_new_directory_knows_missing_names_until_an_unknown_one_changes),
+        TEST(a_long_name_or_a_lost_promise_ends_the_knowledge_of_missing_names),
+        TEST(an_evicted_name_is_not_taken_for_a_missing_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

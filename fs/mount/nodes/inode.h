@@ -58,6 +58,7 @@ struct inode {
     bool moves_often;    /* moved.c: another name was removed shortly before moved_ms */
     uint64_t names_mark; /* mount->change_count at the last change of its entries */
     uint64_t names_number; /* names.c: key of its cached names; 0: none are cached */
+    bool has_all_names;    /* names.c: a name that was never cached does not exist */
 
     uint64_t missed_ms; /* prefetch.c: loop time of the last lookup in it that asked the replica */
     uint32_t misses;    /* consecutive such lookups */

@@ -13,6 +13,9 @@
 #include "common/check.h"
 #include "common/limits.h"
 
+/* Instead of an ino: the name has changed, in a directory whose other names are all known. */
+#define CHANGED (NAMES_NO_NODE - 1)
+
 struct name_key {
     uint64_t dir_number;
     char name[NAME_BYTES_SHOWN];
@@ -27,6 +30,7 @@ struct known_name {
 struct names {
     struct known_name *table;
     uint64_t numbers; /* the last names_number assigned */
+    uint64_t evicted; /* the highest names_number of an evicted name */
 };
 
 static size_t key_set(struct name_key *key, const struct inode *dir, const void *name, size_t len)
@@ -55,6 +59,13 @@ static void name_drop(struct names *names, struct known_name *known)
     free(known);
 }
 
+static void evict_oldest(struct names *names)
+{
+    uint64_t number = names->table->key.dir_number;
+    names->evicted = number > names->evicted ? number : names->evicted;
+    name_drop(names, names->table);
+}
+
 void names_learn(struct mount *mount, struct inode *dir, const void *name, size_t len, uint64_t ino)
 {
     struct known_name *known = name_find(mount, dir, name, len);
@@ -63,7 +74,7 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
         return;
     }
     if (HASH_COUNT(mount->names->table) >= NAMES_KNOWN_MAX) {
-        name_drop(mount->names, mount->names->table);
+        evict_oldest(mount->names);
     }
     known = malloc(offsetof(struct known_name, key.name) + len);
     if (known == NULL) {
@@ -80,20 +91,33 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
     }
 }
 
+void names_learn_empty(struct mount *mount, struct inode *dir)
+{
+    dir->names_number = ++mount->names->numbers;
+    dir->has_all_names = true;
+}
+
 bool names_know(const struct mount *mount, const struct inode *dir, const void *name, size_t len,
                 uint64_t *out_ino)
 {
     const struct known_name *known = name_find(mount, dir, name, len);
-    if (known != NULL) {
-        *out_ino = known->ino;
+    bool is_known = known != NULL ? known->ino != CHANGED
+                                  : dir->has_all_names && dir->names_number > mount->names->evicted;
+    if (is_known) {
+        *out_ino = known != NULL ? known->ino : NAMES_NO_NODE;
     }
-    return known != NULL;
+    return is_known;
 }
 
-void names_forget(struct mount *mount, const struct inode *dir, const void *name, size_t len)
+/* The kernel looks a name up before it changes it. So a directory keeps all its names while only this host changes it. */
+void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);
-    if (known != NULL) {
+    /* A long name also has a short form, which the mount cannot derive. */
+    dir->has_all_names = dir->has_all_names && known != NULL && len <= SHORT_NAME_BYTES_MAX;
+    if (dir->has_all_names) {
+        known->ino = CHANGED;
+    } else if (known != NULL) {
         name_drop(mount->names, known);
     }
 }
@@ -101,6 +125,7 @@ void names_forget(struct mount *mount, const struct inode *dir, const void *name
 void names_forget_all(struct inode *dir)
 {
     dir->names_number = 0;
+    dir->has_all_names = false;
 }
 
 enum err names_new(struct mount *mount)

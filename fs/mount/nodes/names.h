@@ -22,12 +22,15 @@
 void names_learn(struct mount *mount, struct inode *dir, const void *name, size_t len,
                  uint64_t ino);
 
+/* Caches that the directory has no names. Until another host changes it, lookups of new names then need no request. */
+void names_learn_empty(struct mount *mount, struct inode *dir);
+
 /* False: the name is not cached. */
 bool names_know(const struct mount *mount, const struct inode *dir, const void *name, size_t len,
                 uint64_t *out_ino);
 
 /* Forget one name, or all names of a directory. */
-void names_forget(struct mount *mount, const struct inode *dir, const void *name, size_t len);
+void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len);
 void names_forget_all(struct inode *dir);
 
 enum err names_new(struct mount *mount); /* ERR_MEMORY */

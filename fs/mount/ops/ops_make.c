@@ -15,6 +15,7 @@
 #include "fs/mount/files/shown.h"
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/locks/lifetime.h"
+#include "fs/mount/nodes/names.h"
 #include "fs/mount/tasks/retry.h"
 
 struct make_task {
@@ -147,6 +148,9 @@ static enum err take_made(struct make_task *make, enum err err, const Wire__Answ
     }
     task->inode = inode;
     inode_ref(inode);
+    if (S_ISDIR(make->mode) && inode->promised && inode->attr.children == 0) {
+        names_learn_empty(task->mount, inode);
+    }
     lifetime_made(task->mount, inode, make->owned);
     make->owned = NULL;
     ops_name_changed(task->mount, make->at.parent, make->at.name, make->at.name_len);
