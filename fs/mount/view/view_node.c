@@ -48,6 +48,7 @@ static void drop(struct view_nodes *nodes, struct view_node *node)
 {
     while (node != NULL) {
         struct view_node *parent = node->parent;
+        CHECK(nodes->by_nodeid != NULL && nodes->by_key != NULL);
         HASH_DELETE(by_nodeid, nodes->by_nodeid, node);
         HASH_DELETE(by_key, nodes->by_key, node);
         nodes->bytes -= bytes_of(node);
