@@ -329,7 +329,7 @@ static void set_leader(struct client *client, uint64_t leader)
                                                                   ? client->timers.probe_after_ms
                                                                   : client->timers.probe_ms);
     }
-    /* A session that was attached before can read here. Its writes wait. */
+    /* A client whose session was attached before can read from this replica. Its writes wait. */
     if (client->session != 0 && client->phase != PHASE_OPENED && client->state != CLIENT_READY) {
         client_notify_state(client, CLIENT_READY);
     }
@@ -508,8 +508,7 @@ static bool lease_renew(struct client *client, uint64_t confirmed_ping)
 
 static void on_pong(struct client *client, const Wire__Pong *pong)
 {
-    /* A replica also sends a pong when the leader changes. It names the newest ping, or 0 before
-     * the first. */
+    /* A replica also sends a pong when the leader changes. That pong names the newest ping, or 0 if there was none. */
     if (pong->ping > client->last_ping || pong->confirmed_ping > client->last_ping) {
         attach_lost(client, "malformed pong", false);
         return;
@@ -527,7 +526,7 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
     }
     client->replica_zxid = pong->applied_zxid;
     if (client->phase == PHASE_OPENED) {
-        /* Until the attach has checked it, the replica may have a different history. */
+        /* Until the attach has checked the replica, the replica may have a different history. */
         mark_take(client, pong->applied_zxid, pong->mark);
     }
     if (pong->file_bytes_max != 0) { /* An older replica does not send it. */

@@ -163,7 +163,7 @@ static enum err call_repack(struct client *client, struct call *call)
     enum err err =
         wire_unpack(&wire__to_replica__descriptor, frame.message, frame.message_len, &message);
     if (err != ERR_OK) {
-        CHECK(err == ERR_MEMORY); /* We packed it ourselves. */
+        CHECK(err == ERR_MEMORY); /* We packed the frame ourselves. */
         return err;
     }
     Wire__Request *request = ((Wire__ToReplica *)message)->request;
@@ -325,7 +325,7 @@ static enum err call_is_allowed(const struct client *client, const Wire__Request
 static enum err call_early_error(const struct client *client, bool write, uint32_t timeout_ms)
 {
     if (write && client->is_restored) {
-        return ERR_SESSION_EXPIRED; /* Its inode number may now belong to another node. */
+        return ERR_SESSION_EXPIRED; /* The write's inode number may now belong to another node. */
     }
     return write && client->no_leader_failed && timeout_ms != 0 ? ERR_NO_LEADER : ERR_OK;
 }

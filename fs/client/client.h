@@ -51,7 +51,7 @@ struct client_options {
     const struct tls_psk *key;
     bool session;        /* false: reads only */
     bool promises;       /* for mounts: receive pushed changes and discover the other replicas */
-    uint32_t timeout_ms; /* of the session; 0: default */
+    uint32_t timeout_ms; /* session timeout; 0: default */
     /* Not NULL: attach to this session of a process that has ended, instead of opening one. The
      * session can be closed, but not used for writes, because the numbers of its writes are
      * unknown. CLIENT_LOST: it has expired. Copied. */
@@ -133,7 +133,7 @@ struct client_status {
     uint64_t restores;
     uint64_t file_bytes_max;
     bool quotas;             /* the newest answer says that there are quotas */
-    bool histories;          /* likewise histories */
+    bool histories;          /* the newest answer says that there are histories */
     bool lease_valid;        /* no other session has our locks; checked now */
     uint64_t lease_until_ms; /* CLOCK_BOOTTIME; 0: no session */
     /* session timeout as granted; the session lasts at least until lease_until_ms plus a quarter of

@@ -17,29 +17,29 @@
 #define PROTOCOL_VERSION   1u
 #define ENSEMBLE_ID_BYTES  16u
 #define CALLS_MAX          16384u      /* calls that have not ended; above: ERR_LIMIT */
-#define CALLS_BYTES_MAX    (64u * MIB) /* total size of their requests */
-#define CALL_BUCKETS       4096u       /* of the table by call number */
-#define FORGETS_MAX        65536u      /* unsent; any more are dropped, so their promises stay */
-#define NODES_PER_MESSAGE  1024u       /* nodes in one Forget or Reclaim */
-#define RECLAIMS_IN_FLIGHT 4u          /* unanswered Reclaim messages */
-#define PING_TIMES         64u         /* remembered send times of pings */
+#define CALLS_BYTES_MAX    (64u * MIB) /* total request size of unfinished calls */
+#define CALL_BUCKETS       4096u       /* hash buckets of the table of calls */
+#define FORGETS_MAX        65536u /* unsent forgets; more are dropped, so their promises stay */
+#define NODES_PER_MESSAGE  1024u  /* nodes in one Forget or Reclaim */
+#define RECLAIMS_IN_FLIGHT 4u     /* unanswered Reclaim messages */
+#define PING_TIMES         64u    /* remembered send times of pings */
 
 /* All timeouts and intervals of a client, in milliseconds. */
 struct client_timers {
     uint32_t connect_ms;     /* from connect to Welcome */
     uint32_t open_ms;        /* from OpenSession to Opened, while a leader is known */
     uint32_t good_ms;        /* a connection that lasts this long resets `failures` */
-    uint32_t ping_ms;        /* between pings; also at most a sixth of the timeout */
-    uint32_t ping_busy_ms;   /* while calls are unanswered, to notice a frozen replica sooner */
+    uint32_t ping_ms;        /* between pings; at most a sixth of the session timeout */
+    uint32_t ping_busy_ms;   /* ping interval during calls, to notice a frozen replica sooner */
     uint32_t pong_limit_ms;  /* how long the replica may be silent after a ping */
     uint32_t backoff_min_ms; /* between two attempts, after all servers were tried once */
     uint32_t backoff_max_ms;
-    uint32_t refused_min_ms; /* the same while all servers refuse us */
+    uint32_t refused_min_ms; /* replaces backoff_min_ms while all servers refuse us */
     uint32_t refused_max_ms;
     uint32_t probe_after_ms; /* time without a leader before other servers are probed */
     uint32_t probe_ms;       /* between two probes */
-    uint32_t cancel_ms;      /* for the outcome of a cancel */
-    uint32_t close_ms;       /* for the close of the session */
+    uint32_t cancel_ms;      /* time to wait for the outcome of a cancel */
+    uint32_t close_ms;       /* time to wait for the close of the session */
 };
 
 enum call_state {
@@ -65,8 +65,8 @@ struct call {
     uint64_t deadline_ms; /* of the loop's clock; UINT64_MAX: none */
     enum call_state state;
     enum give_up give_up; /* sent writes: `cancel` follows or has been answered */
-    struct call *cancel;  /* of a write that is given up */
-    struct call *target;  /* of a cancel: its write */
+    struct call *cancel;  /* the cancel of this write, once the write is given up */
+    struct call *target;  /* cancels only: the write to be canceled */
     enum err end_err;
     bool write;
     struct buffer frame;    /* the ToReplica as it was or will be sent */
@@ -98,7 +98,7 @@ struct reclaim {
     struct client_promise *promises; /* owned */
     size_t count;
     size_t sent;
-    size_t unanswered; /* messages */
+    size_t unanswered; /* Reclaim messages without an answer */
     bool active;
     void (*done)(void *arg, enum err err);
     void *arg;
@@ -132,7 +132,7 @@ struct client {
     /* Connection. */
     enum phase phase;
     struct link *link;
-    size_t server; /* of the link, or the next one to try */
+    size_t server; /* index of the link's server, or of the next one to try */
     size_t failures;
     uint64_t retry_ms;
     uint64_t deadline_ms;
@@ -147,8 +147,8 @@ struct client {
     uint64_t leader;
     uint64_t replica_zxid;
     uint64_t file_bytes_max;
-    bool quotas, histories;              /* the newest answer says that there are some */
-    uint8_t ensemble[ENSEMBLE_ID_BYTES]; /* of the first replica; others are not used */
+    bool quotas, histories;              /* the newest answer says that such settings exist */
+    uint8_t ensemble[ENSEMBLE_ID_BYTES]; /* the first replica's; other ensembles are skipped */
     bool has_ensemble;
     bool other_ensemble_logged; /* a replica of another ensemble was met and logged */
     uint64_t reconnects;
@@ -156,8 +156,8 @@ struct client {
     bool trusted;
     bool read_only;
     bool no_root;
-    uint32_t replica_level; /* as in Welcome; before the first: FEATURE_LEVEL_MAX */
-    char *root;             /* of the key, owned; NULL: the whole tree */
+    uint32_t replica_level; /* feature level from Welcome; initially FEATURE_LEVEL_MAX */
+    char *root; /* directory to which the key is confined, owned; NULL: the whole tree */
 
     /* Pings of this link. */
     uint64_t last_ping;

@@ -99,7 +99,7 @@ void giveup_canceled(struct client *client, struct call *cancel, enum err err,
         err = reason_of(call);
         answer = NULL;
     } else if (err == ERR_ANSWER_LOST || err == ERR_INVALID) {
-        err = ERR_TIMEOUT; /* The ensemble does not know either. */
+        err = ERR_TIMEOUT; /* The ensemble does not know the outcome either. */
         answer = NULL;
     }
     call_finish(client, call, err, answer);
@@ -113,7 +113,7 @@ bool giveup_may_end(struct client *client, struct call *call, enum err err)
     if (call->cancel->state == CALL_SENT || (call->done == NULL && err == ERR_OK)) {
         return false;
     }
-    call_end(client, call->cancel, ERR_OK); /* Not needed any more. */
+    call_end(client, call->cancel, ERR_OK); /* The cancel is not needed any more. */
     call->cancel = NULL;
     return true;
 }

@@ -37,7 +37,7 @@ void probe_message(struct client *client, const Wire__ToClient *message)
     struct link *probe = client->probe;
 
     if (message->body_case == WIRE__TO_CLIENT__BODY_HEALTH) {
-        return; /* Its Welcome may follow. */
+        return; /* The probed server's Welcome may still arrive. */
     }
     if (message->body_case == WIRE__TO_CLIENT__BODY_WELCOME &&
         message->welcome->version == PROTOCOL_VERSION && message->welcome->leader != 0 &&
@@ -62,7 +62,7 @@ void probe_tick(struct client *client, uint64_t now_ms)
         return;
     }
     if (client->probe != NULL) {
-        probe_close(client); /* It did not answer in time. */
+        probe_close(client); /* The probed server did not answer in time. */
         return;
     }
     client->probe_server = (client->probe_server + 1) % client->servers.count;

@@ -23,7 +23,7 @@ struct client_watch {
     struct client_watch *previous;
     struct client_watch *next;
     struct client *client;
-    struct client_watch_options options; /* path: not used */
+    struct client_watch_options options; /* options.path is not used; see `path` below */
     uint64_t number;
     uint64_t zxid;
     uint32_t skip;
@@ -192,7 +192,8 @@ static void move(struct client_watch *watch, const Wire__WatchChanges *message)
     const Wire__Change *last =
         message->n_changes > 0 ? message->changes[message->n_changes - 1] : NULL;
 
-    if (last != NULL && last->zxid > message->zxid) { /* The middle of an entry. */
+    /* The message ends in the middle of an entry. */
+    if (last != NULL && last->zxid > message->zxid) {
         watch->zxid = last->zxid - 1;
         watch->skip = last->number;
     } else if (!watch->has_position || message->zxid > watch->zxid || last != NULL) {

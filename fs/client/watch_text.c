@@ -71,8 +71,8 @@ enum err watch_text_change(const Wire__Change *change, const char *root, struct 
         return ERR_OK;
     }
     if (change->to_path.len > 0 && (path == NULL || to_path == NULL)) {
-        /* One path lies outside: this is a create or a remove. An exchange puts another node in
-         * the place. */
+        /* One path lies outside `root`, so the rename appears as a create or a remove. An exchange appears as a create,
+         * because another node takes the path. */
         event = path != NULL && !change->exchanged ? "removed" : "created";
     }
     if (path == NULL) {
