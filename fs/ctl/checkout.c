@@ -54,7 +54,7 @@ static bool set_metadata(const char *path, const Wire__Attr *attr, bool is_dir)
     mode_t mode = (attr->mode & ACCESSPERMS) | (is_dir ? S_IRWXU : S_IRUSR);
 
     if (is_dir && attr->kind == WIRE__KIND__KIND_PLAIN) {
-        mode |= (mode & 0444) >> 2; /* as in mounts */
+        mode |= (mode & 0444) >> 2; /* Read permission implies search, as in mounts. */
     }
     if ((attr->kind != WIRE__KIND__KIND_SYMLINK && chmod(path, mode) != 0) ||
         utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) != 0) {
@@ -118,7 +118,7 @@ static enum err write_nodes(struct subtree *subtree, const char *top)
             }
         }
     }
-    /* Only now, because each new child changes the time of its directory. */
+    /* Set the metadata last, because each new child changes the mtime of its directory. */
     for (size_t i = subtree->count; err == ERR_OK && i-- > 0;) {
         const struct subtree_node *node = &subtree->nodes[i];
         err = subtree_join(top, node->path, &local);

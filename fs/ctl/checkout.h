@@ -14,10 +14,10 @@
 /* The caller may set the first three fields, and zeroes the rest. */
 struct checkout {
     size_t nodes_max;     /* 0: SUBTREE_NODES_MAX */
-    uint64_t bytes_max;   /* of all data; 0: no limit */
+    uint64_t bytes_max;   /* limit for the data of all nodes; 0: none */
     bool is_strict;       /* a copy of today's state fails if any node changes meanwhile */
-    struct buffer folder; /* in $TMPDIR or /tmp, with mode 0700; empty: there is none */
-    struct buffer path;   /* of the copy, inside the folder; a C string */
+    struct buffer folder; /* private folder in $TMPDIR or /tmp, mode 0700; empty: none */
+    struct buffer path;   /* path of the copy, inside `folder`; a C string */
     Wire__Attr attr;      /* of the node that was copied */
     uint64_t stamp;       /* a hash of the inode numbers, versions and times of all nodes */
 };

@@ -25,7 +25,7 @@ enum ctl_exit {
     CTL_FAILED = 1, /* reported on stderr */
     CTL_USAGE = 2,
     CTL_REFUSED = 3,    /* rollout: a host has refused the change */
-    CTL_INCOMPLETE = 4, /* rollout: too few hosts have it */
+    CTL_INCOMPLETE = 4, /* rollout: too few hosts have the change */
     /* For commands that run a program. They pass the program's own exit code on unchanged. */
     CTL_NOT_ACQUIRED = 122, /* the lock was not acquired in time */
     CTL_LOST = 123,         /* the lock was lost, and the program was terminated */
@@ -36,7 +36,7 @@ enum ctl_exit {
 };
 
 #define CTL_OPTIONS_MAX   12u
-#define CTL_ARGUMENTS_MAX INT_MAX /* of a program: the kernel's limit is lower */
+#define CTL_ARGUMENTS_MAX INT_MAX /* arguments of a program; the kernel's limit is lower */
 #define CTL_LIST_MAX      64u     /* values of an option that may be given more than once */
 #define CTL_SIGNALS       3u
 
@@ -57,15 +57,15 @@ struct ctl {
     bool json;
     uint32_t timeout_ms;
     bool given[128];        /* options of the command, by letter */
-    const char *value[128]; /* their last values */
+    const char *value[128]; /* the last value of each option */
     /* all values of the command's option `many`, NULL-terminated */
     const char *list[CTL_LIST_MAX + 1];
     size_t list_count;
     bool dashes;       /* -- preceded the remaining arguments */
-    const char *mount; /* of --mount */
+    const char *mount; /* the value of --mount */
     bool
         interrupted; /* stop waiting: ctl_ask returns ERR_CANCELED, or ERR_OK if the answer came first */
-    uv_signal_t signals[CTL_SIGNALS]; /* of ctl_catch_signals */
+    uv_signal_t signals[CTL_SIGNALS]; /* signal handles of ctl_catch_signals */
     struct buffer servers_found;      /* servers of the mount that was named */
     struct buffer key_found;          /* key file of that mount */
     struct buffer mountpoint;         /* paths below it are paths of the tree; empty: none */
@@ -199,7 +199,7 @@ enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out);
 enum err ctl_read_data(struct ctl *ctl, const struct buffer *path, struct buffer *data,
                        Wire__Answer **out);
 
-/* The same for any address, also one of the past. */
+/* Like ctl_read_data, for any address, including an address in the past. */
 enum err ctl_read_data_at(struct ctl *ctl, Wire__Address *at, struct buffer *data,
                           Wire__Answer **out);
 

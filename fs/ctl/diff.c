@@ -24,17 +24,17 @@
 struct side {
     struct moment moment;
     struct subtree subtree;
-    const struct subtree_node *node; /* at the current path; NULL: there was none */
+    const struct subtree_node *node; /* the node at the current path; NULL: this side has none */
     struct buffer data;
 };
 
 struct comparison {
     struct ctl *ctl;
     struct side sides[2];
-    struct buffer path; /* the current one, absolute; a C string */
+    struct buffer path; /* the path being compared, absolute; a C string */
     json_t *paths;      /* with --json: the differences so far */
     bool differs;
-    bool is_reported; /* the error that ends the comparison */
+    bool is_reported; /* the error that ends the comparison is already on stderr */
 };
 
 /* ---- diff(1) ---- */

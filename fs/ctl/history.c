@@ -12,7 +12,7 @@
 #include "fs/ctl/moment.h"
 
 #define SAMPLE_MAX 1000u /* the newest changes, among which the busiest path is found */
-#define SAMPLE_MIN 100u  /* fewer changes fill no history */
+#define SAMPLE_MIN 100u  /* below this many changes, no busiest path is reported */
 
 enum {
     NONE = 1,
@@ -118,7 +118,8 @@ static enum err show(struct ctl *ctl)
         ctl_ask_details(ctl, REQUEST_HISTORY_READ(AT_PATH(path->data, path->len)), &answer);
 
     if (err == ERR_NO_HISTORY) {
-        err = ctl_ask(ctl, REQUEST_LOOKUP(AT_PATH(path->data, path->len)), NULL); /* a typo? */
+        /* Report a path that does not exist. */
+        err = ctl_ask(ctl, REQUEST_LOOKUP(AT_PATH(path->data, path->len)), NULL);
     } else if (err == ERR_OK) {
         err = journal_read(&journal, SAMPLE_MAX);
     }

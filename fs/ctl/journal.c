@@ -145,7 +145,7 @@ static enum err take_page(struct journal *journal, const Wire__Answer *page)
     return err;
 }
 
-/* True if the page ends behind the place where it began. */
+/* True if the page makes progress: the next page starts further back in the history. */
 static bool advances(const struct journal *journal, const Wire__Answer *page)
 {
     if (page->next_zxid == journal->next_zxid) {

@@ -10,7 +10,7 @@
 
 struct journal_change {
     const Wire__LoggedChange *logged;
-    const char *scope; /* the path that the journal followed at that time */
+    const char *scope; /* the path that the journal was following at this change */
 };
 
 /* The caller sets the first two fields and zeroes the rest. */
@@ -19,17 +19,18 @@ struct journal {
     const char *scope; /* the path that is read next; the first one must outlive the journal */
     const Wire__History *history;   /* set by the first page */
     struct journal_change *changes; /* newest first, also within an entry */
-    size_t count;                   /* of the changes of whole entries */
+    size_t count;                   /* number of changes from entries that were read completely */
     bool is_complete;               /* the history has no older change */
     /* Private. */
-    size_t pending; /* changes behind `count`, of an entry that may continue in the next page */
+    /* changes stored after the first `count`; their entry may continue in the next page */
+    size_t pending;
     size_t capacity;
     uint64_t next_zxid;
     uint32_t next_skip;
-    const Wire__LoggedChange *rename; /* the last one that changed the scope */
-    unsigned renames;                 /* that changed the scope within its entry */
-    struct buffer pages;              /* pointers to answers, owned */
-    struct buffer scopes;             /* pointers to strings, owned */
+    const Wire__LoggedChange *rename; /* the last rename that changed the scope */
+    unsigned renames;     /* renames that changed the scope within the entry of `rename` */
+    struct buffer pages;  /* pointers to answers, owned */
+    struct buffer scopes; /* pointers to strings, owned */
 };
 
 /* Reads until the journal has at least `count` changes or is complete. May be called again for more. */

@@ -77,8 +77,8 @@ static void on_child(struct keeper *keeper)
         keeper->ctl->interrupted = true;
     }
     if (family->ended && !keeper->kills && (WIFSIGNALED(family->status) || keeper->asked)) {
-        kill_all(keeper); /* The processes that it left may be in the middle of something, or
-                             need the lock. */
+        /* Descendants that the program left may be half done, or may need the lock. */
+        kill_all(keeper);
     }
 }
 
@@ -173,7 +173,7 @@ static void notify_launcher(struct keeper *keeper, uint64_t kill_at_ms)
 
     if (before > kill_at_ms && !keeper->orphaned) {
         (void)kill(keeper->launcher.pid,
-                   SIGCHLD); /* Wake it: it sleeps until the old, later time. */
+                   SIGCHLD); /* Wake the launcher: it sleeps until the old, later deadline. */
     }
 }
 
@@ -295,7 +295,7 @@ void keeper_wait(struct keeper *keeper)
 enum ctl_exit keeper_stop_code(const struct keeper *keeper)
 {
     if (keeper->orphaned) {
-        return CTL_BROKEN; /* The launcher is gone, so nobody sees the code. */
+        return CTL_BROKEN; /* The launcher is gone, so nobody sees the exit code. */
     }
     if (keeper->stop_signal != 0) {
         return (enum ctl_exit)(CTL_SIGNAL + keeper->stop_signal);

@@ -20,7 +20,7 @@ struct keeper {
     struct ctl *ctl;
     const char *path;                             /* for messages */
     char *const *program;                         /* argv, NULL-terminated */
-    uint32_t session_ms;                          /* timeout of the session */
+    uint32_t session_ms;                          /* session timeout */
     bool needs_session;                           /* terminate the program if the session is lost */
     enum ctl_exit (*work)(struct keeper *keeper); /* the command's work within the session */
     void (*turn)(struct keeper *keeper); /* while the program runs, after each turn; or NULL */
@@ -28,12 +28,12 @@ struct keeper {
     /* Updated by events from the ensemble. */
     bool attached;           /* the client has (re)attached; cleared before each request */
     uint64_t losses;         /* sessions that were lost */
-    uint64_t granted_ticket; /* of the newest LOCK_GRANTED, 0: none */
+    uint64_t granted_ticket; /* ticket of the newest LOCK_GRANTED; 0: none */
     uint64_t granted_zxid;
 
     /* Private to keeper.c. */
     struct launcher launcher;
-    int stop_signal; /* came before the program ran; 0: none */
+    int stop_signal; /* signal that came before the program ran; 0: none */
     bool orphaned;   /* the launcher is gone */
     bool late;       /* the timeout of keeper_limit_wait has expired */
     bool running;

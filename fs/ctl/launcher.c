@@ -24,7 +24,7 @@
 
 /* How a keeper ended. */
 struct outcome {
-    int status; /* of waitpid */
+    int status; /* the keeper's status from waitpid */
     bool frozen;
 };
 

@@ -47,7 +47,7 @@ struct launcher_shared {
      * extended it; UINT64_MAX: never */
     _Atomic uint64_t kill_at_ms;
     _Atomic pid_t program; /* 0: none */
-    struct client_key key; /* of the session; read when the keeper is gone */
+    struct client_key key; /* the session's key; read when the keeper is gone */
     atomic_bool lost;      /* the program was terminated because the lock or nodes were lost */
 };
 

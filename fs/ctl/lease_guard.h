@@ -32,7 +32,7 @@ enum lease_guard_state {
 struct lease_guard {
     enum lease_guard_state state;
     uint64_t lease_until_ms; /* CLOCK_BOOTTIME */
-    uint32_t timeout_ms;     /* of the session */
+    uint32_t timeout_ms;     /* session timeout */
 };
 
 /* The current state of the session. */

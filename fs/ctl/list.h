@@ -8,7 +8,7 @@
 #include "fs/ctl/ctl.h"
 
 struct list_entry {
-    const uint8_t *name; /* these point into the pages of the list */
+    const uint8_t *name; /* all pointers point into the pages of the list */
     size_t name_len;
     const Wire__Attr *attr;
 };

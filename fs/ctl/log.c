@@ -13,7 +13,7 @@
 #include "fs/ctl/moment.h"
 
 #define LINES_DEFAULT 100u
-#define WIDTH_MAX     40 /* of a column; longer texts shift the rest of their line */
+#define WIDTH_MAX     40 /* maximum column width; longer texts shift the rest of their line */
 
 static const char *const words[] = {
     [LOG_LINE_CREATED] = "created",     [LOG_LINE_CHANGED] = "changed",
@@ -31,7 +31,8 @@ struct log {
     struct buffer cell; /* the text of one column */
 };
 
-/* Reads more and more changes, until they make more lines than are wanted: the oldest line may lack its first steps. */
+/* Reads changes until they yield more lines than are wanted. The extra line is needed because the oldest line may lack
+ * its first changes. */
 static enum err read_lines(struct log *log, size_t wanted, bool joins)
 {
     struct journal *journal = &log->journal;

@@ -19,22 +19,23 @@
 #include "common/check.h"
 #include "common/omap.h"
 
-#define PAUSE_MAX_NS 2000000000 /* between two steps of one save */
+#define PAUSE_MAX_NS 2000000000 /* longest pause between two steps of one save */
 #define NEIGHBOURS   64u        /* lines on each side that may explain a temporary file */
 #define NO_LINE      SIZE_MAX
 
 struct joining {
-    struct log_line *lines; /* room for a line for each change */
+    struct log_line *lines; /* has room for one line per change */
     size_t count;
-    struct omap *newest; /* path to the index of its newest line */
+    struct omap *newest; /* maps a path to the index of its newest line */
     bool joins;
-    const Wire__LoggedChange *change; /* the current one */
-    ProtobufCBinaryData scope;        /* of the current change */
+    const Wire__LoggedChange *change; /* the change being processed */
+    ProtobufCBinaryData scope;        /* scope of `change` */
     size_t position;
     enum err err;
 };
 
-/* Each run of quorumctl is a deliberate step of its own. A writer that the replica hides from this client may be any. */
+/* True if changes by this writer may be joined as the steps of one save. That excludes quorumctl, whose runs are
+ * separate actions, and hidden writers, which cannot be told apart. */
 static bool may_take_steps(ProtobufCBinaryData writer)
 {
     static const char hidden[] = "- - -";
@@ -106,7 +107,7 @@ static bool is_save_of(const struct log_line *line, ProtobufCBinaryData path)
             line->kind == LOG_LINE_REPLACED);
 }
 
-/* True if the line has taken the name from its file. */
+/* True if the line has removed the file at `path` or renamed it away. */
 static bool has_vacated(const struct log_line *line, ProtobufCBinaryData path)
 {
     return line != NULL && ctl_is_equal(line->path, path) &&
@@ -234,7 +235,7 @@ static void take(struct joining *joining)
 
 /* ---- the result ---- */
 
-/* A temporary file is left out if the same action has a line of another kind. */
+/* True if a nearby line of another kind belongs to the same action. The temporary file's line is then left out. */
 static bool is_explained(const struct joining *joining, size_t index)
 {
     const struct log_line *line = &joining->lines[index];

@@ -27,13 +27,14 @@ struct log_line {
     /* RENAMED, EXCHANGED: the other path. REPLACED: the path that the old file has now; empty: none, or unknown. */
     ProtobufCBinaryData other;
     const Wire__LoggedChange *first;
-    const Wire__LoggedChange *last; /* has the writer, and the size and the rights afterwards */
-    bool has_rights;                /* CHANGED: mode, owner or an ACL was set too */
+    /* the line's last change: gives the writer, and the resulting size and rights */
+    const Wire__LoggedChange *last;
+    bool has_rights; /* CHANGED: mode, owner or an ACL was set too */
     /* Private. */
-    size_t position; /* of `last` among the changes, oldest first */
-    size_t
-        previous; /* the line with the same program's previous version of the file; SIZE_MAX: none */
-    bool is_new;  /* the program has created the file, in this line or in a previous one */
+    size_t position; /* index of `last` among the changes, oldest first */
+    /* index of the line with the same program's previous version of the file; SIZE_MAX: none */
+    size_t previous;
+    bool is_new; /* the program created the file, in this line or an earlier line */
     bool has_content;
     bool is_dropped;
 };

@@ -32,7 +32,7 @@ static void print_entry(const struct ctl *ctl, const struct list_entry *entry)
     if (ctl->given['l']) {
         ctl_mode_text(entry->attr, mode);
         ctl_time_text(entry->attr->mtime_ns, changed);
-        changed[19] = '\0'; /* to the second */
+        changed[19] = '\0'; /* Drop the fraction of a second and the zone. */
         (void)printf("%s %6u %6u %9llu %s %6u ", mode, entry->attr->uid, entry->attr->gid,
                      (unsigned long long)entry->attr->data_bytes, changed, entry->attr->version);
     }

@@ -89,7 +89,7 @@ static enum ctl_exit show(struct ctl *ctl)
 struct change {
     const char *name;
     Wire__MembersAction action;
-    int arguments_min; /* after the name */
+    int arguments_min; /* arguments after the name of the change */
     int arguments_max;
 };
 

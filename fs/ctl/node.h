@@ -31,7 +31,7 @@ enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct n
 /* Looks up a node. With ERR_OK *out is an answer with its attr, for ctl_free; else NULL. */
 enum err node_lookup(struct ctl *ctl, const struct buffer *path, Wire__Answer **out);
 
-/* The same for any address, also one of the past. */
+/* Like node_lookup, for any address, including an address in the past. */
 enum err node_lookup_at(struct ctl *ctl, Wire__Address *at, Wire__Answer **out);
 
 /* Looks up a node, creating it empty and of this kind if it is missing. */

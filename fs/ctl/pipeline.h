@@ -11,7 +11,7 @@
 struct pipeline {
     struct ctl *ctl;
     enum err harmless; /* error to ignore: another client has already made the change */
-    size_t count;      /* not answered yet */
+    size_t count;      /* changes not answered yet */
     uint64_t done;     /* how many changes were made here */
     enum err err;      /* the first error; ERR_TIMEOUT (unknown outcome) overrides any other */
 };
@@ -19,7 +19,7 @@ struct pipeline {
 /* Sends a change, waiting first if too many are in flight. After an error it was not sent. */
 enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request);
 
-/* Waits for all answers. Returns flight->err. */
+/* Waits for all answers. Returns pipeline->err. */
 enum err pipeline_wait(struct pipeline *pipeline);
 
 #endif

@@ -9,7 +9,7 @@
 #include "fs/ctl/keeper.h"
 
 struct queue_wanted {
-    const struct buffer *path; /* of the node */
+    const struct buffer *path; /* path of the node to lock */
     Wire__Kind kind;           /* the kind to create if the node is missing */
     Wire__LockSpace space;
     Wire__LockType type;

@@ -24,8 +24,8 @@ struct reporter {
     const char *host;
     struct client *client; /* NULL before the first report */
     uv_timer_t timer;
-    struct report report; /* the newest */
-    bool is_due;          /* it must be sent, or sent again */
+    struct report report; /* the newest report */
+    bool is_due;          /* `report` must be sent, or sent again */
     bool is_sending;
     bool is_closing;
     uint64_t retry_ms; /* the last pause after a failure; 0: the last report has arrived */

@@ -78,7 +78,7 @@ static void take_rollout(struct rounds *rounds, const Wire__Answer *answer)
         report->running_zxid = 0; /* The ensemble was restored from an older copy. */
     }
     if (report->running_zxid == 0 && own != NULL) {
-        report->running_zxid = own->running_zxid; /* from before this process started */
+        report->running_zxid = own->running_zxid; /* reported before this process started */
     }
 }
 
@@ -232,7 +232,7 @@ static void go_back(struct rounds *rounds, const struct state *failed)
     }
 }
 
-/* Notes that the host runs this state. With --back the rounds take it over. */
+/* Records that the host runs this state. With --back, moves the state into rounds->running. */
 static void adopt(struct rounds *rounds, struct state *state)
 {
     report_success(rounds, state->zxid);
@@ -293,7 +293,7 @@ static enum round take_state(struct rounds *rounds, struct state *state)
     return state_export(rounds->watching->ctl, state) ? run_commands(rounds, state) : ROUND_FAILED;
 }
 
-/* The host keeps what it runs. It has no state to take, because of `err`. */
+/* Leaves the host at its current state, because `err` prevents it from taking another. */
 static void stay(struct rounds *rounds, enum err err, uint64_t zxid)
 {
     static const char gone[] = "the node does not exist";
@@ -319,7 +319,7 @@ static bool is_pinned_beyond_history(const struct rounds *rounds, enum err err)
     return rounds->pinned_zxid != 0 && (err == ERR_HISTORY_EXPIRED || err == ERR_NO_HISTORY);
 }
 
-/* True if the last round has dealt with the state at which this host must stay. */
+/* True if the host is pinned and the last round has already handled the pinned state. */
 static bool is_at_pin(const struct rounds *rounds)
 {
     return rounds->pinned_zxid != 0 && rounds->pinned_zxid == rounds->report.zxid &&

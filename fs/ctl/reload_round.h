@@ -22,20 +22,21 @@ struct rounds {
     const struct reload_options *options;
     struct shell shell;
     struct reporter reporter;
-    bool has_level;       /* all replicas know histories */
-    bool has_history;     /* of the path, at the last look */
-    uint64_t asked_zxid;  /* the state of the ensemble at that look */
-    uint64_t pinned_zxid; /* this host must stay at that state; 0: it takes the newest */
+    bool has_level;       /* all replicas support histories */
+    bool has_history;     /* the path had a history at the last query */
+    uint64_t asked_zxid;  /* the ensemble's zxid at the last query */
+    uint64_t pinned_zxid; /* the state to which this host is pinned; 0: not pinned */
     bool is_waiting; /* the ensemble has no report of this host that covers the newest change */
 
-    struct report report;     /* of the last round */
-    int status;               /* of the last --exec */
-    uint64_t refused_version; /* of the last state, if it must not be tried again; else 0 */
-    uint64_t running_content; /* of the state that the host runs; 0: unknown */
+    struct report report; /* result of the last round */
+    int status;           /* exit status of the last --exec command */
+    /* state.version of the last state, if it must not be tried again; else 0 */
+    uint64_t refused_version;
+    uint64_t running_content; /* state.content of the state that the host runs; 0: unknown */
     struct state running;     /* with --back: the last state that worked */
     bool is_directory;        /* the last state may have children */
-    enum err idle_reported;   /* the reason on stderr why there is no state to take */
-    enum err copy_reported;   /* the reason on stderr why there is no copy */
+    enum err idle_reported;   /* the last reason printed for having no state to take */
+    enum err copy_reported;   /* the last reason printed for having no copy */
 };
 
 /* The struct must not move. */

@@ -12,7 +12,7 @@
 /* Relays one output stream of the commands to the same stream of quorumctl. */
 struct shell_relay {
     uv_poll_t poll; /* `data` is NULL while the relay is closed */
-    int ends[2];    /* of the pipe */
+    int ends[2];    /* read and write end of the pipe */
     int to;
     size_t tail_len;
     uint8_t tail[SHELL_TAIL_BYTES]; /* the end of the last command's output */

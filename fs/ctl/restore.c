@@ -18,13 +18,13 @@
 #include "fs/ctl/restore_copy.h"
 #include "fs/ctl/restore_past.h"
 
-#define NEW_NAME "new" /* in the staging directory */
+#define NEW_NAME "new" /* name of the copy in the staging directory */
 
 struct restore {
     struct ctl *ctl;
     struct buffer from; /* path in the snapshot */
-    const char *to;     /* as it was given; ctl->path is the path in the ensemble */
-    uint64_t parent;    /* inode number of its directory */
+    const char *to;     /* the target as the user gave it; ctl->path is its path in the ensemble */
+    uint64_t parent;    /* inode number of the target's directory */
     uint64_t place;     /* inode number of the staging directory */
     bool replaces;
 };
@@ -145,7 +145,7 @@ static enum err find_border(const struct restore *restore, uint64_t *out)
     }
     err = find_quota(restore->ctl, setting, &quota_of_setting);
     if (err == ERR_OK && quota_of_setting == *out) {
-        *out = setting; /* No quota lies between it and the target. */
+        *out = setting; /* No quota lies between that directory and the target. */
     }
     return err;
 }

@@ -18,7 +18,7 @@
 #define ACL_DEFAULT "system.posix_acl_default"
 #define CAPABILITY  "security.capability"
 
-/* One node on its way back. */
+/* One node that is being restored. */
 struct content {
     struct plan *plan;
     size_t index;
@@ -38,7 +38,7 @@ static bool is_own(const struct content *content)
     return content->plan->user.is_root || content->node->uid == content->plan->user.uid;
 }
 
-/* A node of today is named by its number, so that a file that has replaced it meanwhile stays as it is. */
+/* Addresses an existing node by inode number, so that a file that has replaced it meanwhile is not changed. */
 static Wire__Address address_of(const struct content *content)
 {
     return is_new(content) ? *PLAN_AT(content->plan, content->index, 0)
@@ -175,7 +175,7 @@ static void restore_data(struct content *content)
 
 /* ---- owner ---- */
 
-/* Users keep what they cannot give away, as with cp -p. */
+/* Restores owner and group as far as the user may set them, as cp -p does. */
 static void restore_owner(struct content *content)
 {
     const struct restore_user *user = &content->plan->user;

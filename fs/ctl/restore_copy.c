@@ -29,15 +29,16 @@ static const struct tree_identity everything = {.trusted = true};
 /* A directory whose children are still to be made. */
 struct dir {
     uint64_t saved; /* inode number in the snapshot */
-    uint64_t made;  /* in the ensemble; known when its transaction is done */
+    uint64_t made;  /* inode number in the ensemble; known when its transaction is done */
     uint64_t parent;
-    size_t name; /* in `names`: be16(length) and the bytes */
+    size_t name; /* offset in `names` of be16(length) and the bytes */
 };
 
 /* A request to record the inode number of a new node. */
 struct asker {
     size_t part; /* the part of the transaction that creates the node */
-    bool is_dir; /* `what` is an index into `dirs`; else the saved number of a hard-linked file */
+    /* true: `what` is an index into `dirs`; false: the snapshot's inode number of a hard-linked file */
+    bool is_dir;
     uint64_t what;
 };
 
@@ -45,7 +46,7 @@ struct asker {
 struct transaction {
     struct work *work;
     struct call *call;    /* NULL: it has ended */
-    struct buffer askers; /* struct asker each */
+    struct buffer askers; /* array of struct asker */
 };
 
 struct work {
@@ -55,15 +56,15 @@ struct work {
     enum err failed;      /* the first error of a transaction */
     struct buffer packed; /* the next transaction */
     size_t parts;
-    struct buffer askers; /* struct asker each */
-    struct buffer dirs;   /* struct dir each */
+    struct buffer askers; /* array of struct asker */
+    struct buffer dirs;   /* array of struct dir */
     struct buffer names;
-    struct omap *linked; /* be64(number) in the snapshot to be64(number) in the ensemble */
+    struct omap *linked; /* maps be64(ino) in the snapshot to be64(ino) in the ensemble */
     struct buffer data;
     struct buffer acl;
     struct buffer holder;
     bool has_locks;
-    enum err err; /* of a callback */
+    enum err err; /* error that occurred in a callback */
 };
 
 /* ---- transactions ---- */
@@ -371,7 +372,7 @@ static enum err add_link(struct work *work, const struct node_attr *attr, Wire__
                          bool *out_is_done)
 {
     const struct omap_entry *known = NULL;
-    enum err err = drain(work); /* Its creation may still be pending. */
+    enum err err = drain(work); /* The file's creation may still be pending. */
     uint8_t saved[8];
 
     put_be64(saved, attr->ino);
@@ -432,7 +433,7 @@ static enum err make_node(struct work *work, const struct node_attr *attr, Wire_
 struct page {
     struct child {
         struct node_attr attr;
-        size_t name; /* in `names` */
+        size_t name; /* offset in `names` */
         size_t name_len;
     } * children;
     size_t count;

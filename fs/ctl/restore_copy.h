@@ -10,16 +10,16 @@
 #include "fs/ctl/saved.h"
 
 struct restore_copy_counts {
-    uint64_t nodes; /* created */
-    uint64_t bytes; /* of their data */
+    uint64_t nodes; /* nodes created */
+    uint64_t bytes; /* total data of the nodes created */
     /* Skipped because they belong to sessions that are gone. */
     uint64_t ephemerals; /* ephemeral nodes, skipped with their subtrees */
     uint64_t locked;     /* nodes that were created without their locks */
 };
 
 struct restore_copy {
-    struct ctl *ctl;   /* with a session */
-    struct tree *tree; /* of the snapshot */
+    struct ctl *ctl;   /* connected, with a session */
+    struct tree *tree; /* the snapshot's tree */
     void (*progress)(const struct restore_copy_counts *counts);
     struct restore_copy_counts counts;
 };

@@ -15,10 +15,10 @@ struct matching {
     const struct subtree *today;
     const struct restore_user *user;
     struct restore_match *matches;
-    size_t *places;         /* for each past name: today's node in its place */
+    size_t *places;         /* for each past name: index of the node that has that name today */
     bool *is_used;          /* for each node of today */
     struct omap *today_ino; /* be64(ino) be64(index) of today's nodes, without the top */
-    struct omap *past_ino;  /* the same of the past */
+    struct omap *past_ino;  /* like today_ino, for the past nodes */
     struct omap *firsts;    /* be64(ino) be64(index) of the past names that stand for their nodes */
 };
 
@@ -118,7 +118,7 @@ static bool is_substitute(const struct matching *matching, size_t index)
         return false;
     }
     const struct subtree_node *today = &matching->today->nodes[place];
-    /* Users get their own files back by creating them. */
+    /* A non-root user cannot chown, so a file of theirs that now has another owner must be created anew. */
     bool is_foreign = !user->is_root && !subtree_is_dir(past) && past->attr.uid == user->uid &&
                       today->attr.uid != user->uid;
     bool is_needed_elsewhere = index != 0 && may_have_children(today) &&
@@ -127,7 +127,7 @@ static bool is_substitute(const struct matching *matching, size_t index)
            has_no_other_names(matching, index, &today->attr);
 }
 
-/* Gives a past name today's node, or none. */
+/* Matches a past name with one of today's nodes, or with none. */
 static enum err take(struct matching *matching, size_t index, size_t today)
 {
     uint64_t ino = matching->past->nodes[index].attr.ino;

@@ -14,7 +14,7 @@ struct restore_match {
     /* Index of the past name that stands for the node: this name itself, or another hard link. That name has a node of
      * today, or comes earlier. */
     size_t first;
-    bool is_skipped; /* a pastless node has this name, or the name of a directory above it */
+    bool is_skipped; /* this name or an ancestor is taken by a pastless node (subtree.h) */
 };
 
 /* The user who restores. */

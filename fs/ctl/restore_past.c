@@ -17,19 +17,20 @@
 #include "fs/ctl/restore_unseen.h"
 
 #define TRIES_MAX 20u
-#define WIDTH_MAX 40 /* of the column of names; longer ones shift the rest of their line */
+/* maximum width of the name column; longer names shift the rest of their line */
+#define WIDTH_MAX 40
 
 struct restore {
     struct ctl *ctl;
-    const char *to;     /* as it was given; ctl->path is the path in the tree */
+    const char *to;     /* the target as the user gave it; ctl->path is its path in the tree */
     struct buffer from; /* the path in the past */
     struct moment moment;
     bool is_dry_run;
-    const struct restore_request *request; /* NULL: the command restore */
+    const struct restore_request *request; /* NULL: run as `quorumctl restore` */
     struct subtree past;
     struct subtree today;
     struct plan plan;
-    uint64_t zxid; /* of the transaction; 0: none was applied */
+    uint64_t zxid; /* zxid of the transaction; 0: none was applied */
 };
 
 /* ---- the report ---- */

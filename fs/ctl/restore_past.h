@@ -18,7 +18,7 @@ struct restore_request {
     /* Called each time that today's state has been read. False: nothing is restored. */
     bool (*may_restore)(struct ctl *ctl, void *arg);
     void *arg;
-    uint64_t zxid; /* the result: of the transaction; 0: none was applied */
+    uint64_t zxid; /* result: zxid of the transaction; 0: none was applied */
 };
 
 /* Restores a path in place, over the open session. Prints nothing but errors. */

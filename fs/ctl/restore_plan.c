@@ -83,7 +83,8 @@ static void remove_unneeded(struct plan *plan)
     }
 }
 
-/* Explains the nodes of today that did not exist then. A directory that stays gets back the mode that it has today. */
+/* Tells the user what happens to a node that did not exist in the past. A directory that stays gets back the mode that
+ * it has today. */
 static void finish_unneeded(struct plan *plan, size_t index)
 {
     const struct plan_node *node = &plan->nodes[index];
@@ -116,7 +117,7 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
     plan_unlock(plan, node->parent, CHANGES_DIR);
     plan_unlock(plan, parent, CHANGES_DIR);
     if (parent != node->parent && subtree_is_dir(&plan->today->nodes[index])) {
-        plan_unlock(plan, index, S_IWUSR); /* for its ".." */
+        plan_unlock(plan, index, S_IWUSR); /* Moving a directory changes its "..". */
     }
     plan_guard(plan, index);
     Wire__Address *from = PLAN_AT(plan, index, 0);
@@ -128,7 +129,8 @@ static void move(struct plan *plan, size_t index, size_t parent, const char *nam
                             .no_replace = true)));
 }
 
-/* Finds the node that has the past name in the directory `parent` now. Only a node of today that has not moved can. */
+/* Finds the node that currently has the past name in the directory `parent`. Only an existing node that the plan has
+ * not moved can have it. */
 static size_t find_occupant(struct plan *plan, size_t past, size_t parent)
 {
     const struct subtree_node *wanted = &plan->past->nodes[past];

@@ -22,16 +22,16 @@ struct plan_node {
     bool passes_acl;  /* new children may inherit a default ACL */
     bool is_mode_off; /* a part may have changed the mode as a side effect */
     bool is_removed;
-    bool is_kept;      /* in the current round of removals: it, or a node below it, stays */
+    bool is_kept;      /* this node or a descendant survives the current round of removals */
     struct buffer why; /* for the user: what happens to the name; empty: nothing */
 };
 
 /* The caller sets the first four fields and zeroes the rest. */
 struct plan {
-    struct subtree *past; /* has at least the top */
+    struct subtree *past; /* contains at least the top node */
     struct subtree *today;
     struct restore_user user;
-    Wire__Attr above;              /* of the directory above the top */
+    Wire__Attr above;              /* attributes of the directory above the top */
     struct restore_match *matches; /* for each past name */
     size_t *node_of;               /* for each past name: its node in the model */
     struct plan_node *nodes;
@@ -40,7 +40,7 @@ struct plan {
     struct buffer subjects; /* for each part: be64(index of its node) */
     struct buffer paths[2]; /* for plan_at */
     enum err err;           /* the first error; later calls do nothing */
-    size_t failed;          /* the node that caused it; SUBTREE_NONE: none */
+    size_t failed;          /* the node that caused `err`; SUBTREE_NONE: none */
 };
 
 #define PLAN_PART(kind, field, message) \
@@ -66,7 +66,7 @@ void plan_add(struct plan *plan, size_t node, Wire__Part *part);
 ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot);
 #define PLAN_AT(plan, node, slot) WIRE(Address, address, .path = plan_at(plan, node, slot))
 
-/* Adds to what the user is told about the node. */
+/* Appends to the text that tells the user what happens to the node. */
 void plan_tell(struct plan *plan, size_t node, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 

@@ -23,7 +23,7 @@ enum {
 /* The number of hosts that must have a change. */
 struct goal {
     uint64_t hosts;   /* 0: `percent` decides */
-    uint64_t percent; /* of the hosts that are neither away nor pinned */
+    uint64_t percent; /* percentage of the hosts that are neither away nor pinned */
 };
 
 /* ---- the verdict ---- */
@@ -71,7 +71,8 @@ static enum ctl_exit verdict(const struct rollout_table *table, const struct goa
     return is_done ? CTL_OK : CTL_INCOMPLETE;
 }
 
-/* Says so if no host can take the change, because the table alone does not show the remedy. True if it did. */
+/* Prints a hint if no host can take the change, because the table alone does not show the remedy. True if it printed
+ * one. */
 static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *table)
 {
     uint64_t pinned = 0;
@@ -131,7 +132,8 @@ static ProtobufCBinaryData variable(const char *name)
     return wire_bytes(value, value != NULL ? strlen(value) : 0);
 }
 
-/* A watch reports only after its command has ended. So the command leaves out the watch that runs it. */
+/* Reads the table without the watch, if any, that runs this command: that watch reports only after the command has
+ * ended. */
 static enum err read_table(struct ctl *ctl, struct rollout_table *table)
 {
     return rollout_table_read(
@@ -296,7 +298,7 @@ static const struct action {
     const char *name;
     const char *arguments;
     int argument_count;
-    char options[5]; /* their letters */
+    char options[5]; /* letters of the options that the action accepts */
     enum ctl_exit (*run)(struct ctl *ctl, char **argv);
 } actions[] = {
     {"status", "PATH", 1, {'l', 'n'}, run_status},

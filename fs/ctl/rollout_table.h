@@ -14,7 +14,7 @@ struct rollout_table {
     size_t report_count;
     Wire__HostReport **reports; /* sorted by path and host */
     size_t page_count;
-    Wire__Answer **pages; /* own the rows and reports */
+    Wire__Answer **pages; /* the answers that `rows` and `reports` point into; owned */
 };
 
 /* Replaces the content of the table. The `after` of the read is set here. Errors as ctl_ask. */

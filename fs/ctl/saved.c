@@ -29,20 +29,20 @@ struct window {
 };
 
 struct block {
-    uint64_t at; /* in the file */
+    uint64_t at; /* offset in the file */
     size_t key;  /* offset of its first key in `keys`: be32(length) and the bytes */
 };
 
 struct saved {
     FILE *file;
     uint64_t bytes;
-    struct buffer blocks; /* struct block each */
+    struct buffer blocks; /* array of struct block */
     struct buffer keys;
     /* chosen by the key's first byte: rows of one kind are read in order */
     struct window got[WINDOWS];
     struct window scanned;
     struct tree *tree;
-    enum err err; /* from writing the file */
+    enum err err; /* error from writing the file */
 };
 
 struct row {

@@ -45,7 +45,7 @@ bool setup_complain(const char *format, ...)
 enum place {
     PLACE_ELSEWHERE,
     PLACE_HERE,
-    PLACE_LOOPBACK, /* here, by an address that others cannot reach */
+    PLACE_LOOPBACK, /* this host, by an address that others cannot reach */
     PLACE_UNKNOWN,  /* the name has no address */
 };
 

@@ -9,13 +9,13 @@
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
 
-#define SETUP_KEY_BYTES 128u /* of the key as text, with its NUL */
+#define SETUP_KEY_BYTES 128u /* size of the key as text, with its NUL */
 
 struct setup_host {
     const char *argument;
     char host[ADDRESS_BYTES_MAX + 1];
-    uint16_t port; /* of its replica */
-    bool is_done;  /* it has the key */
+    uint16_t port; /* port of the host's replica */
+    bool is_done;  /* the host has the key */
 };
 
 struct setup {

@@ -115,7 +115,7 @@ struct exchange {
     int fd;
     struct tls *tls;
     enum tls_state state;
-    struct buffer plain; /* received; unread from `at` on */
+    struct buffer plain; /* decrypted input; unread from `at` on */
     size_t at;
 };
 
@@ -208,7 +208,8 @@ static void limit_silence(int fd, uint32_t ms)
 {
     const struct timeval wait = {.tv_sec = ms / 1000, .tv_usec = ms % 1000 * 1000};
 
-    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait); /* connect too */
+    /* This also limits connect. */
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait);
     (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof wait);
 }
 

@@ -8,9 +8,9 @@
 
 /* The three parts of the time of a change, in ms. */
 struct parts {
-    double offering; /* until a leader had it */
-    double agreeing; /* until a majority had it on disk */
-    double applying; /* until it was in the tree and answered */
+    double offering; /* until a leader had the change */
+    double agreeing; /* until a majority had the change on disk */
+    double applying; /* until the change was applied and answered */
 };
 
 static struct parts parts_of(const Wire__SlowChange *change)

@@ -11,10 +11,10 @@
 #define SUBTREE_DATA_NAME ".znode-data" /* mounts show the data of a directory under this name */
 
 struct subtree_node {
-    char *path;    /* owned; below the top, with a slash before each name; the top has "" */
+    char *path;    /* path below the top, owned, with a slash before each name; "" for the top */
     size_t parent; /* index; the top has SUBTREE_NONE */
     Wire__Attr attr;
-    char *target; /* owned; of a symbolic link; else NULL */
+    char *target; /* target of a symbolic link, owned; else NULL */
     /* With `marks_pastless`: an ephemeral node, or a directory with a history setting of its own. The past does not
      * show it. subtree_read leaves out its children. */
     bool is_pastless;

@@ -19,7 +19,7 @@
 
 /* A session and its rates. */
 struct load {
-    Wire__Session *session; /* in one of the pages */
+    Wire__Session *session; /* points into one of the pages */
     double changes;         /* per second */
     double reads;
 };
@@ -41,7 +41,7 @@ struct past {
 
 /* A sort order. */
 struct order {
-    char key; /* selects it in the terminal */
+    char key; /* the key that selects this order in the terminal */
     const char *name;
     double (*value)(const struct load *load);
 };
@@ -49,7 +49,7 @@ struct order {
 struct top {
     struct ctl *ctl;
     uint64_t delay_s;
-    uint64_t rounds; /* 0: until it is ended */
+    uint64_t rounds; /* rounds to show; 0: no limit */
     const struct order *order;
     uint64_t past_ms;
     struct past *past; /* ascending by id */

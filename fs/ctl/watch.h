@@ -13,23 +13,23 @@
 /* One run of the command. */
 struct watching {
     struct ctl *ctl;
-    const struct buffer *path; /* in the tree */
+    const struct buffer *path; /* the watched path in the tree */
     struct client_watch *watch;
     bool once;
     bool started; /* a replica has said where the stream begins */
-    bool stopped; /* by a signal */
+    bool stopped; /* a signal has stopped the watch */
     enum err err; /* not OK: the watch has ended */
     uv_signal_t signal[2];
     uv_timer_t timer;
 
     /* Printing: lines that are not yet written. */
     FILE *lines;
-    char *text; /* of `lines` */
+    char *text; /* the buffer of `lines` */
     size_t text_len;
 
     /* --exec */
     bool pending;          /* a change has not been passed to the command yet */
-    uint64_t changed_zxid; /* of the newest change */
+    uint64_t changed_zxid; /* zxid of the newest change */
     uint64_t first_ms;     /* loop time at which `pending` was set */
     uint64_t last_ms;      /* loop time of the last change */
 };

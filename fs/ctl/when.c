@@ -17,7 +17,7 @@
 #define NS_PER_S  1000000000
 #define NS_PER_MS 1000000
 #define DAY_S     86400
-#define YEAR_ZERO 1900 /* of struct tm */
+#define YEAR_ZERO 1900 /* the year from which tm_year counts */
 
 static const struct {
     const char *letter;

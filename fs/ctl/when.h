@@ -28,7 +28,7 @@ struct when_text {
     char text[40];
 };
 
-#define WHEN_DATE_BYTES 19 /* of a formatted time, without its zone */
+#define WHEN_DATE_BYTES 19 /* length of a formatted time without its zone */
 
 /* Formats a time in a way that when_parse accepts: "2026-12-20 18:00:00 UTC", "2026-12-20 19:00:00 +0100". */
 struct when_text when_format(int64_t time_ns);
