@@ -253,8 +253,8 @@ static void after_copied(struct migration *migration, struct migrate_task *task)
 static void after_look(struct migration *migration, struct migrate_task *task)
 {
     if (task->err == ERR_NO_NODE && (task->dir != NULL || migration->pass != PASS_TREE)) {
-        task_end(migration,
-                 task); /* removed since its parent was read, or a source without quotas */
+        /* The node was removed since its parent was read, or the source has no quotas. */
+        task_end(migration, task);
     } else if (task->err != ERR_OK) {
         fail_source(migration, task);
     } else if (migration->pass == PASS_LIMITS && !migrate_is_limit(&task->to)) {
@@ -365,7 +365,7 @@ static void after_make(struct migration *migration, struct migrate_task *task)
         refuse(migration, task);
     } else if (task->err == ERR_NO_NODE &&
                (migration->seen != NULL || migration->pass == PASS_LIMITS)) {
-        /* Its directory was removed from the target, or the source has created the quota since PASS_QUOTAS. */
+        /* The node's directory was removed from the target, or the source has created the quota since PASS_QUOTAS. */
         task_end(migration, task);
     } else {
         migrate_fail(migration, text(&task->to), migration->target->name, task->err,
@@ -407,7 +407,7 @@ static void step_change(struct migration *migration, struct migrate_task *task)
 static void after_known_target(struct migration *migration, struct migrate_task *task)
 {
     if (task->err == ERR_NO_NODE) {
-        task_end(migration, task); /* It was removed from the target. */
+        task_end(migration, task); /* The node was removed from the target. */
     } else if (task->err != ERR_OK) {
         migrate_fail(migration, text(&task->to), migration->target->name, task->err, NULL);
         task_end(migration, task);
@@ -442,7 +442,7 @@ static void after_target(struct migration *migration, struct migrate_task *task)
                !migration->merge && task->there.data.len > 0) {
         keep_target_node(migration, task);
     } else {
-        /* Limits without data were made by PASS_QUOTAS. */
+        /* A limits node without data was created by PASS_QUOTAS, so it counts as new. */
         task->existed = migration->pass != PASS_LIMITS || task->there.data.len > 0;
         step_change(migration, task);
     }
@@ -571,7 +571,7 @@ static void begin_child(struct migration *migration, struct migrate_dir *dir)
     }
     bool is_lost = migrate_is_per_ensemble(migration, text(&task->from), text(&task->to));
     if (is_lost || migrate_is_in_other_pass(migration, &task->to)) {
-        if (is_lost && migration->pass != PASS_LIMITS) { /* PASS_QUOTAS has reported it. */
+        if (is_lost && migration->pass != PASS_LIMITS) { /* PASS_QUOTAS has reported the loss. */
             migrate_note_loss(migration, LOST_OWN, text(&task->from));
         }
         task_free(task);

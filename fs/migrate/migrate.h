@@ -30,10 +30,10 @@ struct migrate_task;
 
 /* Versions and times, which applications remember. */
 struct migrate_stamp {
-    uint32_t version; /* of the data */
+    uint32_t version; /* data version */
     uint32_t aversion;
     int64_t birth_ns;
-    int64_t mtime_ns; /* of the data */
+    int64_t mtime_ns; /* last change of the data */
 };
 
 /* The data and metadata of a node to copy. */
@@ -44,16 +44,16 @@ struct migrate_node {
     struct migrate_stamp stamp;
     bool container;
     bool ephemeral;      /* belongs to a session, which cannot be copied */
-    bool has_attributes; /* user.*: ZooKeeper has none */
+    bool has_attributes; /* has user.* attributes, which ZooKeeper lacks */
     bool has_mode;       /* has a mode and no ACL, so it is open to everybody in ZooKeeper */
     bool linked;         /* has hard links */
     bool special;        /* a symbolic link, a fifo, ...: ZooKeeper has none */
-    struct buffer names; /* of the children: be16 length and bytes each */
+    struct buffer names; /* children's names, each as be16 length and bytes */
     uint64_t more_names; /* cursor for look_further; 0: `names` is complete */
     struct buffer data;
     bool null_data;    /* the data is null rather than empty */
     struct buffer acl; /* common/acl.h; never empty after a read */
-    bool acl_is_lost;  /* the source has no ACL for it, so all access is denied */
+    bool acl_is_lost;  /* the source lacks the node's ACL, so all access is denied */
 };
 
 void migrate_node_done(struct migrate_node *node);
@@ -96,30 +96,30 @@ struct migrate_side {
 };
 
 enum migrate_step {
-    STEP_LOOK,        /* at the source */
+    STEP_LOOK,        /* reads the node's metadata at the source */
     STEP_NAMES,       /* reads more names of a directory whose children are being copied */
     STEP_WAIT_MEMORY, /* waits until less data is in memory */
-    STEP_READ,        /* of the source */
-    STEP_MAKE,        /* at the target */
+    STEP_READ,        /* reads data and ACL at the source */
+    STEP_MAKE,        /* creates the node at the target */
     STEP_LOOK_TARGET, /* the node exists at the target: compare it */
     STEP_READ_TARGET,
     STEP_SET_DATA,
     STEP_SET_ACL,
     STEP_STAMP,
-    STEP_RAISE, /* after all children of a directory have been created */
+    STEP_RAISE, /* raises a directory's sequence number after all its children are created */
 };
 
 /* A node whose children are being copied. */
 struct migrate_dir {
     SLIST_ENTRY(migrate_dir) link;
-    struct buffer from; /* paths */
+    struct buffer from; /* source path; `to` is the target path */
     struct buffer to;
     struct buffer names; /* as in migrate_node */
-    size_t at;           /* in names */
+    size_t at;           /* offset of the next child in `names` */
     uint64_t more_names; /* as in migrate_node; also 0 while they are being fetched */
     size_t pending;      /* children in progress */
-    uint64_t creates;    /* of the source */
-    uint64_t have;       /* of the target */
+    uint64_t creates;    /* next sequence number at the source */
+    uint64_t have;       /* next sequence number at the target */
 };
 
 /* A node that is being copied. */
@@ -142,20 +142,20 @@ struct migrate_task {
 };
 
 struct migrate_counts {
-    uint64_t nodes;   /* created */
-    uint64_t changed; /* existed with other data or another ACL */
+    uint64_t nodes;   /* nodes created */
+    uint64_t changed; /* nodes that existed with other data or another ACL */
     uint64_t same;
     uint64_t bytes;   /* data of all these nodes */
     uint64_t acls;    /* nodes among them that are not open to everybody */
-    uint64_t removed; /* by migrate_follow */
+    uint64_t removed; /* nodes removed by migrate_follow */
 };
 
 /* Things that cannot be copied or need attention. Each has a row in migrate_summary.c. */
 enum migrate_loss {
     LOST_EPHEMERALS,
     LOST_SPECIAL,
-    LOST_NODES, /* the target cannot store them; each is reported on stderr */
-    LOST_OWN,   /* below /zookeeper */
+    LOST_NODES, /* nodes that the target cannot store; each is reported on stderr */
+    LOST_OWN,   /* nodes below /zookeeper */
     LOST_NUMBERS,
     LOST_VERSIONS,
     LOST_MODES,
@@ -190,7 +190,7 @@ struct migration {
     struct ctl *ctl;
     struct migrate_side *source;
     struct migrate_side *target;
-    const char *from; /* paths */
+    const char *from; /* source path; `to` is the target path */
     const char *to;
     bool merge;
     bool dry;
@@ -200,16 +200,16 @@ struct migration {
     struct migrate_counts counts;
     struct migrate_lost lost[LOST_KINDS];
     uint64_t packet_bytes_max; /* largest packet among the nodes of LOST_DEFAULTS */
-    struct migrate_seen *seen; /* of migrate_follow; else NULL */
+    struct migrate_seen *seen; /* nodes copied so far, with --follow; else NULL */
     struct buffer gone;        /* paths that have disappeared from the source, C strings */
     bool failed;
     uint32_t unreachable_ms_max; /* how long ZooKeeper may be unreachable */
     SLIST_HEAD(, migrate_dir)
     dirs;                         /* the deepest first, so that few lists of names are in memory */
-    struct migrate_tasks ready;   /* answered */
-    struct migrate_tasks waiting; /* STEP_WAIT_MEMORY */
-    size_t in_flight;             /* all tasks */
-    uint64_t buffered_bytes;      /* of data in memory */
+    struct migrate_tasks ready;   /* tasks whose operation has completed */
+    struct migrate_tasks waiting; /* tasks in STEP_WAIT_MEMORY */
+    size_t in_flight;             /* number of unfinished tasks */
+    uint64_t buffered_bytes;      /* node data held in memory */
     uint64_t progress_ms;
 };
 

@@ -24,7 +24,7 @@ struct move {
     struct migration migration;
     struct migrate_place place;
     struct buffer path;
-    struct migrate_side *there; /* ZooKeeper */
+    struct migrate_side *there; /* the ZooKeeper side */
     struct migrate_side *ensemble;
     bool imports;
     bool has_zxid; /* from --zxid or the files */

@@ -10,7 +10,7 @@
 #include "common/acl.h"
 #include "fs/migrate/migrate.h"
 
-#define PIECE_BYTES (512u * KIB) /* of data that is too long for one request */
+#define PIECE_BYTES (512u * KIB) /* piece size for data that is too long for one request */
 
 struct ensemble {
     struct migrate_side side;
@@ -24,12 +24,12 @@ struct question {
     struct migrate_task *task;
     struct migrate_node *out;
     const char *path;                          /* owned by the task, which outlives the operation */
-    uint32_t version;                          /* of the data that was read */
-    const struct migrate_node *node;           /* make, set_data */
+    uint32_t version;                          /* version of the data that was read */
+    const struct migrate_node *node;           /* the node to write, for make and set_data */
     void (*change)(struct question *question); /* sends the change once long data is staged */
     uint64_t stage;                            /* 0: none */
     uint32_t stage_parts;
-    enum err err; /* of the change, while its stage is dropped */
+    enum err err; /* the change's error, kept while its stage is dropped */
 };
 
 #define AT(question) AT_PATH((question)->path, strlen((question)->path))
@@ -392,7 +392,7 @@ static void raise_numbers(struct migrate_side *side, struct migrate_task *task, 
 {
     struct question *question = question_new(side, task, path, NULL);
 
-    (void)have; /* The ensemble knows. */
+    (void)have; /* The ensemble knows the current number. */
     if (question != NULL) {
         ask(question, REQUEST_SETATTR(AT(question), .creates_min = wanted), on_changed);
     }

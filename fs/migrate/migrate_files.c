@@ -9,7 +9,7 @@
 #include "fs/migrate/migrate.h"
 #include "fs/zookeeper/files.h"
 
-#define PAGE_BYTES (64u * KIB) /* of names */
+#define PAGE_BYTES (64u * KIB) /* size of one page of names */
 
 struct files {
     struct migrate_side side;

@@ -105,7 +105,8 @@ static int connect_to(const char *host, uint16_t port, uint32_t timeout_ms)
     }
     for (const struct addrinfo *at = found; at != NULL && fd < 0; at = at->ai_next) {
         fd = socket(at->ai_family, at->ai_socktype | SOCK_CLOEXEC, at->ai_protocol);
-        (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait); /* connect too */
+        /* This also limits connect. */
+        (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait);
         (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof wait);
         if (fd >= 0 && connect(fd, at->ai_addr, at->ai_addrlen) != 0) {
             (void)close(fd);

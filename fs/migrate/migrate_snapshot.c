@@ -20,7 +20,7 @@ struct snapshot {
     struct migrate_side side;
     struct migration *migration;
     struct files_writer *writer; /* NULL: a dry run, or already saved */
-    uint64_t zxid;               /* of all nodes */
+    uint64_t zxid;               /* the zxid that all nodes get */
     bool has_root;
 };
 

@@ -15,7 +15,7 @@
 #define EXAMPLES_MAX 3u
 
 static const struct {
-    const char *key; /* of --json */
+    const char *key; /* key in the output of --json */
     const char *text;
 } losses[LOST_KINDS] = {
     [LOST_EPHEMERALS] = {"skipped_ephemerals", "ephemeral nodes, which their clients create again"},

@@ -25,10 +25,10 @@
 #include "fs/migrate/migrate.h"
 
 #define SESSION_TIMEOUT_MS  30000
-#define PACKET_BYTES_AROUND 256u /* of a create, beside path, data and ACL */
-#define SCHEME_BYTES        16u  /* of an --auth, with its NUL */
+#define PACKET_BYTES_AROUND 256u /* bytes of a create besides path, data and ACL */
+#define SCHEME_BYTES        16u  /* size of the scheme of an --auth, with its NUL */
 #define COUNTER_NAME        "/quorumctl-counter"
-#define COUNTER_PAIRS       100u /* in one transaction */
+#define COUNTER_PAIRS       100u /* create/delete pairs in one transaction */
 #define COUNTER_BUFFER      8    /* the created path is not needed */
 
 enum what {
@@ -50,12 +50,12 @@ struct request {
     struct side *side;
     struct migrate_task *task;
     enum what what;
-    const char *path; /* of the task */
+    const char *path; /* owned by the task */
     struct migrate_node *out;
     const struct migrate_node *node;
     struct request *other; /* the operation's second request, while that is pending */
     int rc;
-    enum err err;  /* from copying the answer */
+    enum err err;  /* error from copying the answer */
     uint64_t left; /* RAISE: creates still to do */
     struct raise_ops *ops;
 };
@@ -77,9 +77,9 @@ struct side {
     const char *hosts;
     LIST_HEAD(, request) sent;
     uv_async_t woken;
-    uv_timer_t timer;             /* since the connection was lost */
+    uv_timer_t timer;             /* runs from the loss of the connection */
     const char *const *all_auths; /* SCHEME:PROOF each */
-    const char *const *auths;     /* the rest that the library has not accepted yet */
+    const char *const *auths;     /* the credentials that the library has not accepted yet */
     struct requests lost;
     bool is_lost;          /* no server answers */
     size_t closing;        /* handles of the loop that are not closed yet */
