@@ -53,8 +53,8 @@ struct image {
     struct image_paths nodes;
     struct image_owners owned; /* ephemeral nodes (image_own) */
     size_t count;
-    uint64_t zxid;        /* of the newest transaction in the image */
-    uint64_t logged_zxid; /* of the newest transaction in the logs that were read; 0: none */
+    uint64_t zxid;        /* zxid of the newest transaction in the image */
+    uint64_t logged_zxid; /* zxid of the newest transaction in the logs that were read; 0: none */
     bool log_is_cut;      /* the last log that was read ends in an incomplete entry */
     struct scratch scratch;
 };

@@ -140,8 +140,8 @@ static enum err remove_node(const struct header *header, struct jute_in *in, str
 static enum err apply(const struct header *header, int32_t type, struct jute_in *in,
                       struct image *image);
 
-/* True for a failed multi. ZooKeeper logs these too: parts that would have succeeded unchanged, the others as
- * errors. */
+/* True for a failed multi. ZooKeeper logs these too: the parts that would have succeeded are logged as they are, the
+ * others as errors. */
 static bool has_failed(struct jute_in in)
 {
     bool has_error = false;

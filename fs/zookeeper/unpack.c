@@ -14,8 +14,9 @@
 #include <snappy-c.h>
 #include <zlib.h>
 
-#define READ_BYTES      (256u * 1024)
-#define BLOCK_BYTES_MAX (64u * 1024 * 1024) /* compressed or not; Java uses 32 KiB */
+#define READ_BYTES (256u * 1024)
+/* limit of a block, compressed or not; Java uses 32 KiB */
+#define BLOCK_BYTES_MAX (64u * 1024 * 1024)
 
 /* The output buffer: contiguous space in the scratch. The unused rest is freed at the end. */
 struct sink {
