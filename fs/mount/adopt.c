@@ -152,7 +152,7 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
 
 struct naming {
     struct mount *mount;
-    size_t count; /* inos still to ask for */
+    size_t count; /* number of inodes whose name is still to be requested */
     uint64_t ino[];
 };
 
@@ -214,7 +214,7 @@ void adopt_files(struct mount *mount)
             files++;
             lost += handle == NULL || handle->dead || handle->lost != ERR_OK;
         } else if (record->nodeid != 0) {
-            handover_file_free(handover, record); /* Its OPEN had not been answered. */
+            handover_file_free(handover, record); /* The file's OPEN had not been answered. */
         }
     }
     for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {

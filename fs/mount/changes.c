@@ -25,7 +25,7 @@
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/replay/replay.h"
 
-/* A name in this directory means something else now. */
+/* Handles a name in this directory that was created or removed, or now refers to another node. */
 static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *attr,
                          const ProtobufCBinaryData *name)
 {
@@ -176,7 +176,7 @@ static void node_unknown(struct mount *mount, const Wire__Event *event)
         replay_resync(mount, inode, &old);
     }
     if (old.links > 1 && inode->name != NULL) {
-        /* It may have lost this name. */
+        /* The file may have lost the hard link that is recorded as its name. */
         inode_lose_name(inode, inode->attr.parent, inode->name, strlen(inode->name));
     }
     inode_unref(mount, inode);
@@ -277,7 +277,7 @@ void changes_restored(struct mount *mount)
         listing_drop(mount, inode);
         names_forget_all(inode);
         if (inode->gone || !inode->promised) {
-            cut_off(inode); /* changes_attached asks the replica about the others. */
+            cut_off(inode); /* changes_attached asks the replica about the other inodes. */
         }
         next = inode->hh.next;
         inode_unref(mount, inode);

@@ -28,12 +28,14 @@
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/replay/replayer.h"
 
-#define VARIABLE      "QUORUMFS_HOLDER" /* failures, memory, device */
-#define FAILURES_MAX  10u               /* consecutive kills before we give up */
-#define ADOPTIONS_MAX 5u                /* then drop the connection: a request may be the cause */
-#define RENEW_CODE    33                /* exit code that asks for a restart */
-#define STEADY_MS     60000u            /* serving this long resets the failure count */
-#define PAUSE_MS      100u              /* before the second attempt; doubles */
+/* holds the failure count and the descriptors of shared memory and device */
+#define VARIABLE     "QUORUMFS_HOLDER"
+#define FAILURES_MAX 10u /* consecutive kills before we give up */
+/* after this many kills drop the FUSE connection: a request may be the cause */
+#define ADOPTIONS_MAX 5u
+#define RENEW_CODE    33     /* exit code that asks for a restart */
+#define STEADY_MS     60000u /* serving this long resets the failure count */
+#define PAUSE_MS      100u   /* pause before the second attempt; doubles with each failure */
 #define PAUSE_MS_MAX  30000u
 #define STUCK_MS      1000 /* interval of checks for a stuck process */
 
@@ -42,7 +44,7 @@ static struct {
     char program[PATH_MAX];
     int folder;        /* working directory, for relative paths on the command line */
     bool again;        /* this program was restarted */
-    unsigned failures; /* consecutive, before this start */
+    unsigned failures; /* consecutive failures before this start */
     int ends[2];       /* socket pair for the ready message, which carries the device */
     int memory;
     int device;
@@ -148,7 +150,7 @@ struct watch {
     pid_t pid;
     int signals;
     bool asked_to_end;
-    bool is_ending; /* its main thread had exited at the last check */
+    bool is_ending; /* the serving process's main thread had exited at the last check */
     bool is_stuck;
     uint64_t served_ms; /* start of serving, CLOCK_MONOTONIC; 0: not yet */
 };

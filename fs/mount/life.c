@@ -67,7 +67,7 @@ struct life {
     uint64_t restores; /* restores of the ensemble that the mount has handled */
     uv_timer_t timer;  /* deadline of the start, then of the end */
     uint64_t drain_until_ms;
-    uv_timer_t root_timer; /* of look_for_root */
+    uv_timer_t root_timer; /* timer for look_for_root */
     bool looks_for_root;   /* a lookup of the root is in flight */
     uv_signal_t signals[3];
     struct buffer error;
@@ -507,7 +507,7 @@ static void start_signals(struct life *life)
 
 /* ---- run ---- */
 
-/* Each open file that is written to keeps descriptors of its writers. */
+/* Raises the descriptor limit: each open file keeps a pidfd for each process that writes to it. */
 static void raise_descriptor_limit(void)
 {
     struct rlimit limit;

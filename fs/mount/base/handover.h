@@ -34,22 +34,22 @@ enum remounted {
 struct handover_node {
     uint64_t ino;         /* 0: the record is free */
     uint64_t nlookup[2];  /* the kernel's lookup count, per enum face */
-    uint32_t is_layer;    /* an overlay uses it as a layer (overlay.h) */
+    uint32_t is_layer;    /* an overlay uses the node as a layer (overlay.h) */
     uint32_t unpublished; /* the node has unpublished writes */
 };
 
 /* The version that the readers of a kinode keep (version.h). Same index as the kinode's record. */
 struct handover_version {
     uint64_t bytes;
-    uint64_t hash; /* 0: there is none */
+    uint64_t hash; /* hash of the content; 0: no version */
 };
 
 /* An open file. Its FUSE file handle is the record's index + 1. */
 struct handover_file {
-    uint64_t nodeid;         /* used to open it; 0: the record is free */
+    uint64_t nodeid;         /* the nodeid that was opened; 0: the record is free */
     uint64_t handle_address; /* the operations' handle, an address in this process; 0: lost */
-    int32_t flags;           /* of open(2) */
-    uint32_t open_flags;     /* of the reply to OPEN */
+    int32_t flags;           /* open(2) flags */
+    uint32_t open_flags;     /* flags of the reply to OPEN */
     int32_t opener_tid;
     uint32_t locked;
 };
@@ -60,12 +60,12 @@ struct handover_head {
     uint8_t init[HANDOVER_INIT_BYTES]; /* the accepted part of the kernel's offer */
     uint64_t node_count;               /* records that were ever used */
     uint64_t file_count;
-    uint64_t session;                      /* of the serving process */
+    uint64_t session;                      /* session id of the serving process */
     uint64_t zxid_seen;                    /* newest state that programs of this host may know */
     uint64_t nodeids;                      /* temporary nodeids issued so far (kinode.c) */
-    int32_t workers[HANDOVER_WORKERS_MAX]; /* 0: none */
+    int32_t workers[HANDOVER_WORKERS_MAX]; /* pids of the replay workers; 0: none */
     enum remounted remounted;
-    uint32_t has_layers; /* overlay.h */
+    uint32_t has_layers; /* a directory is an overlay layer (overlay.h) */
 };
 
 struct handover {

@@ -38,7 +38,7 @@ bool mount_is_without_replica(struct mount *mount)
 void mount_note_outage(struct mount *mount, enum err err)
 {
     if (err == ERR_NO_LEADER || err == ERR_TIMEOUT) {
-        /* Only hints: each query checks them against the client's status. */
+        /* The flags are only hints: each query checks them against the client's status. */
         mount->no_leader = true;
         mount->no_replica = err == ERR_TIMEOUT;
     } else { /* Clear outdated flags, so that calls wait again in the next outage. */

@@ -51,9 +51,9 @@ struct watched;
 struct mount {
     const struct mount_options *options;
     uv_loop_t *loop;
-    struct client *client; /* NULL: it is being closed */
+    struct client *client; /* NULL: the client is being closed */
 
-    struct handover *handover; /* for the next program */
+    struct handover *handover; /* state for the next mount process */
 
     /* The modules, each with its own state (modules.h). */
     struct device *device;
@@ -99,13 +99,13 @@ struct mount {
 
     /* ops_moved.c: replay workers and name invalidations are paused */
     struct retry_pause {
-        pid_t tid; /* the thread that they wait for; -1: several */
+        pid_t tid; /* the thread for which they are paused; -1: several */
         uint64_t since_ms;
         uint64_t until_ms;
     } retry_pause;
 
     /* ops_unnamed.c */
-    uint32_t feature_level; /* of the ensemble, as far as is known */
+    uint32_t feature_level; /* the ensemble's, as far as is known */
     uint64_t level_due_ms;  /* earliest time to ask for the level again */
 
     /* mount.c */
@@ -113,7 +113,7 @@ struct mount {
     bool no_replica; /* a call timed out without a replica; cleared on reconnect */
 };
 
-/* How long the kernel may keep what a promise covers, in seconds. */
+/* How long the kernel may cache state that a promise covers, in seconds. */
 static inline double mount_timeout(const struct mount *mount, bool promised)
 {
     return promised && !mount->options->linearizable ? CACHE_SECONDS : 0.0;

@@ -76,7 +76,7 @@ static const char *const options_ignored_value[] = {"comment", "user",    "users
 /* Flags of the kernel. */
 static const struct kernel_option {
     const char *name;
-    unsigned long flag; /* of mount(2) */
+    unsigned long flag; /* flag for mount(2) */
     bool set;
 } options_kernel[] = {
     {"suid", MS_NOSUID, false},   {"nosuid", MS_NOSUID, true},   {"dev", MS_NODEV, false},
@@ -175,7 +175,7 @@ static enum err parse_id(const char *name, const char *value, bool *out_given, u
                          struct buffer *error)
 {
     uint64_t id = 0;
-    /* The highest number means "none" to chown(2). */
+    /* UINT32_MAX means "unchanged" to chown(2). */
     if (parse_u64(value, 0, UINT32_MAX - 1, &id) != ERR_OK) {
         (void)buffer_printf(error, "%s must be a number, not '%s'", name, value);
         return ERR_INVALID;
@@ -520,7 +520,7 @@ enum err mount_options_parse(int argc, char *const *argv, bool root, struct moun
         .allow_other = root,
         .default_permissions = root,
         .cache_bytes = CONTENT_CACHE_BYTES_MAX,
-        .kernel_flags = MS_NOSUID | MS_NODEV, /* as libfuse has it */
+        .kernel_flags = MS_NOSUID | MS_NODEV, /* libfuse's defaults */
     };
     struct buffer lists = {0};
     enum err err = take_arguments(argc, argv, out, &lists, error);
@@ -537,7 +537,7 @@ enum err mount_options_parse(int argc, char *const *argv, bool root, struct moun
                                               : "too many arguments");
         return ERR_INVALID;
     }
-    if (!out->remount) { /* The source may have any name then. */
+    if (!out->remount) { /* A remount accepts any source name. */
         err = take_source(out, argv[optind], error);
     }
     if (err == ERR_OK) {

@@ -24,28 +24,28 @@ struct mount_options {
     bool help;
     bool version;
     bool fake;    /* do everything but mount: mount(8) -f */
-    bool remount; /* change how it is mounted (remount.h) */
+    bool remount; /* change the flags of an existing mount (remount.h) */
     bool sloppy;  /* ignore unknown mount options: mount(8) -s */
     bool read_only;
     bool allow_other;
     bool default_permissions;
-    bool hard;         /* wait for ever, interruptible */
+    bool hard;         /* wait for ever for the ensemble; signals interrupt */
     bool sync;         /* publish each write */
     bool linearizable; /* each open and lookup is a read barrier */
     bool inotify_off;  /* changes made elsewhere are not replayed for watchers */
     bool nolock;       /* flock and fcntl answer ENOLCK */
     uint32_t timeo_ms;
     uint32_t session_timeout_ms; /* 0: default of the ensemble */
-    uint64_t cache_bytes;        /* contents of closed files kept in memory */
-    bool show_uid;               /* all nodes are shown with this owner, group, mode */
+    uint64_t cache_bytes;        /* memory for the contents of closed files */
+    bool show_uid;               /* show_*: all nodes are shown with `uid`, `gid` or `mode` */
     bool show_gid;
     bool show_mode;
     uint32_t uid;
     uint32_t gid;
-    uint32_t mode;              /* 0777 without umask= */
-    char *name;                 /* of this host in user.znode.holder, NULL: its host name; owned */
-    struct buffer kernel;       /* options handed on to the kernel: ",nosuid,noexec" */
-    unsigned long kernel_flags; /* the same as flags of mount(2) */
+    uint32_t mode;        /* 0777 without umask= */
+    char *name;           /* this host's name in user.znode.holder, owned; NULL: the host name */
+    struct buffer kernel; /* options handed on to the kernel: ",nosuid,noexec" */
+    unsigned long kernel_flags; /* `kernel` as flags for mount(2) */
     char *mount_namespace;      /* mount namespace file to enter, or NULL; owned */
 };
 

@@ -33,7 +33,7 @@ struct job {
 
 /* A thread and its job. On the heap, because an abandoned thread outlives the call. */
 struct worker {
-    atomic_int tid;         /* 0: it has not started yet */
+    atomic_int tid;         /* 0: the thread has not started yet */
     pid_t process;          /* owner of the thread; a forked child has no thread */
     pthread_cond_t changed; /* a job has come, or is done */
     struct job *job;        /* NULL: idle */

@@ -99,7 +99,7 @@ pid_t process_tgid(pid_t tid)
 /* A query about a process that is not blocked on this mount, and its result. */
 struct question {
     pid_t tid;
-    unsigned blanks; /* in /proc/TID/stat */
+    unsigned blanks; /* position of the field in /proc/TID/stat */
     uint64_t st_ino;
     uint64_t answer;
 };
@@ -163,7 +163,7 @@ uint64_t process_started(pid_t tgid)
     return read_stat(tgid, STAT_START);
 }
 
-/* A set of bits in the text of /proc/TID/status; 0: it is not there. */
+/* Returns a bit mask from the text of /proc/TID/status; 0: the key is missing. */
 static uint64_t status_bits(const char *status, const char *key)
 {
     const char *line = strstr(status, key);
@@ -354,7 +354,7 @@ bool process_serves_nfs(pid_t tid)
            strstr(text, "\nUid:\t0\t") != NULL;
 }
 
-/* A number in the text of /proc/TID/fdinfo/FD; 0: it is not there. */
+/* Returns a number from the text of /proc/TID/fdinfo/FD; 0: the key is missing. */
 static uint64_t fdinfo_number(const char *text, const char *key, int base)
 {
     const char *line = strstr(text, key);

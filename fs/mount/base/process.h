@@ -42,7 +42,7 @@ void process_close(struct process *process);
 enum process_relative {
     PROCESS_ITSELF,
     PROCESS_PARENT,
-    PROCESS_LEADER, /* of its process group */
+    PROCESS_LEADER, /* the leader of the process group */
 };
 
 /* Starts watching the given relative of this thread's process. Watches the process itself if the relative has
@@ -82,7 +82,7 @@ bool process_mounts(pid_t tid);
 
 /* True if this thread is blocked in read(2). False if unknown; needs ptrace access. */
 bool process_reads(pid_t tid);
-/* The same for openat(2). */
+/* Like process_reads, for openat(2). */
 bool process_opens(pid_t tid);
 
 /* True if this blocked thread belongs to an NFS server that runs as root: the kernel's nfsd or NFS-Ganesha. */
@@ -109,7 +109,7 @@ bool process_has_ended(pid_t tgid);
 struct author {
     pid_t tid; /* 0: unknown */
     uint32_t uid;
-    char name[PROGRAM_NAME_BYTES]; /* of the program */
+    char name[PROGRAM_NAME_BYTES]; /* the program's name */
 };
 
 /* Fills *author for this thread, unless it already describes the thread. */

@@ -17,14 +17,14 @@
 #include "fs/mount/base/process.h"
 
 #define CONDITIONS_MAX 4096u
-#define LINEAGE_MAX    4u  /* setfattr, two processes of sudo, the shell */
+#define LINEAGE_MAX    4u  /* processes recorded: enough for setfattr, two of sudo, and the shell */
 #define ABOVE_MAX      32u /* ancestors of a writer that are checked */
 
 /* How long a condition still applies to its own thread after another has consumed it. */
 #define CONSUMED_MS 10000u
 
 struct process_id {
-    pid_t tgid; /* 0: there is none */
+    pid_t tgid; /* 0: no process */
     uint64_t started;
 };
 
@@ -103,9 +103,9 @@ static bool is_below(pid_t tgid, pid_t above)
 /* How closely a condition is related to the writing thread; the highest wins. */
 enum match {
     MATCH_NONE,
-    MATCH_CONSUMED, /* of this thread, but consumed by another */
-    MATCH_ANCESTOR, /* of an ancestor */
-    MATCH_PROCESS,  /* of another thread */
+    MATCH_CONSUMED, /* set by this thread, but consumed by another */
+    MATCH_ANCESTOR, /* set by an ancestor process */
+    MATCH_PROCESS,  /* set by another thread of this process */
     MATCH_THREAD,
 };
 

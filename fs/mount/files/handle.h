@@ -24,34 +24,35 @@ struct handle {
     struct handle *next;
     struct handle *all_previous; /* in mount->handles */
     struct handle *all_next;
-    uint64_t nodeid;         /* of the kinode that counts it (version.h); 0: none does */
-    bool keeps_version;      /* it reads the version of that kinode; else it follows the file */
-    uint64_t contents_asked; /* kinode->contents at its program's last GETATTR */
-    bool is_locker;          /* a lock was requested through it */
-    int flags;               /* of open(2) */
-    uint64_t opened_ms;      /* loop time */
-    uint64_t opened_mark;    /* mount->change_count */
-    uint64_t opened_mzxid;   /* of the file */
-    bool owes_finish;        /* unfinished.h: it created the file; remote readers may wait */
-    bool owes_close;         /* likewise, and remote watchers have not had CLOSE_WRITE */
-    bool names_unchecked;    /* the path may have changed before the open (lock.c) */
-    bool path_is_doubtful;   /* a directory on the path had just moved: refuse locks */
+    uint64_t nodeid;         /* kinode that counts this handle as open (version.h); 0: none */
+    bool keeps_version;      /* reads that kinode's version; false: sees every change of the file */
+    uint64_t contents_asked; /* kinode->contents at the opener's last GETATTR */
+    bool is_locker;          /* a lock was requested through this handle */
+    int flags;               /* open(2) flags */
+    uint64_t opened_ms;      /* loop time of the open */
+    uint64_t opened_mark;    /* mount->change_count at the open */
+    uint64_t opened_mzxid;   /* the file's mzxid at the open */
+    /* this open created the file, and remote readers may be waiting (unfinished.h) */
+    bool owes_finish;
+    bool owes_close; /* this open created the file, and remote watchers have not had CLOSE_WRITE */
+    bool names_unchecked;  /* the path may have changed before the open (lock.c) */
+    bool path_is_doubtful; /* a directory on the path had just moved: refuse locks */
     pid_t opener_tid;
     struct process opener;
     struct caller *caller; /* the opener's identity; one reference, or NULL */
     struct process writers[HANDLE_WRITERS_MAX];
     size_t writer_count;
-    bool writers_unknown; /* too many, or from another pid namespace */
-    bool written;         /* unpublished writes came through it */
-    bool truncated;       /* its O_TRUNC is not yet published */
-    bool sent;            /* its changes are being published */
+    bool writers_unknown; /* too many writers, or one in another pid namespace */
+    bool written;         /* unpublished writes came through this handle */
+    bool truncated;       /* this handle's O_TRUNC is not yet published */
+    bool sent;            /* this handle's changes are being published */
     /* Not ERR_OK: the new content written through this handle is lost. Later writes fail with this error until the
      * program truncates the file to 0 again, because they would end up in the old content. */
     enum err lost;
     enum err failed;     /* error of a failed publish, not yet reported to the program */
-    bool is_conditional; /* writer.h: its next publish requires version_wanted */
+    bool is_conditional; /* writer.h: the next publish requires version_wanted */
     uint32_t version_wanted;
-    bool dead;             /* lease.c: its locks or its node may be lost */
+    bool dead;             /* lease.c: the handle's locks or ephemeral node may be lost */
     bool direct;           /* reads and writes bypass the page cache */
     bool flushes;          /* the kernel sends FLUSH at each close(2) */
     struct release *locks; /* lock.c: one per lock owner that uses this handle */

@@ -18,7 +18,7 @@
 
 struct mapped {
     struct pages pages;
-    bool written; /* since the last publish */
+    bool written; /* a page was written back since the last publish */
 };
 
 void mapped_open(struct mount *mount, struct inode *inode)

@@ -53,7 +53,7 @@ bool patch_needs_base(const struct patch *patch);
 /* Length of the data with the patch. */
 uint64_t patch_length(const struct patch *patch, uint64_t base_bytes);
 
-/* Bytes in memory. */
+/* The memory that the patch uses, in bytes. */
 uint64_t patch_bytes(const struct patch *patch);
 
 /* The three functions below clear a set mtime, so only a time set after the last write counts. Errors have no

@@ -317,7 +317,7 @@ void publish_require_version(struct mount *mount, struct inode *inode, const str
         publish->pending.precondition =
             (struct precondition){.is_set = true, .version = version, .by = handle};
         publish_view_drop(publish);
-    } /* Else the change that follows fails. */
+    } /* Otherwise memory ran out, and the change that follows fails. */
 }
 
 void publish_overtake(struct inode *inode, const struct handle *handle)

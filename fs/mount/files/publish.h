@@ -23,7 +23,7 @@
 /* Waits for a publish. Embedded by the caller; lives until `done` or publish_cancel. */
 struct publish_waiter {
     struct publish_waiter *next;
-    struct publish *publish; /* NULL: does not wait */
+    struct publish *publish; /* NULL: not waiting */
     void (*done)(struct publish_waiter *waiter, enum err err);
     bool ignores_error; /* waits only for completion and reports no error to a program */
 };
@@ -183,10 +183,10 @@ void publish_drop_pending(struct inode *inode);
 struct publishes {
     struct publish *first;  /* inodes with unpublished changes */
     struct publish *queued; /* in flight, but queued for sending (publish_run.c) */
-    uint64_t sent_bytes;    /* of patches sent and not answered */
-    uint64_t progress_ms;   /* loop time of the last progress of any of them */
+    uint64_t sent_bytes;    /* size of the patches sent and not answered */
+    uint64_t progress_ms;   /* loop time of the last progress of any publish */
     struct timer *appends;
-    uint64_t patch_bytes; /* of all patches */
+    uint64_t patch_bytes; /* size of all patches */
     uint64_t lost_closes; /* publishes at RELEASE that failed for good */
     uint64_t last_stage;  /* send.c: last id of a staged write */
     /* Called when the ensemble refuses a change made under this lock. Set by modules.c. */

@@ -22,12 +22,12 @@ struct precondition {
 /* The changes that are published as one entry. */
 struct change {
     struct patch patch;
-    uint64_t bytes;       /* of memory */
-    uint64_t replaces_ns; /* CLOCK_MONOTONIC when it emptied a non-empty file; else 0 */
+    uint64_t bytes;       /* memory used */
+    uint64_t replaces_ns; /* CLOCK_MONOTONIC when the change emptied a non-empty file; else 0 */
     struct precondition precondition;
     struct rights rights;
     struct refused refused; /* a missing part blocks sending; the writer has had the error */
-    uint64_t fence;         /* oldest lock under which some of it was written; 0: none */
+    uint64_t fence;         /* oldest lock under which a part was written; 0: none */
     struct caller *caller;  /* the first writer; one reference, or NULL */
     struct author author;   /* the last writer */
     struct publish_waiter *waiters;
@@ -38,17 +38,17 @@ struct publish {
     struct inode *inode; /* one reference */
     struct publish *previous;
     struct publish *next;
-    struct unnamed *unnamed; /* O_TMPFILE: pending waits for a name; else NULL */
+    struct unnamed *unnamed; /* O_TMPFILE: `pending` waits for a name; else NULL */
 
     struct change pending;
-    bool wanted; /* pending is to be published as soon as possible */
+    bool wanted; /* publish `pending` as soon as possible */
     bool in_flight;
     struct change sent; /* in flight */
 
     struct publish *queued_previous; /* in publishes->queued */
     struct publish *queued_next;
     bool is_queued;
-    uint64_t sent_bytes;    /* its share of publishes->sent_bytes */
+    uint64_t sent_bytes;    /* this inode's share of publishes->sent_bytes */
     uint64_t progress_ms;   /* loop time of the last part that arrived */
     int64_t changed_ns;     /* time of the last local change */
     uint64_t append_due_ms; /* 0: no append is due */

@@ -184,7 +184,7 @@ static void take_failure(struct publish *publish, enum err err)
 {
     struct mount *mount = publish->mount;
     struct inode *inode = publish->inode;
-    bool is_known = publish->sent.refused.err != ERR_OK; /* to its writer */
+    bool is_known = publish->sent.refused.err != ERR_OK; /* The writer has had the error. */
     bool is_noticed = is_known || handle_changes_failed(inode, err);
     if (!is_known && !is_reported(publish->sent.waiters)) {
         mount->publishes->lost_closes += is_noticed ? 0 : 1;

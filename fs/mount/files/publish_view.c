@@ -135,7 +135,7 @@ struct content *publish_content_for(struct inode *inode, const struct handle *vi
     }
     struct layers layers = layers_of(publish, viewer);
     if (publish->sent.precondition.is_set || publish->pending.precondition.is_set) {
-        return make_content(publish, &layers); /* Not cached: it depends on the viewer. */
+        return make_content(publish, &layers); /* Not cached: the content depends on the viewer. */
     }
     if (publish->view_of != inode->content_number) {
         publish_view_drop(publish);

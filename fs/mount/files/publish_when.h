@@ -16,11 +16,11 @@
 
 /* The facts about one FLUSH of one open file. */
 struct publish_question {
-    bool written;         /* has unpublished writes; O_TRUNC alone does not count */
-    bool closed;          /* has unpublished changes, and the last copy is closed */
+    bool written;         /* the file has unpublished writes; O_TRUNC alone does not count */
+    bool closed;          /* the file has unpublished changes, and the last descriptor is closed */
     int32_t flusher;      /* tgid; 0: unknown (another pid namespace) */
     int32_t opener;       /* tgid; 0: unknown */
-    bool opener_gone;     /* has exited */
+    bool opener_gone;     /* the opener has exited */
     bool flusher_wrote;   /* the flusher is among the writers */
     size_t writers_alive; /* processes other than the flusher that wrote and still run */
 };

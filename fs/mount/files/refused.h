@@ -16,7 +16,7 @@
 #include "common/err.h"
 
 struct refused {
-    enum err err; /* why; ERR_OK: nothing is missing */
+    enum err err; /* reason for the refusal; ERR_OK: nothing is missing */
     uint64_t offset;
     uint64_t bytes; /* missing from `offset` on; 0: only a length was refused */
 };

@@ -21,9 +21,10 @@ struct publish;
 
 struct rights {
     bool are_set;
-    bool are_ahead;    /* sent separately, before the content */
-    uint32_t aversion; /* the node's when they were sent; any other: committed */
-    uint32_t mode;     /* 07777 */
+    bool are_ahead; /* sent separately, before the content */
+    /* attr.aversion when the rights were sent; once it differs, they are committed */
+    uint32_t aversion;
+    uint32_t mode; /* 07777 */
     uint32_t uid;
     uint32_t gid;
     struct {
@@ -31,7 +32,7 @@ struct rights {
         uint32_t uid;
         uint32_t gid;
         bool none_set; /* as in wire.proto */
-    } known;           /* the node's when they were set; later changes by others win */
+    } known;           /* the node's rights when the change was made; later changes by others win */
 };
 
 /* The operation that sets the rights, except for fields that others have set meanwhile. */

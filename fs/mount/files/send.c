@@ -21,7 +21,7 @@ struct staging {
     struct mount *mount;
     struct sending sending;
     uint64_t stage;
-    uint32_t parts; /* sent */
+    uint32_t parts; /* number of parts sent */
     unsigned in_flight;
     struct patch_cursor cursor;
     enum err err; /* the first failure: no more is sent */

@@ -26,8 +26,8 @@ struct sending {
     uint32_t version;
     const uint64_t *fence;       /* Request.fence; read when the final entry is sent */
     struct caller *caller;       /* the writer, or NULL; valid until `done` */
-    const struct author *author; /* likewise */
-    uint32_t timeout_ms;         /* of each call; 0: none */
+    const struct author *author; /* or NULL; valid until `done` */
+    uint32_t timeout_ms;         /* timeout of each call; 0: none */
     /* Called once, from the loop, never from within send_patch; `answer` as in client_answer_fn. */
     void (*done)(void *arg, enum err err, const Wire__Answer *answer);
     /* Called when a part has arrived. */

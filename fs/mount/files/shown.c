@@ -87,5 +87,5 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     out->st_blocks = (blkcnt_t)((kinode->version.bytes + 511) / 512);
     out->st_mtim = timespec_of(kinode->version.mtime_ns);
     out->st_ctim = timespec_of(kinode->version.ctime_ns);
-    return 0.0; /* Each read then asks, which detects when the version can grow. */
+    return 0.0; /* Each read then causes a GETATTR, which checks whether the version can grow. */
 }

@@ -74,7 +74,7 @@ void unfinished_locked(struct mount *mount, struct handle *handle)
         finish(mount, handle, false /* closes */);
     }
     handle->owes_finish = false;
-    handle->owes_close = false; /* It is a lock file, which is not worth another entry. */
+    handle->owes_close = false; /* The file is a lock file, which is not worth another entry. */
 }
 
 void unfinished_closed(struct mount *mount, struct handle *handle)

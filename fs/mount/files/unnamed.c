@@ -18,9 +18,9 @@ struct unnamed {
     Wire__CreateOp create;
     Wire__Address at;
     char name[NAME_BYTES_SHOWN];
-    Wire__XattrOp **xattrs; /* each with its bytes in one block */
+    Wire__XattrOp **xattrs; /* each allocated in one block with its name and value */
     size_t xattr_count;
-    size_t xattr_bytes; /* of names and values */
+    size_t xattr_bytes; /* total size of names and values */
 };
 
 bool unnamed_is(const struct inode *inode)

@@ -23,7 +23,7 @@
  * that was only emptied. A reader follows the file if a writer has the kinode open. ERR_MEMORY. */
 enum err version_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
                       uint64_t began_ns);
-/* The same for an open file inherited from the previous mount process. Its version has no content until
+/* Like version_open, for an open file inherited from the previous mount process. Its version has no content until
  * version_check finds it. */
 void version_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode);
 void version_close(struct mount *mount, struct handle *handle);

@@ -49,7 +49,7 @@ enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *h
         return lose(handle);
     }
     if (handle != NULL) {
-        handle->is_conditional = true; /* also the next change, if this one fails */
+        handle->is_conditional = true; /* If this change fails, the next one is conditional too. */
         handle->version_wanted = version;
     }
     publish_require_version(mount, inode, handle, version);

@@ -46,7 +46,7 @@ struct device {
     int fd;
     bool polled;
     bool ready;     /* INIT has just been answered */
-    unsigned minor; /* of the mount's device number */
+    unsigned minor; /* minor device number of the mount */
     uv_poll_t poll;
     struct fuse_buf buffer;
     /* The kernel's INIT request. */
@@ -61,9 +61,9 @@ struct device {
     struct opened *opened;
     struct latency *latency;
     bool kill_privilege;
-    struct statx_asked *statx; /* not answered yet */
-    uint64_t unique;           /* of the current request */
-    uint64_t stream_unique;    /* of an OPEN whose reply gets FOPEN_STREAM */
+    struct statx_asked *statx; /* STATX requests not answered yet */
+    uint64_t unique;           /* id of the current request */
+    uint64_t stream_unique;    /* id of an OPEN whose reply gets FOPEN_STREAM */
     void (*closed)(void *arg);
     void *closed_arg;
 };

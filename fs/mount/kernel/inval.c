@@ -55,11 +55,11 @@ struct item {
     struct item *next;
     uint64_t number; /* NO_NUMBER: no answer waits for this item any more */
     unsigned tries;
-    uint64_t due_ms; /* of the next attempt */
+    uint64_t due_ms; /* time of the next attempt */
     bool attr_only;
     uint8_t last_byte;
     uint64_t bytes;  /* not 0: the length of the file, see inval_longer */
-    size_t name_len; /* 0: an inode */
+    size_t name_len; /* 0: the item is an inode, not a name */
     struct item_key key;
 };
 
@@ -68,7 +68,7 @@ struct queue {
     pthread_t thread;
     pthread_mutex_t mutex;
     pthread_cond_t arrived;
-    struct item *items; /* guarded by mutex, as all below */
+    struct item *items; /* guarded by mutex, like all fields below */
     struct item *again; /* items to retry: the kernel did not know the inode */
     uint64_t given;
     uint64_t paused_until_ms; /* no item starts before this time */

@@ -15,7 +15,7 @@
 struct latency;
 
 struct latency_kind {
-    struct histogram time; /* of all answered requests */
+    struct histogram time; /* latency of all answered requests */
     uint64_t from_memory;  /* requests answered at once, without asking a replica */
 };
 

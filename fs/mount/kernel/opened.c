@@ -115,7 +115,7 @@ static int open_begins(struct opened *opened, const struct fuse_in_header *heade
 /* Returns the address of the file number in a request; NULL: the request has none. */
 static uint64_t *number_in(const struct fuse_in_header *header, void *body)
 {
-    struct fuse_getattr_in *getattr = body; /* STATX begins alike */
+    struct fuse_getattr_in *getattr = body; /* STATX has the same first fields */
     struct fuse_setattr_in *setattr = body;
     switch (header->opcode) {
     case FUSE_READ: /* These all begin with the file number. */
@@ -299,7 +299,8 @@ int opened_request(struct opened *opened, void *message, size_t len)
     }
     if (header->opcode == FUSE_OPEN || header->opcode == FUSE_CREATE ||
         header->opcode == OPCODE_TMPFILE) {
-        return open_begins(opened, header, *(const uint32_t *)body); /* All begin with the flags. */
+        /* All these requests begin with the flags. */
+        return open_begins(opened, header, *(const uint32_t *)body);
     }
     uint64_t *number = number_in(header, body);
     int result = number != NULL && *number != 0 ? translate(opened, header, number) : 1;

@@ -34,7 +34,7 @@ struct order {
     struct mount *mount;
     struct order_waiter *answers; /* by ticket, oldest first */
     struct order_waiter *waiters; /* by ticket, oldest first */
-    bool names_changed;           /* since the last epoch */
+    bool names_changed;           /* a name has changed since the last epoch */
     uint64_t seen_ms;             /* last result of inval_running_ms */
     uint64_t lasts_ms;            /* the part of seen_ms that counts towards being stuck */
     bool cut;                     /* the connection was aborted because of a stuck invalidation */
@@ -60,7 +60,7 @@ void order_free(struct order *order)
 void order_epoch(struct mount *mount)
 {
     if (mount->inval == NULL || !mount->names_promised) {
-        return; /* Without the epoch no name is cached at all. */
+        return; /* On a kernel without epochs no name is cached at all. */
     }
     device_epoch(mount->device);
     mount->order->names_changed = false;
@@ -150,7 +150,7 @@ static void look(struct mount *mount, uint64_t *out_nodeid)
         client_status(mount->client, &status);
     }
     if (ms <= order->seen_ms || status.leader == 0 || status.replica == 0) {
-        order->lasts_ms = 0; /* Another invalidation, none, or an outage. */
+        order->lasts_ms = 0; /* Another invalidation is running, or none, or there is an outage. */
     } else {
         uint64_t more_ms = ms - order->seen_ms;
         order->lasts_ms += more_ms < LOOK_MS_MAX ? more_ms : LOOK_MS_MAX;

@@ -74,9 +74,9 @@ static void kill_handle(struct mount *mount, struct handle *handle)
     if (handle->written || handle->truncated || publish_is_guarded(handle->inode)) {
         publish_drop_pending(handle->inode);
     }
-    /* The kernel must not answer reads through it from its cache. */
+    /* The kernel must not answer reads through the dead handle from its cache. */
     order_inode(mount, handle->nodeid, false /* attr_only */);
-    /* Release its locks and its node, in case the session is still alive. */
+    /* Release the handle's locks and node, in case the session is still alive. */
     owner_release_handle(handle);
     lifetime_closed(mount, handle);
 }

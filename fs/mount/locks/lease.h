@@ -44,13 +44,13 @@ void lease_session_lost(struct mount *mount);
 
 /* mount->lease. */
 struct lease {
-    int fd;             /* timerfd: the end of the lease, or at once */
-    uv_poll_t poll;     /* of fd */
+    int fd;             /* timerfd; fires at the end of the lease, or at once */
+    uv_poll_t poll;     /* polls `fd` */
     bool watched;       /* the timer is set for the end of the lease */
     bool fires_at_once; /* tasks may wait on a dead handle: the timer fires at once */
     uint64_t lost_sessions;
     uint64_t lost_locks; /* open files whose locks were lost */
-    uint64_t lost_nodes; /* nodes removed by the end of the session, not of their owner */
+    uint64_t lost_nodes; /* nodes removed because the session ended before their owner did */
 };
 enum err lease_new(struct mount *mount); /* ERR_MEMORY; ERR_LIMIT: no descriptor is left */
 void lease_free(struct lease *lease);

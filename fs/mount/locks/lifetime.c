@@ -98,7 +98,7 @@ static void removed(void *arg, enum err err, const Wire__Answer *answer)
     (void)answer;
     CHECK(mount->lifetimes->removals > 0);
     mount->lifetimes->removals--;
-    /* It is fine if somebody else, or the end of the session, has removed it. */
+    /* It is fine if somebody else, or the end of the session, has removed the node. */
     if (err != ERR_OK && err != ERR_NO_NODE && err != ERR_SESSION_EXPIRED && err != ERR_CLOSED) {
         log_warn("lifetime", "not_removed", "error=%s", err_name(err));
     }
@@ -262,7 +262,8 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
         return;
     }
     if (inode->attr.owner == 0 || inode->gone || inode->owned != NULL) {
-        owned_free(mount, owned); /* For example, it ends with an enclosing ephemeral directory. */
+        /* For example, the node ends with an enclosing ephemeral directory. */
+        owned_free(mount, owned);
         return;
     }
     inode_ref(inode);

@@ -63,7 +63,7 @@ struct lifetimes {
     struct timer *retry;
     uint64_t owned_nodes; /* nodes owned by a process or an open file */
     bool any;             /* an ephemeral node has been requested */
-    uint32_t removals;    /* in flight */
+    uint32_t removals;    /* removals in flight */
     bool foreign_logged;  /* an unwatchable process has been logged */
 };
 enum err lifetimes_new(struct mount *mount); /* ERR_MEMORY */

@@ -48,7 +48,7 @@ static void drop_note(const struct lock_task *lock)
 static void note_granted(const struct lock_task *lock)
 {
     struct release *noted = note_of(lock);
-    if (noted != NULL) { /* A close by another thread may have released it. */
+    if (noted != NULL) { /* A close by another thread may have released the lock. */
         noted->state = OWNER_GRANTED;
         noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
         noted->fence = lock->zxid;
@@ -140,7 +140,7 @@ void lock_session_lost(struct mount *mount)
     while (lock != NULL) {
         if (waits(lock)) {
             task_fail(&lock->task, ERR_SESSION_EXPIRED);
-            lock = mount->locks->tasks; /* Others may have ended with it. */
+            lock = mount->locks->tasks; /* Restart: other tasks may have ended too. */
         } else {
             lock = lock->next;
         }

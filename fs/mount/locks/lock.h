@@ -21,10 +21,10 @@ struct lock_task {
     struct lock_wanted wanted;
     bool asks;        /* locks or unlocks; false: only queries */
     bool is_in_turn;  /* waits for earlier unlocks */
-    bool is_unasked;  /* the client's queue had no room for a ticket query */
-    uint64_t ticket;  /* of the queued request; 0: none */
-    uint64_t session; /* that owns the ticket */
-    uint64_t zxid;    /* of the entry that requested the lock */
+    bool is_unasked;  /* a ticket query is due, but the client's queue was full */
+    uint64_t ticket;  /* ticket of the queued request; 0: none */
+    uint64_t session; /* the session that owns the ticket */
+    uint64_t zxid;    /* zxid of the entry that requested the lock */
 };
 
 /* Takes or releases a lock, and replies to the kernel. */

@@ -110,8 +110,8 @@ static void on_retry(void *arg)
     while (release != NULL) {
         bool is_ready = !release->sent && release->flush.mount == NULL;
         bool is_there = !is_ready || release_send(release);
-        release =
-            is_there ? release->next : mount->locks->releases; /* Others may have ended with it. */
+        /* Other releases may have ended too. */
+        release = is_there ? release->next : mount->locks->releases;
     }
     lock_ask_again(mount);
     lock_go_on(mount);

@@ -36,7 +36,7 @@ struct lock_wanted {
 enum owner_state {
     OWNER_REQUESTED, /* not granted yet */
     OWNER_UNKNOWN,   /* outcome unknown; the program got an error */
-    OWNER_GRANTED,   /* its program was told that it has a lock */
+    OWNER_GRANTED,   /* the program was told that it has a lock */
 };
 
 /* The future unlock of one owner. Allocated before the lock is requested, so that unlocking needs no memory.
@@ -51,11 +51,11 @@ struct release {
     struct release
         *previous; /* in the handle's locks while it is ready, then in mount->locks->releases */
     struct release *next;
-    struct lock_wanted lock; /* of type NONE */
-    enum owner_state state;  /* lock.c: while it is ready */
+    struct lock_wanted lock; /* the unlock to send; its type is NONE */
+    enum owner_state state;  /* lock.c: valid until the release begins */
     struct watcher process;  /* lock.c: the process whose exit ends the lock, or none */
     bool writes;             /* lock.c: the owner has had a lock for writing */
-    uint64_t fence;          /* lock.c: fence of its newest lock; 0: it may hold none now */
+    uint64_t fence;          /* lock.c: fence of the owner's newest lock; 0: it may hold none now */
     bool only_publishes;     /* only publishes the writes and does not unlock */
     bool begun;
     bool sent;
@@ -75,8 +75,8 @@ void release_free(struct release *release);
 /* The changes that must be published before the unlock. */
 enum release_behind {
     RELEASE_AT_ONCE,
-    RELEASE_BEHIND_SENT,   /* those of the file that are in flight */
-    RELEASE_BEHIND_WRITES, /* all that was written on this host (unlock_flush.h) */
+    RELEASE_BEHIND_SENT,   /* the file's changes that are in flight */
+    RELEASE_BEHIND_WRITES, /* all writes made on this host (unlock_flush.h) */
 };
 
 /* Starts the unlock. Takes ownership of `release`, which must be in no list. If the client is closed, only frees it:
@@ -103,7 +103,7 @@ void release_try_later(struct mount *mount);
 
 /* mount->locks. */
 struct locks {
-    struct lock_task *tasks;  /* requests about locks */
+    struct lock_task *tasks;  /* lock requests in progress */
     struct release *releases; /* unlocks in progress */
     struct timer *retry;
 };

@@ -24,7 +24,7 @@ struct unlock_flush {
     int phase;
     bool runs;
     struct order_waiter pages;
-    struct unlock_flush_file *files; /* publishes that it waits for */
+    struct unlock_flush_file *files; /* the publishes being awaited */
 };
 
 /* Starts the flush. False: it has already finished, and `done` will not be called. */

@@ -18,7 +18,7 @@ struct watched {
     struct mount *mount;
     UT_hash_handle hh; /* by process.tgid */
     struct process process;
-    uv_poll_t poll; /* of process.pidfd */
+    uv_poll_t poll; /* polls process.pidfd */
     struct watcher *watchers;
     bool ended; /* removed from the table and being closed */
 };

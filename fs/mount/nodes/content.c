@@ -26,7 +26,7 @@ struct fetch {
     struct inode *inode;
     struct content *content; /* one version; NULL: no part has come */
     uint64_t bytes;          /* received so far */
-    unsigned restarts;       /* because the file changed meanwhile */
+    unsigned restarts;       /* restarts because the file changed during the read */
     struct caller *caller;   /* identity used for the read; one reference, or NULL */
     struct fetch_waiter *waiters;
 };

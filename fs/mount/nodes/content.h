@@ -19,7 +19,7 @@
 struct content {
     uint32_t refs;
     uint64_t mzxid; /* the version: zxid of the change that made it; 0: not committed */
-    uint64_t hash;  /* of all data; 0: not calculated yet */
+    uint64_t hash;  /* hash of all data; 0: not calculated yet */
     size_t len;
     uint8_t data[];
 };

@@ -145,7 +145,7 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
             kinodes_outdate(mount, inode);
         }
         if (inode_face(&inode->attr) != inode_face(attr) && inode_has_lookups(inode)) {
-            /* Its name now means another nodeid, and its directory lists another type. */
+            /* The node's name now leads to another nodeid, and its directory lists it with another type. */
             order_epoch(mount);
             const struct inode *parent = inode_find(mount, attr->parent);
             if (parent != NULL && parent->nlookup[FACE_DIR] > 0) {
@@ -154,7 +154,7 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
             }
         }
         if (inode->attr.azxid < attr->azxid) {
-            /* It left the directory that the key is limited to, and came back. */
+            /* The node left the directory that the key is limited to, and came back. */
             inode->gone = false;
         }
         bool missed = mount->events_missing && inode->attr.azxid != attr->azxid;

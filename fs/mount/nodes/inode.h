@@ -22,7 +22,7 @@
 #include "fs/mount/nodes/kinode.h"
 
 enum face {
-    FACE_FILE = 0, /* and symlinks, fifos, sockets, devices */
+    FACE_FILE = 0, /* also symlinks, fifos, sockets and devices */
     FACE_DIR = 1,
 };
 
@@ -44,24 +44,25 @@ struct inode {
     uint64_t *nlookup;       /* the kernel's lookup count per face; points into `record` */
     struct kinode kinode;    /* slot 0, the head of the file face's kinodes */
     uint64_t named;          /* nodeid of the kinode that cached names lead to; 0: none */
-    uint64_t written_nodeid; /* of the kinode that was last opened for writing, or truncated */
+    uint64_t written_nodeid; /* the kinode that was last opened for writing, or truncated */
     bool writer_is_unnamed;  /* a name led to one kinode while a writer had another open */
     uint32_t refs;           /* handles, tasks, publishes, fetches */
     bool promised;           /* the replica reports changes of this node */
     bool gone;               /* removed from the tree */
-    bool is_removed;         /* removed.c: its data may have to be copied */
-    bool pages;              /* a kinode without a version may have pages */
+    bool is_removed;         /* removed.c: the file's data may have to be copied */
+    bool pages;              /* a kinode without a version may have cached pages */
     bool has_range_locks;    /* lock.c: programs of this host have requested range locks */
-    uint64_t moved_ms;   /* moved.c: loop time when another host last removed a name; 0: never */
-    uint64_t visited_ms; /* loop time at which a worker last looked it up by its number; 0: never */
-    uint64_t moved_mark; /* mount->change_count at moved_ms */
-    bool moves_often;    /* moved.c: another name was removed shortly before moved_ms */
-    uint64_t names_mark; /* mount->change_count at the last change of its entries */
+    uint64_t moved_ms; /* moved.c: loop time when another host last removed a name; 0: never */
+    /* loop time at which a replay worker last looked up the node by nodeid; 0: never */
+    uint64_t visited_ms;
+    uint64_t moved_mark;   /* mount->change_count at moved_ms */
+    bool moves_often;      /* moved.c: another name was removed shortly before moved_ms */
+    uint64_t names_mark;   /* mount->change_count at the last change of its entries */
     uint64_t names_number; /* names.c: key of its cached names; 0: none are cached */
     bool has_all_names;    /* names.c: a name that was never cached does not exist */
 
-    uint64_t missed_ms; /* prefetch.c: loop time of the last lookup in it that asked the replica */
-    uint32_t misses;    /* consecutive such lookups */
+    uint64_t missed_ms; /* prefetch.c: loop time of the last cache miss in this directory */
+    uint32_t misses;    /* prefetch.c: consecutive cache misses */
     bool is_prefetched;
 
     struct content *content; /* newest committed data known, or NULL (content.c) */
@@ -73,7 +74,7 @@ struct inode {
     struct publish *publish;   /* unpublished changes, or NULL (publish.c) */
     uint32_t mappable_handles; /* open files that can be mapped for writing (mapped.c) */
     struct mapped *mapped;     /* the pages of those files, or NULL (mapped.c) */
-    struct owned *owned;       /* its lifetime is tied to an owner; or NULL (lifetime.c) */
+    struct owned *owned;       /* set if the node's lifetime is tied to an owner (lifetime.c) */
     uint64_t moved_from;       /* replay_resync.c: ino of the directory that it has left; 0: none */
     uint64_t
         quota_length; /* quota.c: a length of the pending patch that is known to fit the quota above */

@@ -50,14 +50,15 @@ enum version_state {
 struct version {
     enum version_state state;
     struct content *content; /* one reference; NULL: lost with the previous process */
-    uint64_t bytes; /* as shown; less than the content while the kernel has the old last page */
+    /* length shown; less than the content's while the kernel caches the old last page */
+    uint64_t bytes;
     int64_t mtime_ns;
     int64_t ctime_ns;
     pid_t reader_tid; /* the last thread found not to be an NFS server */
 };
 
 struct kinode {
-    struct kinode *next; /* of the same file, by ascending nodeid */
+    struct kinode *next; /* next kinode of the same file, by ascending nodeid */
     uint64_t nodeid;
     struct handover_node *record; /* slot 0 shares the inode's record */
     uint32_t opens;
@@ -65,12 +66,12 @@ struct kinode {
     uint32_t pollers; /* the readers with O_NONBLOCK (files/version.h) */
     uint32_t writers;
     struct version version;
-    enum purpose reserved_for; /* by an open(2) between its LOOKUP and its OPEN */
+    enum purpose reserved_for; /* set between the LOOKUP and the OPEN of an open(2) */
     uint64_t reserved_until_ms;
     bool
         has_cached_attr; /* the kernel was allowed to keep attributes since they were last invalidated */
     bool is_outdated;  /* the kernel may have the length or pages of an earlier content */
-    uint64_t contents; /* counts the contents that its versions have had */
+    uint64_t contents; /* counts the contents that this kinode's versions have had */
 };
 
 /* ---- nodeids ---- */

@@ -18,7 +18,7 @@
 #include "fs/mount/nodes/inode.h"
 
 struct listing_entry {
-    uint64_t cookie; /* of the position after this entry */
+    uint64_t cookie; /* cookie of the position after this entry */
     Wire__Attr attr;
     const char *name; /* NUL-terminated, owned by the listing */
 };

@@ -78,7 +78,7 @@ static enum err value_writer(const Wire__Attr *attr, const Wire__Answer *asked, 
     return err == ERR_OK ? buffer_append(out, asked->writer.data, asked->writer.len) : err;
 }
 
-/* The root has none. */
+/* The root has no name. */
 static enum err value_name(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
 {
     (void)attr;

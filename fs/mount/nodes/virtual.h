@@ -12,7 +12,7 @@
 #include "common/err.h"
 #include "common/wire.h"
 
-#define VIRTUAL             "user.znode" /* all of them, one `name value` a line */
+#define VIRTUAL             "user.znode" /* all attributes, one `name value` per line */
 #define VIRTUAL_IF_VERSION  "user.znode.if-version"
 #define VIRTUAL_ACL         "user.znode.acl"
 #define VIRTUAL_LIFETIME    "user.znode.lifetime"

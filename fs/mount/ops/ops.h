@@ -30,7 +30,7 @@ struct named_task {
     struct inode *parent; /* one reference */
     size_t name_len;
     char name[NAME_BYTES_SHOWN + 1];
-    unsigned pauses; /* ops_moved.c */
+    unsigned pauses; /* ops_moved.c: how often the task has paused */
     bool no_node;    /* the name is known not to exist */
     bool is_data;    /* the name is DATA_NAME, and task.inode == parent */
     void (*known)(struct named_task

@@ -46,7 +46,7 @@ static void note_change(const struct task *task)
     publish_made_by(task->inode, task->caller, caller->pid, caller->uid);
     if (caller->uid != 0) {
         publish_kill_suid_sgid(
-            task->inode); /* As for write(2), but here the kernel does not ask. */
+            task->inode); /* As for write(2), but for FALLOCATE the kernel does not request it. */
     }
 }
 

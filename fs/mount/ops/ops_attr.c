@@ -190,7 +190,7 @@ static void setattr_size(struct task *task)
     if (err == ERR_OK) {
         struct kinode *kinode = kinode_find(inode, set->nodeid);
         if (kinode != NULL) {
-            version_end(mount, inode, kinode); /* The kernel cuts its pages. */
+            version_end(mount, inode, kinode); /* The kernel truncates the kinode's pages. */
         }
         inode->written_nodeid = set->nodeid;
         err = publish_set_length(mount, inode, (uint64_t)set->stat.st_size);
@@ -268,7 +268,7 @@ static void setattr_done(struct task *task, enum err err, const Wire__Answer *an
         (void)task_take_answer(task->mount, answer, false /* make */);
     }
     if (set->face == FACE_FILE && (err == ERR_STALE || err == ERR_NO_NODE)) {
-        removed_note(task->mount, task->inode); /* Another host was faster. */
+        removed_note(task->mount, task->inode); /* Another host removed the file first. */
         setattr_gone(task);
         return;
     }
@@ -345,7 +345,7 @@ static void setattr_call(struct task *task, enum err published)
 {
     struct attr_task *set = (void *)task;
     (void)published;
-    task->publish.ignores_error = false; /* A length may follow. */
+    task->publish.ignores_error = false; /* A change of length may follow, whose error counts. */
     if (is_lock_lost(task)) {
         task_fail_in_order(task, ERR_LOCK_LOST);
         return;

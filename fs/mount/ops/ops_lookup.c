@@ -212,7 +212,7 @@ struct fill {
     char *bytes;
     size_t len;
     bool full;
-    enum err err;        /* there is more, but no memory for it */
+    enum err err;        /* more entries exist, but memory ran out */
     bool counts_lookups; /* children come with attributes, and count as looked up */
 };
 

@@ -20,11 +20,11 @@
 
 struct make_task {
     struct named_task at;
-    mode_t mode; /* with the type */
+    mode_t mode; /* includes the file type */
     dev_t rdev;
-    char *target;        /* of a symlink, or NULL */
+    char *target;        /* target of a symlink, or NULL */
     struct owned *owned; /* ties the node to its owner, until the node is created; or NULL */
-    bool opens;          /* CREATE */
+    bool opens;          /* the request is a CREATE */
     unsigned tries;
 };
 

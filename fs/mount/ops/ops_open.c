@@ -124,7 +124,7 @@ static bool needs_content(const struct inode *inode, int flags)
     if (!handle_may_change(flags)) {
         return publish_needs_base(inode) || publish_replaces_since_ns(inode) != 0;
     }
-    /* Only this host knows the data that is appended to a removed file, so it needs the content. */
+    /* Only this host knows the data that is appended to a removed file, so an appender needs the content. */
     bool appends = (flags & O_APPEND) != 0 && (flags & O_ACCMODE) == O_WRONLY && !inode->gone;
     return (flags & O_TRUNC) == 0 && !appends && publish_needs_base(inode);
 }
@@ -272,7 +272,7 @@ static bool has_lost_path(const struct open_task *open)
 static bool look_up_again(struct open_task *open)
 {
     struct task *task = &open->task;
-    /* The kernel has no third try. */
+    /* The kernel has no third try, so wait until workers and invalidations cannot disturb the second. */
     if (moved_lately(task->mount, inode_parent(task->mount, task->inode)) &&
         ops_pause_for_retry(task, NULL) && may_wait(open)) {
         task_pause(task, open_start);
@@ -301,8 +301,8 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
         task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* Nothing has changed. */
     } else {
         ((struct open_task *)(void *)task)->is_checked = err == ERR_OK;
-        /* A reader can open the file without a leader, too. After a reconnect its turn comes when the mount knows which
-         * files have been removed since. */
+        /* A reader can open the file even without a leader. After a reconnect, task_reply waits until the mount knows
+         * which files were removed meanwhile. */
         task_reply(task, open_start);
     }
 }

@@ -16,9 +16,9 @@ struct ctl {
     struct task *task;     /* the write that is in flight, or NULL */
     struct caller *caller; /* the writer; replicas check all but root */
     struct buffer text;
-    size_t at; /* in text: the next line */
+    size_t at; /* offset of the next line in `text` */
     const char *reason;
-    size_t failed_part; /* 1 ..; 0: none */
+    size_t failed_part; /* number of the failed line, from 1; 0: none */
 
     /* A transaction, or the single line being executed. */
     bool multi;

@@ -264,7 +264,7 @@ bool ctl_line_has_part(const struct ctl_line *line)
 static void make_create(const struct ctl_line *line, const struct ctl_maker *maker,
                         struct ctl_part *out)
 {
-    /* Scripts lock with directories, so these name their holder, too. */
+    /* Scripts use directories as locks, so a directory records its holder too. */
     size_t holder_len = line->ephemeral || line->directory ? strlen(out->holder) : 0;
     out->create =
         *WIRE(CreateOp, create_op, .at = &out->at,

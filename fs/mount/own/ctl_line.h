@@ -82,7 +82,7 @@ struct ctl_part {
     Wire__CheckOp check;
     Wire__Address to;
     Wire__LinkOp link;
-    char holder[PROCESS_TEXT_BYTES]; /* of the new node; set it before ctl_line_part */
+    char holder[PROCESS_TEXT_BYTES]; /* holder of the new node; set before ctl_line_part */
 };
 void ctl_line_part(const struct ctl_line *line, const struct ctl_maker *maker,
                    struct ctl_part *out);

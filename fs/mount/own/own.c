@@ -23,7 +23,7 @@ struct own_file {
     const char *name;
     mode_t mode;
     void (*text)(struct task *task);            /* called on open; ends with own_reply_text */
-    const struct fuse_lowlevel_ops *operations; /* on its open files */
+    const struct fuse_lowlevel_ops *operations; /* operations on the file once it is open */
     bool is_private;                            /* each lookup returns a new inode */
 };
 
@@ -100,7 +100,7 @@ static void own_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     } else if (file == NULL && strncmp(name, SINCE_NAME, sizeof SINCE_NAME - 1) == 0 &&
                parse_u64(name + sizeof SINCE_NAME - 1, 0, NUMBER_MAX - 1, &number) == ERR_OK) {
         file = find(SINCE_NAME, strcspn(SINCE_NAME, "?"));
-        number++; /* 0 is none. */
+        number++; /* The number 0 means "none", so store zxid + 1. */
     }
     if (file == NULL) {
         (void)fuse_reply_err(req, ENOENT);

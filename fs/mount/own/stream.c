@@ -30,7 +30,7 @@ struct stream {
     struct client_watch *watch; /* NULL: ended, or not begun */
     struct buffer root; /* tree path of the mount's root as of the last change; a C string */
     uint64_t since;
-    bool read;   /* the starting point is fixed */
+    bool read;   /* the stream's starting point is fixed */
     bool asks;   /* the request for the root's path is in flight */
     bool closed; /* released during that request; freed on its answer */
     struct buffer text;

@@ -45,7 +45,7 @@ struct replay_op {
     uint64_t kinode;      /* the target nodeid of such a follow-up; else 0 */
     uint64_t used_nodeid; /* the nodeids of `node` and `other` that the worker has used */
     uint64_t other_used_nodeid;
-    uint64_t ticket; /* starts when these invalidations have taken effect */
+    uint64_t ticket; /* the operation starts once these invalidations have taken effect */
     /* If not 0, the worker moves an empty directory with this number (own_folder) instead of `node`, which the
      * kernel did not reference. The reason: while a directory known to the kernel is being moved, lookups of its new
      * name get ESTALE. */
@@ -92,7 +92,7 @@ void replay_resync(struct mount *mount, struct inode *node, const Wire__Attr *ol
 /* Repeats a change for the file's other kinodes; the watchers of kinode `nodeid` have seen it already. */
 void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum replay_kind kind,
                              uint64_t nodeid);
-/* The same for data that this host has published. */
+/* Like replay_on_other_kinodes, for data that this host has published. */
 void replay_published(struct mount *mount, struct inode *file);
 
 /* True if a worker is about to open the file for writing, or has it open. */

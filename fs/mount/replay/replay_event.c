@@ -155,7 +155,7 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
 void replay_published(struct mount *mount, struct inode *file)
 {
     replay_on_other_kinodes(mount, file, REPLAY_WRITE, file->written_nodeid);
-    /* A reader has taken the name from the writer's kinode. With IN_EXCL_UNLINK a watcher of the directory gets no
+    /* The name now leads to a reader's kinode, not the writer's. With IN_EXCL_UNLINK a watcher of the directory gets no
      * events from a kinode without a name. */
     if (has_other_kinodes(mount->replay, file, file->written_nodeid) && file->writer_is_unnamed &&
         file->name != NULL && !file->gone && !inode_is_data(file, FACE_FILE)) {

@@ -13,7 +13,7 @@
 #define REPLAY_WORKERS      2u
 #define REPLAY_QUEUE_MAX    4096u /* queued operations; further events are lost */
 #define REPLAY_GIVEN_UP_MAX 64u   /* workers that were killed and have not gone yet */
-#define REPLAY_TRIES        3u    /* of one operation */
+#define REPLAY_TRIES        3u    /* tries of one operation */
 /* Extra tries if the kernel could not move a directory's dentry because a program looked it up at the same time. */
 #define REPLAY_COLLISIONS_MAX 100u
 
@@ -32,10 +32,10 @@ struct worker {
     int fd;
     uv_poll_t poll;
     struct replay_op *op;
-    struct replay_order order; /* of op */
-    uint64_t greeting;         /* number in the name it looks up; 0: not requested yet */
-    bool greets;               /* the greeting is in progress */
-    uint64_t since_ms;         /* start of op or greeting */
+    struct replay_order order; /* the order sent for `op` */
+    uint64_t greeting; /* number in the name that the worker looks up; 0: not requested yet */
+    bool greets;       /* the greeting is in progress */
+    uint64_t since_ms; /* start of op or greeting */
 };
 
 struct replay {
@@ -59,7 +59,7 @@ struct replay {
     bool reclaiming;
     struct replay_stats stats;
     bool is_closing;
-    unsigned handles; /* of libuv, not yet closed */
+    unsigned handles; /* libuv handles not yet closed */
     void (*closed)(void *arg);
     void *closed_arg;
 };

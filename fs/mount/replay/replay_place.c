@@ -61,7 +61,7 @@ static void set_path(const struct replay *replay, uint64_t ino, bool by_node, ch
                      size_t path_bytes)
 {
     struct mount *mount = replay->mount;
-    const size_t room = path_bytes - sizeof OWN_NAME - NODE_NAME_BYTES; /* for names */
+    const size_t room = path_bytes - sizeof OWN_NAME - NODE_NAME_BYTES; /* space left for names */
     size_t at = path_bytes - 1; /* start of the path, which is built backwards */
     path[at] = '\0';
     while (ino != mount->root_ino) {

@@ -194,8 +194,8 @@ static void replay_difference(struct replay *replay, struct inode *node, const W
         replay_queue_change(replay, REPLAY_ATTR, subject);
     }
     if (old->parent != node->attr.parent && old->links <= 1 && node->attr.links <= 1) {
-        node->moved_from =
-            old->parent; /* The listing of its new directory, if referenced, finds it. */
+        /* The listing of the new directory, if the kernel references it, finds the node. */
+        node->moved_from = old->parent;
     }
     if (replay_is_referenced_dir(replay->mount, node->ino) && old->pzxid != node->attr.pzxid) {
         list(replay->mount, node, old->pzxid);

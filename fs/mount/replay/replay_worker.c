@@ -20,7 +20,7 @@
 #include "common/clock.h"
 #include "common/logging.h"
 
-#define STUCK_MS      5000u /* of one operation: then the worker is given up */
+#define STUCK_MS      5000u /* a worker is abandoned if one operation takes this long */
 #define WATCH_TICK_MS 1000u
 #define GREETING_NAME "worker-%016" PRIx64
 

@@ -20,7 +20,7 @@ enum replay_kind {
     REPLAY_WRITE,    /* MODIFY; with an open and a close where that is possible */
     REPLAY_ATTR,     /* ATTRIB */
     REPLAY_TOUCH,    /* ATTRIB, between an open for writing and its close */
-    REPLAY_CLOSE,    /* such an open and close alone */
+    REPLAY_CLOSE,    /* only an open for writing and its close */
     REPLAY_CREATE,   /* a regular file */
     REPLAY_NODE,     /* fifo, socket, device */
     REPLAY_DIR,
@@ -52,14 +52,14 @@ struct replay_what {
     uint64_t size;
     int64_t mtime_ns;
     int64_t atime_ns;
-    mode_t mode; /* with its type */
+    mode_t mode; /* includes the file type */
     dev_t rdev;
 };
 
 /* One operation, as it goes to a worker. */
 struct replay_order {
     struct replay_what what;
-    dev_t device;    /* of the mount; every file found must be on it */
+    dev_t device;    /* the mount's device; every file found must be on it */
     bool is_running; /* the file must not be opened for writing: execve(2) would fail */
     struct replay_place at;
     struct replay_place to; /* RENAME, EXCHANGE */

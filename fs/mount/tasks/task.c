@@ -387,7 +387,7 @@ static void on_pause_timer(void *arg)
     struct task *task = NULL;
     size_t count = 0;
     DL_COUNT2(tasks->paused, task, count, paused_next);
-    for (; count > 0 && (task = tasks->paused) != NULL; count--) { /* Each may pause again. */
+    for (; count > 0 && (task = tasks->paused) != NULL; count--) { /* A task may pause again. */
         end_pause(task);
         task->then(task);
     }
@@ -482,11 +482,11 @@ static void task_interrupt(struct task *task)
 {
     struct mount *mount = task->mount;
     if (task->turn.list != NULL) {
-        return; /* Already done: a request that took a lock must not fail with EINTR. */
+        return; /* The work is done: a request that took a lock must not fail with EINTR. */
     }
     if (task->hooks.give_up != NULL || (task->call == NULL && task->uninterruptible)) {
-        /* Only the mount can end a close, or a wait whose ticket is never cancelled. It does so no later than `soft`
-         * would. */
+        /* A close, or a lock wait whose cancel is never answered, could last for ever. Give it the deadline that a
+         * `soft` mount would. */
         uint64_t until_ms = uv_now(mount->loop) + mount->options->timeo_ms;
         task->deadline_ms = task->deadline_ms != 0 ? task->deadline_ms : until_ms;
     }
@@ -577,7 +577,7 @@ void task_fail_all(struct mount *mount)
     struct task *next = NULL;
     DL_FOREACH_SAFE2(mount->tasks->first, task, next, next)
     {
-        CHECK(task->call == NULL); /* client_close has ended them. */
+        CHECK(task->call == NULL); /* client_close has ended all calls. */
         content_fetch_cancel(&task->fetch);
         publish_cancel(&task->publish);
         order_leave(&task->turn);

@@ -62,12 +62,12 @@ struct task {
 
     struct task *paused_previous; /* in mount->tasks->paused; NULL: not paused */
     struct task *paused_next;
-    uint64_t deadline_ms;    /* of a wait for a publish, or for a cancel of a ticket; 0: none */
-    uint64_t signalled_ms;   /* when a signal came to the caller; 0: none */
+    uint64_t deadline_ms;  /* deadline of a wait for a publish or for a ticket's cancel; 0: none */
+    uint64_t signalled_ms; /* when a signal came to the caller; 0: none */
     uint64_t interrupted_ms; /* when the signal is next considered; 0: never */
     bool uninterruptible;
-    bool has_no_deadline; /* its calls have no deadline */
-    uint32_t call_ms;     /* timeout of its calls; 0: the mount's default */
+    bool has_no_deadline; /* the task's calls have no deadline */
+    uint32_t call_ms;     /* timeout of the task's calls; 0: the mount's default */
     bool gave_up;         /* interrupted or lost while requesting or awaiting a lock */
 
     /* The end of the task. */
@@ -88,7 +88,7 @@ struct tasks {
     struct timer *timer;
     struct task *paused;
     struct timer *pause_timer;
-    struct author author; /* of the last change */
+    struct author author; /* author of the last change */
     /* True if the open file is dead (lease.h). Set by modules.c. */
     bool (*is_dead)(struct mount *mount, struct handle *handle);
 };

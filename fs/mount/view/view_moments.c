@@ -151,8 +151,9 @@ static void moment_answered(struct task *task, enum err err, const Wire__Answer 
     view_reply_entry(view, &entry);
 }
 
-/* The kernel checks today's rights down to DIR, and the rights of then from DIR on. A directory between the history's
- * directory and DIR may have been closed then, so the replica checks those for the calling user. */
+/* The kernel checks today's permissions down to DIR, and the past permissions from DIR on. A directory between the
+ * history's directory and DIR may have denied access at that moment, so the replica checks those directories for the
+ * calling user. */
 static void look_up_moment(struct view_task *view, const Wire__History *history)
 {
     struct task *task = &view->task;
@@ -194,7 +195,7 @@ void view_moments_look_up(struct view_task *view)
 
 /* ---- listings ---- */
 
-/* The time from which on DIR has a past. */
+/* The earliest time for which DIR has a past. */
 static int64_t first_time_ns(const struct view_task *view, const Wire__History *history)
 {
     const struct inode *dir = inode_find(view->task.mount, view->dir);

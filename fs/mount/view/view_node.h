@@ -25,8 +25,8 @@ enum view_kind {
 /* Identifies a node, together with its name and path. Has no padding, because it is hashed. */
 struct view_key {
     uint64_t parent; /* nodeid */
-    uint64_t zxid;   /* VIEW_PAST: of the moment; else 0 */
-    uint64_t ino;    /* VIEW_PAST: of the node; else of DIR */
+    uint64_t zxid;   /* VIEW_PAST: the moment's zxid; else 0 */
+    uint64_t ino;    /* VIEW_PAST: the node's ino; else DIR's */
     enum face face;
     enum view_kind kind;
 };
@@ -42,7 +42,7 @@ struct view_node {
     uint32_t refs;            /* children, tasks and open files */
     bool has_xattrs;
     uint64_t nlookup; /* the kernel's lookup count */
-    uint64_t seed;    /* of st_ino; the same for all nodes of a moment */
+    uint64_t seed;    /* seed for st_ino; the same for all nodes of a moment */
     const char *path; /* VIEW_PAST: absolute, as of the moment; else empty. Points into `text` */
     struct view_key key;
     char text[]; /* name and path, each with a NUL; continues the key */

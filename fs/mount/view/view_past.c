@@ -157,7 +157,7 @@ static void page_answered(struct task *task, enum err err, const Wire__Answer *a
     if (!is_well_formed(answer)) {
         task_fail(task, ERR_MALFORMED);
     } else if (!answer->end && is_empty(view, answer)) {
-        /* The page had only names of other times. An empty reply would end the listing. */
+        /* No name in this page existed at the moment. An empty reply would end the listing. */
         view->offset = answer->next_cookie;
         view_past_list(view);
     } else if (view_list_begin(view, &list)) {

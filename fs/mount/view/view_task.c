@@ -54,7 +54,8 @@ bool view_task_accept(struct task *task, enum err err, const Wire__Answer *answe
 
 /* ---- attributes and entries ---- */
 
-/* An old program with a hole must not run with privileges, and an old device file must not open a device. */
+/* Clears set-ID bits and device numbers: an old, vulnerable program must not run with privileges, and an old device
+ * file must not open a device. */
 static void disarm(struct stat *stat)
 {
     if (!S_ISDIR(stat->st_mode)) {

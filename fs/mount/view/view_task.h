@@ -19,19 +19,19 @@ struct view_task {
     struct task task;
     struct view_node *node; /* the subject, or the directory of a lookup; one reference, or NULL */
 
-    size_t size;     /* of the kernel's buffer */
-    uint64_t offset; /* of a listing */
+    size_t size;     /* size of the kernel's buffer */
+    uint64_t offset; /* position in a listing */
     bool plus;       /* READDIRPLUS */
 
     /* view_moments.c */
     uint64_t dir;        /* ino of DIR */
-    struct buffer path;  /* of DIR today, with a NUL */
-    uint64_t zxid;       /* of the moment */
-    int64_t time_ns;     /* of the moment; 0: its name is a zxid */
-    bool checks_parents; /* the replica checks the rights of then above DIR */
+    struct buffer path;  /* today's path of DIR, with a NUL */
+    uint64_t zxid;       /* the moment's zxid */
+    int64_t time_ns;     /* the moment's time; 0: the moment is named by a zxid */
+    bool checks_parents; /* the replica checks the past permissions above DIR */
     void (*found)(struct view_task *view, const Wire__History *history);
 
-    char name[]; /* of an entry or an extended attribute; else empty */
+    char name[]; /* name of an entry or an extended attribute; else empty */
 };
 
 static inline struct view_task *view_of(struct task *task)
@@ -64,7 +64,7 @@ void view_reply_entry(struct view_task *view, const struct fuse_entry_param *ent
 
 /* ---- listings ---- */
 
-#define VIEW_COOKIE_PARENT 2u /* of ".."; other entries have higher cookies */
+#define VIEW_COOKIE_PARENT 2u /* cookie of ".."; other entries have higher cookies */
 
 /* A reply to READDIR while it is filled. */
 struct view_list {
