@@ -116,7 +116,7 @@ static size_t take_address(const uint8_t *text, size_t len, uint8_t *out)
     return inet_pton(AF_INET6, name, out) == 1 ? IP_BYTES_MAX : 0;
 }
 
-/* ADDRESS or ADDRESS/BITS. */
+/* Parses ADDRESS or ADDRESS/BITS. */
 static size_t take_network(const uint8_t *text, size_t len, uint8_t *out, unsigned *out_bits)
 {
     const uint8_t *slash = len != 0 ? memchr(text, '/', len) : NULL;
@@ -159,8 +159,8 @@ bool acl_is_in_network(const struct acl_line *who, const struct acl_line *line)
 
 /* ---- lines that a client may set ---- */
 
-/* ZooKeeper's DigestAuthenticationProvider.isValid: two parts, as Java splits, which drops empty ones
- * at the end. */
+/* Follows ZooKeeper's DigestAuthenticationProvider.isValid: the id must split into two parts at its colons. Java's
+ * split drops empty parts at the end. */
 static bool is_digest(const uint8_t *id, size_t len)
 {
     size_t colons = 0;
@@ -174,7 +174,7 @@ static bool is_digest(const uint8_t *id, size_t len)
     return colons == 1;
 }
 
-/* ZooKeeper's KerberosName: NAME@REALM or NAME/HOST@REALM; without a realm it may be anything. */
+/* ZooKeeper's KerberosName: NAME@REALM or NAME/HOST@REALM; a name without a realm may be anything. */
 static bool is_user_of_sasl(const uint8_t *id, size_t len)
 {
     const uint8_t *at = len != 0 ? memchr(id, '@', len) : NULL;
@@ -227,7 +227,7 @@ static bool take_perms(const char *text, size_t len, uint32_t *out)
     return true;
 }
 
-/* SCHEME:ID:PERMISSIONS; an id may hold colons. */
+/* Parses SCHEME:ID:PERMISSIONS; an id may contain colons. */
 static bool take_line(const char *text, size_t len, struct acl_line *out)
 {
     const char *first = len != 0 ? memchr(text, ':', len) : NULL;

@@ -17,7 +17,7 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-/* The numbers of ZooKeeper. */
+/* The permission bits, with ZooKeeper's values. */
 enum acl_perm {
     ACL_READ = 1,
     ACL_WRITE = 2,
@@ -57,7 +57,7 @@ bool acl_is_open(const uint8_t *list, size_t len);
 
 bool acl_is_scheme(const struct acl_line *line, const char *scheme);
 
-/* world:anyone */
+/* True if the line's id is world:anyone. */
 bool acl_is_anyone(const struct acl_line *line);
 
 /* True if a client may put this line into an ACL: world:anyone, an id of digest (USER:HASH), of ip (ADDRESS or

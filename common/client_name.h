@@ -7,7 +7,7 @@
 
 #include "common/limits.h"
 
-/* C strings, "" if it is not known. */
+/* Both fields are C strings; "" if unknown. */
 struct client_name {
     char host[HOST_NAME_BYTES_MAX + 1]; /* the address, for a ZooKeeper client */
     char program[PROGRAM_BYTES_MAX + 1];

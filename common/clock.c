@@ -9,7 +9,7 @@
 #include "common/check.h"
 
 #define NS_PER_S     INT64_C(1000000000)
-#define DATE_S_LIMIT (INT64_MAX / NS_PER_S) /* a date of this second may not fit */
+#define DATE_S_LIMIT (INT64_MAX / NS_PER_S) /* a date in this second or later may overflow */
 
 static struct timespec now(clockid_t clock)
 {

@@ -9,7 +9,7 @@
 
 #include "common/err.h"
 
-/* Converts the result of another function of this file, by its errno. */
+/* Converts the result of another function of this file, and errno, to an enum err. */
 enum err disk_err(int result);
 
 /* Writes all bytes, also after short or interrupted writes. */

@@ -28,7 +28,7 @@ struct frame {
     size_t message_len;
     const uint8_t *raw;
     size_t raw_len;
-    size_t total_len; /* header included: what to consume */
+    size_t total_len; /* including the header: the bytes to consume */
 };
 
 enum frame_state {

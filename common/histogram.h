@@ -12,9 +12,9 @@
 #define HISTOGRAM_BUCKETS 18u /* from 100 us to 13 s */
 
 struct histogram {
-    uint64_t bucket
-        [HISTOGRAM_BUCKETS]; /* durations in (histogram_bound_us(i - 1), histogram_bound_us(i)] */
-    uint64_t longer;         /* durations above the last bound */
+    /* durations in (histogram_bound_us(i - 1), histogram_bound_us(i)] */
+    uint64_t bucket[HISTOGRAM_BUCKETS];
+    uint64_t longer; /* durations above the last bound */
     uint64_t total_us;
 };
 
@@ -30,7 +30,7 @@ uint64_t histogram_count(const struct histogram *histogram);
 void histogram_join(struct histogram *to, const struct histogram *from);
 /* Returns the counts added since `before`, an earlier copy. */
 struct histogram histogram_since(const struct histogram *now, const struct histogram *before);
-/* Returns the bucket bound of the quantile `part` (0 to 1); 0 if the histogram is empty. */
+/* Returns the upper bound of the bucket that holds the quantile `part` (0 to 1); 0 if the histogram is empty. */
 uint64_t histogram_quantile_us(const struct histogram *histogram, double part);
 
 #endif

@@ -14,7 +14,7 @@
 
 #include "common/limits.h"
 
-#define FILE_BYTES_READ (64u * KIB) /* at a time */
+#define FILE_BYTES_READ (64u * KIB) /* bytes per read */
 #define TEXT_BYTES_MAX  (1u * MIB)
 
 /* ---- reading ---- */

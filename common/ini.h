@@ -22,7 +22,7 @@ struct ini {
 };
 
 struct ini_line {
-    char *section; /* NULL: a key and its value */
+    char *section; /* NULL: the line holds a key and its value */
     char *key;
     char *value;
     /* The value as parsed by older releases, which knew neither quotes nor a trailing # comment; cut to 511 bytes. */

@@ -55,6 +55,6 @@ void jute_put_bool(struct jute_out *out, bool value);
 void jute_put_int(struct jute_out *out, int32_t value);
 void jute_put_long(struct jute_out *out, int64_t value);
 void jute_put_bytes(struct jute_out *out, const void *bytes, size_t len);
-void jute_put_null(struct jute_out *out); /* in the place of bytes, text, or a vector */
+void jute_put_null(struct jute_out *out); /* writes null instead of bytes, text or a vector */
 
 #endif

@@ -16,7 +16,7 @@
 #define SECRET_TEXT_BYTES (4u * ((KEY_SECRET_BYTES + 2u) / 3u)) /* in base64 */
 
 struct key {
-    char name[KEY_NAME_BYTES_MAX + 1]; /* "": not there yet */
+    char name[KEY_NAME_BYTES_MAX + 1]; /* "": no name line yet */
     uint8_t secret[KEY_SECRET_BYTES];
     bool has_secret;
 };
@@ -67,7 +67,7 @@ static const char *take_line(struct key *key, const struct ini_line *line)
 /* Returns a description of the file's fault, or NULL. text->line is the faulty line, or 0. */
 static const char *take_lines(struct ini *text, struct key *key)
 {
-    struct buffer unfit = {0}; /* never reported: it may show the secret */
+    struct buffer unfit = {0}; /* never reported: the text may show the secret */
     struct ini_line line;
     const char *wrong = NULL;
 

@@ -17,9 +17,9 @@
 #include "common/err.h"
 #include "common/limits.h"
 
-/* Reads a key file, which only its owner may access. `name` gets a C string. ERR_CONFIG: `error` gets a sentence
- * that begins with the file and, if there is one, the line at fault, and never shows the secret; both arrays are as
- * they were. */
+/* Reads a key file, which only its owner may access. `name` gets a C string. ERR_CONFIG: `error` gets a sentence that
+ * begins with the file and, if there is one, the line at fault, and never shows the secret; `name` and `secret` are
+ * unchanged. */
 enum err key_file_read(const char *path, char name[KEY_NAME_BYTES_MAX + 1],
                        uint8_t secret[KEY_SECRET_BYTES], struct buffer *error);
 

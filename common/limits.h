@@ -11,9 +11,9 @@
 /* Tree. */
 #define PATH_BYTES_MAX          4096u                 /* PATH_MAX of Linux */
 #define NAME_BYTES_MAX          (PATH_BYTES_MAX - 1u) /* a name that fills a path */
-#define NAME_BYTES_OLD          255u         /* below FEATURE_POSIX, and for mounts that old */
+#define NAME_BYTES_OLD          255u         /* for older mounts, and below FEATURE_POSIX */
 #define SHORT_NAME_BYTES_MAX    255u         /* NAME_MAX of Linux: every mount can show it */
-#define NAME_BYTES_SHOWN        1024u        /* in a mount: FUSE_NAME_MAX of Linux 5.15 */
+#define NAME_BYTES_SHOWN        1024u        /* longest in a mount: FUSE_NAME_MAX of Linux 5.15 */
 #define XATTR_NAME_BYTES_MAX    255u         /* XATTR_NAME_MAX of Linux */
 #define FILE_BYTES_MAX          (1u * MIB)   /* data in one log entry; the lowest file_bytes_max */
 #define FILE_BYTES_LIMIT        (64u * MIB)  /* data of one node; file_bytes_max by default */
@@ -23,19 +23,19 @@
 #define STAGE_PART_BYTES        1024u        /* overhead counted per part: bounds the rows too */
 #define FILE_NAMES_MAX          1000u        /* hard links of a file: each gets change events */
 #define XATTRS_BYTES_MAX        (64u * KIB) /* names and values of the stored attributes of a node */
-#define POSIX_ACL_BYTES_MAX     4096u       /* of a POSIX ACL: Linux reads this much at once */
-#define DATA_INLINE_BYTES_MAX   1024u       /* up to here the data lies in the node's row */
+#define POSIX_ACL_BYTES_MAX     4096u       /* one POSIX ACL: Linux reads this much at once */
+#define DATA_INLINE_BYTES_MAX   1024u       /* data up to this size lies in the node's row */
 #define HOLDER_BYTES_MAX        255u        /* holder of a node, in its row */
 #define WRITER_BYTES_MAX        160u        /* identity of a node's last writer, in its row */
-#define ACL_BYTES_MAX           (16u * KIB) /* of a node, and of the ids of a ZooKeeper client */
+#define ACL_BYTES_MAX           (16u * KIB) /* a node's ACL, or a ZooKeeper client's ids */
 #define ACL_LINES_MAX           256u        /* lines that a client may set at once */
 #define GROUPS_MAX              64u         /* supplementary groups in an identity */
 #define PATCH_RANGES_MAX        4096u       /* ranges in one write command */
 #define MULTI_PARTS_MAX         4096u       /* changes in one transaction */
 #define MULTI_PARTS_LIMIT       65536u /* for ZooKeeper clients: more than fit into a request */
-#define MULTI_BYTES_MAX         (256u * MIB)    /* of long rows in one transaction: all in memory */
+#define MULTI_BYTES_MAX         (256u * MIB)    /* long rows of one transaction, all in memory */
 #define TTL_MS_MAX              0xffffffffffull /* 40 bits, as in ZooKeeper: 34 years */
-#define ZXID_ABOVE_MAX          0x3fffffffffffffffull /* of imported nodes: half of all zxids */
+#define ZXID_ABOVE_MAX          0x3fffffffffffffffull /* highest imported zxid: half of all zxids */
 #define ZXID_BASES_MAX          256u                  /* jumps of the zxids that clients see */
 #define QUOTAS_MAX              1024u                 /* directories with a quota; all in memory */
 #define QUOTA_COUNT_MAX         100000u /* nodes counted by the one entry that sets a quota */
@@ -44,18 +44,20 @@
 #define HISTORY_KEEP_MS_MAX     (36500ull * 24 * 3600 * 1000) /* sums of ages do not overflow */
 #define HISTORY_BYTES_DEFAULT   (1024ull * MIB)
 #define LOG_PAGE_MAX            256u     /* changes in the answer to a LogRead */
-#define REPORT_OUTPUT_BYTES_MAX 400u     /* of a failed reload, in the report of a host */
+#define REPORT_OUTPUT_BYTES_MAX 400u     /* output of a failed reload in a host's report */
 #define REMOVE_NODES_MAX        250u     /* nodes that one recursive RemoveOp removes: 10 ms */
-#define SUBTREE_NODES_MAX       1000000u /* that quorumctl compares or copies; all in memory */
-#define LOG_CHANGES_MAX         1000000u /* that quorumctl log reads; all in memory */
+#define SUBTREE_NODES_MAX       1000000u /* nodes that quorumctl compares or copies in memory */
+#define LOG_CHANGES_MAX         1000000u /* changes that quorumctl log holds in memory */
 #define REAP_MAX                1000u    /* nodes named in one ReapOp */
 
 /* Rollouts. */
-#define RELOAD_NODES_MAX       10000u         /* that watch -r --exec copies for each round */
-#define RELOAD_BYTES_MAX       (256ull * MIB) /* of their data */
-#define WATCHED_PATH_BYTES_MAX 1024u /* of a report or pin, below the directory with the history */
-#define REPORTS_KEPT_MAX       SESSIONS_MAX /* with more reports, those of absent hosts go early */
-#define PINS_MAX               128u         /* each reload of a host reads them all */
+#define RELOAD_NODES_MAX 10000u         /* nodes that watch -r --exec copies per round */
+#define RELOAD_BYTES_MAX (256ull * MIB) /* data of these nodes */
+/* path of a report or pin, relative to the directory with the history */
+#define WATCHED_PATH_BYTES_MAX 1024u
+/* above this, reports of absent hosts are removed early */
+#define REPORTS_KEPT_MAX       SESSIONS_MAX
+#define PINS_MAX               128u /* each reload of a host reads them all */
 #define PINS_PER_HISTORY_MAX   32u
 #define PIN_PATTERNS_BYTES_MAX 1024u /* matched against each host that is counted */
 #define OUTPUT_NODES_MAX       1000u /* nodes checked before a user sees the output of a failed reload */
@@ -67,21 +69,25 @@
 #define READDIR_BYTES_MAX   (256u * KIB) /* one page of a directory listing */
 
 /* Sessions and connections. */
-#define SESSION_WINDOW           512u   /* remembered answers: writes in flight and their cancels */
-#define WRITES_IN_FLIGHT_MAX     256u   /* unanswered writes of one session */
-#define SESSIONS_MAX             65536u /* sessions of an ensemble */
-#define ZK_SESSIONS_MAX          49152u /* of ZooKeeper's clients: the rest is kept for mounts */
-#define CONNECTIONS_MAX          32768u /* client connections of a replica: half the sessions */
-#define FILES_RESERVED           512u   /* descriptors reserved for store, log and replicas */
-#define REQUESTS_WAITING_MAX     4096u  /* requests of one connection that wait for something */
-#define WRITES_WAITING_BYTES_MAX (16u * MIB) /* bytes of its waiting writes; above: reading stops */
-#define PROPOSALS_MAX            65536u      /* writes that wait in a replica */
-#define PROPOSALS_BYTES_MAX      (96u * MIB) /* their bytes; above: writers are not read */
-#define FORWARD_UNSENT_BYTES_MAX (4u * MIB)  /* to the leader; above: no more is forwarded */
+#define SESSION_WINDOW       512u   /* remembered answers: writes in flight and their cancels */
+#define WRITES_IN_FLIGHT_MAX 256u   /* unanswered writes of one session */
+#define SESSIONS_MAX         65536u /* sessions of an ensemble */
+#define ZK_SESSIONS_MAX      49152u /* ZooKeeper sessions; the rest is kept for mounts */
+#define CONNECTIONS_MAX      32768u /* client connections of a replica: half the sessions */
+#define FILES_RESERVED       512u   /* descriptors reserved for store, log and replicas */
+#define REQUESTS_WAITING_MAX 4096u  /* requests of one connection that wait for something */
+/* waiting writes of one connection; above: reading stops */
+#define WRITES_WAITING_BYTES_MAX (16u * MIB)
+#define PROPOSALS_MAX            65536u /* writes that wait in a replica */
+/* bytes of these writes; above: writers are not read */
+#define PROPOSALS_BYTES_MAX (96u * MIB)
+/* unsent bytes to the leader; above: no more is forwarded */
+#define FORWARD_UNSENT_BYTES_MAX (4u * MIB)
 #define SEND_QUEUE_BYTES_MAX     (16u * MIB) /* unsent bytes of one connection; above: closed */
-#define LARGE_ANSWERS_BYTES_MAX  (64u * MIB) /* unsent, over all connections; above: none starts */
-#define PROMISES_PER_SESSION_MAX 1000000u    /* callbacks; at the limit the oldest is revoked */
-#define ZK_PACKET_BYTES_MAX      0xfffffu    /* of a request: ZooKeeper's jute.maxbuffer */
+/* unsent large answers of all connections; above: no new one starts */
+#define LARGE_ANSWERS_BYTES_MAX  (64u * MIB)
+#define PROMISES_PER_SESSION_MAX 1000000u /* callbacks; at the limit the oldest is revoked */
+#define ZK_PACKET_BYTES_MAX      0xfffffu /* one request: ZooKeeper's jute.maxbuffer */
 /* all queued requests; above, clients with queued requests are not read */
 #define ZK_WAITING_BYTES_MAX   (64u * MIB)
 #define ZK_LISTING_PAGE        2000u       /* names read per listing and turn */
@@ -90,26 +96,29 @@
 #define ZK_DIR_CACHE_IDLE_MS   600000u     /* cache lifetime after the last listing */
 #define ZK_DIR_CACHE_PAGE      8000u       /* names read per turn for all cached listings */
 /* one answer: the largest file and much more */
-#define ZK_MULTI_READ_BYTES_MAX    (FILE_BYTES_LIMIT + 16u * MIB)
-#define ZK_WATCHES_BYTES_MAX       (128u * MIB)  /* of a connection: 400,000 on paths of 64 bytes */
-#define ZK_WATCHES_ALL_BYTES_MAX   (1024u * MIB) /* of all connections of a replica */
-#define ZK_WATCH_BYTES             256u          /* overhead per watch, besides its path */
-#define ZK_WORDS_BYTES_MAX         255u          /* of the list of four-letter words */
-#define ZK_CONNECTIONS_DEFAULT     60u           /* of one address: ZooKeeper's maxClientCnxns */
-#define ZK_TIMEOUT_MS_MIN          4000u         /* of sessions: 2 of ZooKeeper's ticks of 2 s */
-#define ZK_TIMEOUT_MS_MAX          40000u        /* 20 ticks, unless the configuration says more */
-#define ZK_SUPER_DIGEST_BYTES_MAX  255u
-#define ZK_DEFAULT_ACL_BYTES_MAX   255u   /* of zk_default_acl in a configuration */
-#define PASSWORD_BYTES             16u    /* of a session */
-#define PROGRAM_BYTES_MAX          64u    /* stored length of a client's name, for display */
-#define HOST_NAME_BYTES_MAX        64u    /* HOST_NAME_MAX of Linux */
-#define SESSIONS_PAGE_MAX          1000u  /* sessions in one answer */
-#define LOCKS_PAGE_MAX             1000u  /* locks of a node in an answer */
-#define LOCKS_PER_SESSION_MAX      65536u /* locks held and waited for */
-#define EPHEMERALS_PER_SESSION_MAX 10000u /* nodes removed with it in one entry, with children */
-#define ENDING_NODES_MAX           250u   /* removed per entry when their session ends: 10 ms */
-#define ENDING_NODES_OLD           1000u /* the same below FEATURE_PARTS, if it had more than 10,000 */
-#define ENDING_LOCKS_MAX           1000u /* released per entry after their session has ended */
+#define ZK_MULTI_READ_BYTES_MAX (FILE_BYTES_LIMIT + 16u * MIB)
+/* watches of one connection: 400,000 on paths of 64 bytes */
+#define ZK_WATCHES_BYTES_MAX      (128u * MIB)
+#define ZK_WATCHES_ALL_BYTES_MAX  (1024u * MIB) /* watches of all connections of a replica */
+#define ZK_WATCH_BYTES            256u          /* overhead per watch, besides its path */
+#define ZK_WORDS_BYTES_MAX        255u          /* length of the list of four-letter words */
+#define ZK_CONNECTIONS_DEFAULT    60u           /* per address: ZooKeeper's maxClientCnxns */
+#define ZK_TIMEOUT_MS_MIN         4000u         /* session timeout: 2 ZooKeeper ticks of 2 s */
+#define ZK_TIMEOUT_MS_MAX         40000u        /* 20 ticks, unless the configuration says more */
+#define ZK_SUPER_DIGEST_BYTES_MAX 255u
+#define ZK_DEFAULT_ACL_BYTES_MAX  255u   /* length of zk_default_acl in a configuration */
+#define PASSWORD_BYTES            16u    /* length of a session's password */
+#define PROGRAM_BYTES_MAX         64u    /* stored length of a client's name, for display */
+#define HOST_NAME_BYTES_MAX       64u    /* HOST_NAME_MAX of Linux */
+#define SESSIONS_PAGE_MAX         1000u  /* sessions in one answer */
+#define LOCKS_PAGE_MAX            1000u  /* locks of a node in an answer */
+#define LOCKS_PER_SESSION_MAX     65536u /* locks held and waited for */
+/* nodes, including children, that one entry removes with their session */
+#define EPHEMERALS_PER_SESSION_MAX 10000u
+#define ENDING_NODES_MAX           250u /* nodes of an ending session removed per entry: 10 ms */
+/* replaces ENDING_NODES_MAX below FEATURE_PARTS, for sessions with more than 10,000 nodes */
+#define ENDING_NODES_OLD           1000u
+#define ENDING_LOCKS_MAX           1000u /* locks of an ended session released per entry */
 #define SESSION_TIMEOUT_MS_MIN     1000u
 #define SESSION_TIMEOUT_MS_MAX     600000u
 #define SESSION_TIMEOUT_MS_DEFAULT 10000u
@@ -121,7 +130,7 @@
 #define KEY_SECRET_BYTES   32u
 /* Characters allowed in key names. */
 #define KEY_NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_@"
-#define KEYS_MAX            65536u /* of hosts; as many as sessions */
+#define KEYS_MAX            65536u /* keys of hosts; as many as sessions */
 #define KEYS_PAGE_MAX       256u   /* keys in one answer */
 
 /* Host names that one loop resolves at once, each in a thread: twice a client's servers. */
@@ -130,25 +139,28 @@
 /* Consensus. */
 #define MEMBERS_MAX           16u                     /* voters and learners */
 #define ADDRESS_BYTES_MAX     255u                    /* host:port of a member */
-#define CONFIG_BYTES_MAX      (16u * KIB)             /* of the members in /zookeeper/config */
+#define CONFIG_BYTES_MAX      (16u * KIB)             /* member list in /zookeeper/config */
 #define APPEND_BYTES_MAX      (1u * MIB + 128u * KIB) /* entries of one append message */
 #define APPEND_ENTRIES_MAX    1024u                   /* entries of one append message */
 #define INFLIGHT_MESSAGES_MAX 64u                     /* unanswered append messages per peer */
-#define INFLIGHT_BYTES_MAX    (8u * MIB)              /* and their bytes */
-#define UNCOMMITTED_BYTES_MAX (16u * MIB)             /* of a leader; above: proposals wait */
-#define RAFT_TAIL_BYTES_MAX   (32u * MIB)             /* entries that the core keeps in memory */
-#define RAFT_TAIL_BYTES_MIN   (256u * KIB)            /* those that are applied and replicated */
-#define READS_WAITING_MAX     65536u /* read-index requests that wait for a round */
+#define INFLIGHT_BYTES_MAX    (8u * MIB)              /* bytes of these messages */
+/* a leader's uncommitted entries; above: proposals wait */
+#define UNCOMMITTED_BYTES_MAX (16u * MIB)
+#define RAFT_TAIL_BYTES_MAX   (32u * MIB) /* entries that the core keeps in memory */
+/* entries kept in memory although they are applied and replicated */
+#define RAFT_TAIL_BYTES_MIN (256u * KIB)
+#define READS_WAITING_MAX   65536u /* read-index requests that wait for a round */
 
 /* Log and store. */
-#define LOG_SEGMENT_BYTES     (64u * MIB)  /* a segment is sealed at this size */
-#define LOG_GROUP_BYTES_MAX   (4u * MIB)   /* entries of one fdatasync */
-#define OVERLAY_BYTES_MAX     (32u * MIB)  /* results not yet in RocksDB; above: apply waits */
-#define OVERLAY_FREEZE_MS     500u         /* age at which the overlay is handed to RocksDB */
-#define OVERLAY_FREEZE_BYTES  (1u * MIB)   /* likewise its size: more would delay other work */
+#define LOG_SEGMENT_BYTES   (64u * MIB) /* a segment is sealed at this size */
+#define LOG_GROUP_BYTES_MAX (4u * MIB)  /* entries of one fdatasync */
+#define OVERLAY_BYTES_MAX   (32u * MIB) /* results not yet in RocksDB; above: apply waits */
+#define OVERLAY_FREEZE_MS   500u        /* age at which the overlay is handed to RocksDB */
+/* size at which the overlay is handed to RocksDB: more would delay other work */
+#define OVERLAY_FREEZE_BYTES  (1u * MIB)
 #define LOG_KEEP_BYTES        (256u * MIB) /* entries kept for members that fall behind */
-#define SNAPSHOT_CHUNK_BYTES  (1u * MIB)   /* of one SnapshotChunk */
-#define SNAPSHOT_FILES_MAX    100000u      /* of one snapshot */
+#define SNAPSHOT_CHUNK_BYTES  (1u * MIB)   /* data in one SnapshotChunk */
+#define SNAPSHOT_FILES_MAX    100000u      /* files in one snapshot */
 #define ROWS_FETCHED_MAX      64u          /* rows prefetched at once for the loop */
 #define STORE_FLUSH_LOG_BYTES (16u * MIB)  /* log since the last flush; bounds the start time */
 
@@ -156,7 +168,7 @@
 #define RECENT_CHANGES_MAX         100000u     /* changes remembered */
 #define RECENT_CHANGES_BYTES_MAX   (32u * MIB) /* their bytes in memory */
 #define WATCHES_PER_CONNECTION_MAX 64u
-#define WATCH_BYTES_MAX            (64u * KIB) /* of changes in one message, roughly */
+#define WATCH_BYTES_MAX            (64u * KIB) /* changes in one message, roughly */
 
 /* Removed nodes that a replica keeps for mounts whose programs still use them (server/native/removed_nodes.h). */
 #define REMOVED_NODES_BYTES_MAX (64u * MIB)

@@ -41,7 +41,7 @@ static const char *level_name(enum log_level level)
     return "unknown";
 }
 
-/* The beginning of every line; returns its length. */
+/* Writes the fields that begin every line; returns their length. */
 static size_t format_head(char *line, size_t line_bytes, enum log_level level, const char *at,
                           const char *event)
 {

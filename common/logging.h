@@ -20,8 +20,8 @@ enum log_level {
 /* The least important level that is written; info at start. */
 void logging_set_level(enum log_level level);
 
-/* `at` is the module, `event` a word; `format` gives `key=value` pairs, a value with blanks in
- * double quotes by the caller. "" for none. */
+/* `at` is the module and `event` is one word. `format` gives `key=value` pairs, or is "" for none. The caller puts
+ * values with blanks in double quotes. */
 void logging_write(enum log_level level, const char *at, const char *event, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* mountinfo writes blanks and backslashes as \040. In place. */
+/* Unescapes in place: mountinfo writes blanks and backslashes in octal, such as \040. */
 static void unescape(char *text)
 {
     char *to = text;

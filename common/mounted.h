@@ -8,14 +8,14 @@
 
 #include <stdbool.h>
 
-/* A mount. The strings lie in `line`. */
+/* A mount. The strings point into `line`. */
 struct mounted {
     char *path;
-    char *root; /* the directory of its file system that it shows; not "/": a bind mount */
+    char *root; /* mounted directory of the file system; not "/": a bind mount */
     char *type;
     char *source;
-    unsigned minor; /* of its device */
-    bool is_ours;   /* a quorumfs */
+    unsigned minor; /* minor device number */
+    bool is_ours;   /* the file system is a quorumfs */
     char *line;     /* owned */
 };
 

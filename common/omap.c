@@ -8,7 +8,7 @@
  * Invariants:
  *   1. Links, key and room for the value of an entry lie in one piece.
  *   2. entry.deleted exactly while entry.value is NULL.
- *   3. map->bytes is what was allocated for entries, those that are gone from a chunk included.
+ *   3. map->bytes is what was allocated for entries, including removed entries in chunks.
  *   4. map->apart is the number of nodes that are not in a chunk.
  */
 #include "common/omap.h"
@@ -48,7 +48,7 @@ struct omap {
     size_t count;
     size_t bytes;
     size_t apart;
-    struct chunk *chunks; /* owned; the first one has room */
+    struct chunk *chunks; /* owned; new entries go into the first chunk */
 };
 
 static inline int compare_to_node(const void *key, size_t key_len, const struct node *node)
@@ -74,7 +74,7 @@ static bool is_apart(const struct node *node)
     return node_bytes(node) > APART_BYTES;
 }
 
-/* Room in a chunk; NULL: no memory. */
+/* Allocates room in a chunk; NULL: no memory. */
 static void *chunk_take(struct omap *map, size_t bytes)
 {
     struct chunk *chunk = map->chunks;
@@ -134,7 +134,7 @@ static void node_free(struct omap *map, struct node *node)
     }
 }
 
-/* Stores the value in the room of the node. It may be (a part of) the node's own old value. */
+/* Stores the value in the room of the node. `value` may be (a part of) the node's own old value. */
 static void node_set_value(struct node *node, const void *value, size_t value_len)
 {
     CHECK(value_len <= node->room);

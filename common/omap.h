@@ -21,12 +21,12 @@ struct omap;
 struct omap_entry {
     const uint8_t *key;
     size_t key_len;
-    const uint8_t *value; /* NULL with deleted */
+    const uint8_t *value; /* NULL if `deleted` is set */
     size_t value_len;
     bool deleted; /* a tombstone: hides the key in the layers below */
 };
 
-/* Eight bytes of a key as a number of the same order. */
+/* Reads eight bytes of a key as a number that sorts like the bytes. */
 static inline uint64_t omap_word(const uint8_t *bytes)
 {
     uint64_t word;
@@ -69,7 +69,7 @@ enum err omap_put(struct omap *map, const void *key, size_t key_len, const void 
  * copied, and nothing can fail. */
 void omap_take(struct omap *map, struct omap *from);
 
-/* Removes an entry for good; nothing if there is none. */
+/* Removes an entry without leaving a tombstone. A missing entry is ignored. */
 void omap_remove(struct omap *map, const void *key, size_t key_len);
 
 /* The entry of this key, or NULL. */

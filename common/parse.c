@@ -52,7 +52,7 @@ enum err parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out)
     return ERR_OK;
 }
 
-/* Bits to shift by for a suffix; 0: none. */
+/* Returns the number of bits by which a size suffix shifts; 0: no suffix. */
 static unsigned shift_of(char suffix)
 {
     switch (suffix) {
@@ -119,7 +119,7 @@ static bool host_is_plausible(const char *host, size_t len, bool v6)
     return len != 0 && (!v6 || memchr(host, ':', len) != NULL);
 }
 
-/* Hands out `len` bytes as a C string together with the port. */
+/* Copies `len` bytes to `host` as a C string, and outputs the port. */
 static enum err give_host(const char *from, size_t len, uint16_t port, char *host,
                           size_t host_bytes, uint16_t *out_port)
 {

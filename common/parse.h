@@ -11,10 +11,10 @@
 
 #include "common/err.h"
 
-/* Whole text is a decimal number in [min, max]; ERR_INVALID otherwise, *out unchanged. */
+/* Parses the whole text as a decimal number in [min, max]. ERR_INVALID leaves *out unchanged. */
 enum err parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out);
 
-/* A number of bytes, perhaps with a suffix K, M or G (KiB, MiB, GiB), or its small letter. As parse_u64. */
+/* Like parse_u64, for a number of bytes with an optional suffix K, M or G (KiB, MiB, GiB) in either case. */
 enum err parse_bytes(const char *text, uint64_t min, uint64_t max, uint64_t *out);
 
 /* An octal mode such as 0755 or 755. */
@@ -37,7 +37,7 @@ struct source {
     size_t servers_len; /* SERVERS is the prefix of this length */
     const char *key;    /* the path of a key file; NULL: none */
     size_t key_len;
-    const char *subtree; /* up to the end; NULL: none */
+    const char *subtree; /* runs to the end of the source; NULL: none */
 };
 
 /* SUBTREE begins with a slash. It may follow a HOST:PORT without a comma. */

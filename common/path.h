@@ -15,7 +15,7 @@
 /* ERR_OK, ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
 enum err path_name_check(const uint8_t *name, size_t len, size_t name_max);
 
-/* ERR_OK, ERR_BAD_NAME or ERR_NAME_TOO_LONG, judged name by name. */
+/* Checks each name of the path. ERR_OK, ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
 enum err path_check(const char *path, size_t len, size_t name_max);
 
 /* Walks the names of a checked path: the next name after *offset; false at the end. */

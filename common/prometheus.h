@@ -16,7 +16,7 @@
 enum err prometheus_head(struct buffer *out, const char *name, const char *type, const char *help);
 /* `labels` is empty, or NAME="VALUE",... */
 enum err prometheus_value(struct buffer *out, const char *name, const char *labels, uint64_t value);
-/* In seconds. */
+/* Appends a histogram, with its durations in seconds. */
 enum err prometheus_histogram(struct buffer *out, const char *name, const char *labels,
                               const struct histogram *from);
 

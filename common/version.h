@@ -7,7 +7,7 @@
 
 #define QUORUMFS_RELEASE "0.1.0"
 
-/* The release, and in programs built in a clone also time and commit: 0.1.0+20261223.094912.f6e418b0. */
+/* The release. Programs built in a git clone append time and commit: 0.1.0+20261223.094912.f6e418b0. */
 extern const char version_text[];
 
 /* Feature levels: the formats that replicas support (docs/consensus.md, "Feature levels"): commands, rows, the
@@ -16,7 +16,7 @@ extern const char version_text[];
 #define FEATURE_BASE      1u  /* an empty tree */
 #define FEATURE_FILES     3u  /* stored attributes, large files, transactions, locks */
 #define FEATURE_ZOOKEEPER 4u  /* lifetimes, quotas, semaphores, ZooKeeper's clients */
-#define FEATURE_GUARDS    5u  /* modes bind ZooKeeper's clients, agreed times, guarded writes */
+#define FEATURE_GUARDS    5u  /* modes restrict ZooKeeper clients, agreed times, guarded writes */
 #define FEATURE_KEYS      6u  /* keys of hosts without a replica */
 #define FEATURE_STAMPS    6u  /* versions and times of imported nodes */
 #define FEATURE_PARTS     6u  /* a large session ends by several entries */

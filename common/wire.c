@@ -36,7 +36,7 @@ struct chunk {
 /* Lies at the start of its own first chunk. */
 struct arena {
     struct chunk *newest;
-    size_t bytes; /* of all chunks */
+    size_t bytes; /* total size of all chunks */
     size_t bytes_max;
     bool no_memory;
 };
@@ -72,7 +72,7 @@ static void arena_free(struct arena *arena)
 
     while (chunk != NULL) {
         struct chunk *next = chunk->next;
-        free(chunk); /* the last one holds the arena itself */
+        free(chunk); /* the last chunk holds the arena itself */
         chunk = next;
     }
 }
@@ -178,8 +178,8 @@ static bool submessages_are_valid(const ProtobufCFieldDescriptor *field, const u
     return true;
 }
 
-/* Invariant 2, and with `strict` no unknown field. The types do not contain themselves, so the
- * depth is bounded. */
+/* Checks invariant 2 and, with `strict`, that no field is unknown. The types do not contain themselves, so the depth is
+ * bounded. */
 static bool message_is_valid(const ProtobufCMessage *message, bool strict)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
@@ -196,7 +196,7 @@ static bool message_is_valid(const ProtobufCMessage *message, bool strict)
                 return false;
             }
             if (set != field->id) {
-                continue; /* the member holds another field */
+                continue; /* another field of the oneof is set */
             }
         }
         if (field->type == PROTOBUF_C_TYPE_ENUM && !enums_are_known(field, base)) {

@@ -26,12 +26,12 @@
 enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
                      ProtobufCMessage **out);
 
-/* The same, but an unknown field at any depth is ERR_MALFORMED: for log entries, which all replicas
- * must apply alike. */
+/* Like wire_unpack, but an unknown field at any depth is ERR_MALFORMED: for log entries, which all replicas must apply
+ * alike. */
 enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
                             size_t len, ProtobufCMessage **out);
 
-/* Frees what wire_unpack gave; NULL is fine. */
+/* Frees the result of an unpack function; accepts NULL. */
 void wire_free(ProtobufCMessage *message);
 
 /* Appends the packed message to `out`. ERR_MEMORY, ERR_TOO_BIG leave it as it was. */
