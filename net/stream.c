@@ -100,7 +100,7 @@ void stream_give_up(struct stream *stream, enum stream_break what, const char *r
     stop_reading(stream);
     leave_lists(stream);
     if (stream->ending) {
-        stream_close(stream); /* the owner has no interest any more */
+        stream_close(stream); /* the owner has already ended the stream */
         return;
     }
     stream->events->broken(stream->arg, what, reason);
@@ -114,7 +114,7 @@ static bool may_hand_over(const struct stream *stream)
            !stream->is_backlogged;
 }
 
-/* A handshake goes on also while no frame may be handed over. */
+/* True if the socket may be read. A handshake continues even while no frame may be delivered. */
 static bool may_read(const struct stream *stream)
 {
     return may_hand_over(stream) ||
@@ -347,7 +347,7 @@ static void on_read_end(struct stream *stream, ssize_t status)
     }
 }
 
-/* After frames were handed over. */
+/* Call after frames were delivered: switches to TLS, and pauses or continues reading. */
 static void go_on(struct stream *stream)
 {
     if (!stream_is_over(stream) && stream->is_tls_next) {
@@ -358,7 +358,7 @@ static void go_on(struct stream *stream)
     }
     if (!may_read(stream)) {
         stop_reading(stream);
-        stream_note_change(stream); /* the flush finds out whether it may go on */
+        stream_note_change(stream); /* the flush decides whether reading may resume */
     } else if (stream->in.len != 0 && has_to_wait(stream)) {
         stop_reading(stream);
         stream_note_resumed(stream);

@@ -31,9 +31,9 @@ struct stream_hub {
     uv_loop_t *loop;
     struct stream_list changed; /* streams with something to write or to close */
     struct stream_list resumed; /* streams that resume reading in the next turn */
-    struct lookup_list lookups; /* of host names; they can outlive their streams */
+    struct lookup_list lookups; /* host name lookups; they can outlive their streams */
     uint8_t *read_bytes;        /* shared read buffer for streams without a partial frame */
-    struct buffer plain;        /* shared buffer for their decrypted bytes */
+    struct buffer plain;        /* shared buffer for decrypted input */
     size_t count;               /* streams that are not yet freed */
     size_t large_bytes;         /* unsent bytes of stream_send_large */
     bool is_busy;               /* something happened since the last stream_hub_flush began */
@@ -50,7 +50,7 @@ enum stream_break {
     STREAM_LOST,           /* the network or the remote machine failed */
     STREAM_CONNECT_FAILED, /* stream_dial only */
     STREAM_MALFORMED,      /* invalid frame, or end of stream within a frame */
-    STREAM_FULL,           /* SEND_QUEUE_BYTES_MAX */
+    STREAM_FULL,           /* unsent output exceeds SEND_QUEUE_BYTES_MAX */
     STREAM_NO_MEMORY,
     STREAM_INSECURE, /* no TLS, a wrong key, or changed bytes */
 };
@@ -114,7 +114,7 @@ void stream_offer_tls(struct stream *stream, const struct tls_server *server);
 void stream_begin_tls(struct stream *stream, const struct tls_psk *key,
                       const struct tls_server *server);
 
-/* tls_subject of the other side; nothing if it is not encrypted. */
+/* Calls tls_subject for the other side. Appends nothing if the stream is not encrypted. */
 enum err stream_subject(const struct stream *stream, struct buffer *out);
 
 /* ---- sending ---- */

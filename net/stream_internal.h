@@ -35,22 +35,23 @@ struct stream {
     uv_connect_t connect;
     struct lookup_waiter resolve;
     uv_write_t write;
-    size_t attempt; /* of struct stream_target */
+    size_t attempt; /* copy of stream_target.attempt */
     TAILQ_ENTRY(stream) in_changed;
     TAILQ_ENTRY(stream) in_resumed;
     struct tls *tls;                     /* NULL: none yet, or never */
     const struct tls_server *offers_tls; /* set until the first byte decides for or against TLS */
     struct buffer writing;               /* bytes of the running write request */
-    size_t written;                      /* how many of them the kernel had taken before */
-    struct buffer sealed;                /* bytes ready for the wire */
+    /* bytes of `writing` that the kernel took before the request */
+    size_t written;
+    struct buffer sealed; /* bytes ready for the wire */
     struct buffer out;
     size_t out_sealed; /* leading bytes of `out` that are already in `sealed` */
     struct buffer in;
-    size_t large_bytes;    /* of stream_send_large */
+    size_t large_bytes;    /* bytes declared with stream_send_large */
     uint64_t handed_bytes; /* total given to the kernel or to libuv */
     uint64_t seen_bytes;   /* total that the kernel had taken at the last stream_moves */
     int dial_status;       /* an error of stream_dial, reported at the next flush */
-    uint64_t resumed_turn; /* the turn in which it entered hub->resumed */
+    uint64_t resumed_turn; /* the turn in which the stream entered hub->resumed */
     bool is_unix;
     bool resolving; /* `resolve.answered` is open */
     bool is_connected;
@@ -58,16 +59,16 @@ struct stream {
     bool is_tls_next;    /* TLS begins after the current frame */
     bool is_secured;     /* the handshake is done */
     bool has_sent_close; /* we have sent TLS close_notify */
-    bool has_heard_end;  /* the other side has sent it */
+    bool has_heard_end;  /* the other side has sent close_notify */
     bool is_reading;
     bool is_writing;
     bool is_changed;    /* in hub->changed */
     bool is_resumed;    /* in hub->resumed */
     bool is_late;       /* the read was skipped because the turn ran out of time */
-    bool is_paused;     /* by the owner */
+    bool is_paused;     /* the owner has called stream_pause */
     bool is_backlogged; /* invariant 5 */
     bool no_memory;     /* no memory for output: breaks at the next flush */
-    bool is_full;       /* the same: SEND_QUEUE_BYTES_MAX */
+    bool is_full;       /* output exceeds SEND_QUEUE_BYTES_MAX: breaks at the next flush */
     bool ending;
     bool broken;
     bool closing;
@@ -93,7 +94,7 @@ void stream_start_reading(struct stream *stream);
 /* Frees the stream if no request is pending (invariant 2). */
 void stream_release(struct stream *stream);
 
-/* Invariant 6. */
+/* True if the current part of the turn has used up its time (invariant 6). */
 bool stream_is_time_over(const struct stream *stream);
 
 /* ---- stream_open.c ---- */

@@ -254,7 +254,7 @@ int stream_fd(const struct stream *stream)
 
 bool stream_is_reached(const struct stream *stream)
 {
-    return stream->is_connected; /* uv_is_writable is true while it still tries */
+    return stream->is_connected; /* uv_is_writable is already true while connecting */
 }
 
 bool stream_is_unix(const struct stream *stream)

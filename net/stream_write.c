@@ -8,7 +8,7 @@
 #include "net/stream_internal.h"
 
 #define BACKLOG_BYTES (1u * MIB)
-#define SEAL_BYTES    (256u * KIB) /* encrypted at a time */
+#define SEAL_BYTES    (256u * KIB) /* bytes encrypted at a time */
 
 void stream_forget_large(struct stream *stream)
 {

@@ -21,7 +21,7 @@
 struct tls {
     SSL *ssl;
     const struct tls_server *server; /* NULL: this side dials */
-    struct tls_psk psk;              /* after the handshake only its name */
+    struct tls_psk psk;              /* after the handshake only the key's name is kept */
     enum tls_state state;
     bool is_unknown; /* the other side named an unknown key */
     const uint8_t *from;
@@ -212,7 +212,7 @@ static struct tls *tls_new(const struct tls_server *server)
     }
     BIO_set_data(bio, tls);
     BIO_set_init(bio, 1);
-    SSL_set_bio(tls->ssl, bio, bio); /* owns it now */
+    SSL_set_bio(tls->ssl, bio, bio); /* tls->ssl now owns the BIO */
     return tls;
 }
 

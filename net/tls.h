@@ -44,7 +44,7 @@ struct tls_certificates;
  * `error` gets a sentence with the file. */
 enum err tls_certificates_read(const char *certificate, const char *key, const char *authorities,
                                struct tls_certificates **out, struct buffer *error);
-/* New connections use those of `from`, which is freed. */
+/* New connections use the certificates of `from`. Frees `from`. */
 void tls_certificates_replace(struct tls_certificates *certificates, struct tls_certificates *from);
 void tls_certificates_free(struct tls_certificates *certificates); /* NULL is fine */
 

@@ -99,7 +99,7 @@ enum err tls_certificates_read(const char *certificate, const char *key, const c
     /* OpenSSL requires a session id context when it verifies peers, even for keys. */
     (void)SSL_CTX_set_session_id_context(context, (const unsigned char *)"quorumfs", 8);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
-    /* As in a truststore of Java, an authority counts without the root above it. */
+    /* As in a Java truststore, an authority is trusted even without its root certificate. */
     (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
     err = read_files(context, certificate, key, authorities, error);
 
@@ -213,7 +213,7 @@ enum err tls_append_name(const X509_NAME *name, struct buffer *out)
     int count = X509_NAME_entry_count(name);
     enum err err = ERR_OK;
 
-    /* The last set comes first. */
+    /* Write the sets of the name in reverse order. */
     for (int end = count; end > 0 && err == ERR_OK;) {
         int first = find_first(name, end - 1);
 
