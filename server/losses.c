@@ -65,7 +65,7 @@ bool losses_end_older_copy(const struct replica *replica, const struct replica_h
     struct raft_status status;
 
     replica_raft_status(replica, &status);
-    /* No change of the members is committed without the only voter, so its log has them all. */
+    /* No change of the members is committed without the only voter, so its log has all such changes. */
     if (replica->raft == NULL || status.lacks_entries ||
         hello->members_index <= status.members_index ||
         !newest_members_is_only_voter(members_now(replica), &replica->identity)) {

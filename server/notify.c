@@ -44,7 +44,7 @@ static void notify_change(struct replica *replica, const struct notifier *notifi
 {
     const struct tree_result *result = &notifier->result;
 
-    if (result->changes[at].only_finished) { /* Only mounts have a use for it. */
+    if (result->changes[at].only_finished) { /* Only mounts need this change. */
         native_event(replica, &result->changes[at], notifier->maker);
         return;
     }

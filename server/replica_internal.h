@@ -15,7 +15,7 @@
 
 /* An applied entry whose notifications are being sent. */
 struct notifier {
-    uint64_t index; /* of the entry; 0: there is none */
+    uint64_t index; /* index of the entry; 0: there is none */
     struct tree_result result;
     uint64_t maker; /* the session that learns the changes from its answer; 0: none */
     size_t sent;    /* changes notified so far */
@@ -26,14 +26,14 @@ struct replica_loop {
     uint64_t deadline_ms;      /* returned by the last turn */
     int64_t clock_ns;          /* the wall clock of this machine */
     uint64_t apply_index;      /* apply up to here when the store has room */
-    size_t work_left;          /* of this turn (TURN_WORK_MAX) */
+    size_t work_left;          /* work that this turn may still do (TURN_WORK_MAX) */
     uint64_t log_bytes;        /* running total of the applied entries' bytes */
     uint64_t serving_asked_ms; /* when the read index was requested; 0: not yet */
     uint64_t serving_index;    /* UINT64_MAX: not known yet */
     bool has_left;             /* this replica was removed and has closed its clients */
     uint64_t leaderless_ms;    /* when to tell clients that there is no leader; 0: not due */
     uint64_t sample_index;     /* the entry whose commit latency is being measured; 0: none */
-    uint64_t sample_us;        /* when it was appended */
+    uint64_t sample_us;        /* when that entry was appended */
     struct notifier notifier;
 };
 

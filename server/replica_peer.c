@@ -156,7 +156,7 @@ void replica_peer_closed(struct replica *replica, uint64_t id)
     struct peer *peer = peers_find(replica->peers, id);
 
     if (peer != NULL) {
-        peer->version[0] = '\0'; /* It may come back with a program that reports nothing. */
+        peer->version[0] = '\0'; /* The peer may return with a release that reports nothing. */
     }
     report_peer_closed(replica, id);
 }

@@ -18,7 +18,7 @@
 
 struct replica;
 struct client;      /* one client connection, as the modules of a replica see it */
-struct client_conn; /* the same, as the environment sees it (net/client_conn.c) */
+struct client_conn; /* that connection as the environment sees it (net/client_conn.c) */
 
 #define ENSEMBLE_ID_BYTES 16u
 
@@ -38,8 +38,8 @@ struct replica_identity {
     uint64_t incarnation;
     bool formed; /* false: the fields below are not set, the folder is empty */
     uint8_t ensemble[ENSEMBLE_ID_BYTES];
-    struct raft_members founders; /* log entry 1 */
-    int64_t founded_ns;           /* its time */
+    struct raft_members founders; /* the members of log entry 1 */
+    int64_t founded_ns;           /* time of log entry 1 */
 };
 
 /* The greeting that replicas exchange when they connect. */
@@ -47,24 +47,25 @@ struct replica_hello {
     uint64_t id;
     uint64_t incarnation;
     uint8_t ensemble[ENSEMBLE_ID_BYTES];
-    size_t ensemble_len;    /* ENSEMBLE_ID_BYTES, or 0: its folder is empty */
-    uint64_t members_index; /* of the newest configuration that it knows to be committed; 0: none */
-    uint32_t feature_level; /* the highest level that it supports */
+    size_t ensemble_len; /* ENSEMBLE_ID_BYTES, or 0: the sender's data folder is empty */
+    /* index of the newest configuration that the sender knows to be committed; 0: none */
+    uint64_t members_index;
+    uint32_t feature_level; /* the highest level that the sender supports */
     char address[ADDRESS_BYTES_MAX + 1];
     char clients[ADDRESS_BYTES_MAX + 1]; /* host:port for clients; "": no TCP */
-    size_t member_count;                 /* ids of those members */
+    size_t member_count;                 /* number of member ids in that configuration */
     uint64_t member[MEMBERS_MAX];
 };
 
 /* Facts about the process and the machine. Unknown strings are empty. */
 struct replica_host {
     uint16_t client_port; /* the first client port; 0: none */
-    char data[512];       /* folder */
+    char data[512];       /* path of the data folder */
     uint64_t store_bytes; /* size of the store's files */
     uint64_t log_bytes;
     uint64_t files_open; /* open descriptors; files_max is the limit */
     uint64_t files_max;
-    char name[256]; /* of the host */
+    char name[256]; /* host name */
     char system[65];
     char machine[65];
     char release[65];
@@ -84,26 +85,26 @@ struct save_state {
     char path[SAVE_PATH_BYTES];
 };
 
-#define PEER_HAS_OTHER_KEY "it has a different key" /* a peer_trouble */
+#define PEER_HAS_OTHER_KEY "it has a different key" /* a result of peer_trouble */
 
 /* The callbacks of the environment. None calls back into the replica. */
 struct replica_env {
     void *context;
-    /* To another replica; dropped if its connection is not up (Raft and resends cope). */
+    /* Sends a message to another replica. Drops it if the connection is down; Raft and resends cope with that. */
     void (*peer_send_raft)(void *context, const struct raft_message *message);
     void (*peer_send)(void *context, uint64_t replica, const Wire__PeerMessage *message);
     /* Sends the messages queued for other replicas now instead of at the end of the turn. NULL: none are queued. */
     void (*peer_flush)(void *context);
     bool (*peer_is_connected)(void *context, uint64_t replica);
-    /* Why the connection to it is not up, as plain text (text_plain); "": it is up, or the reason is unknown. Valid
-     * until the next event. May be NULL. */
+    /* Returns why the connection to the replica is down, as plain text (text_plain); "": it is up, or the reason is
+     * unknown. Valid until the next event. May be NULL. */
     const char *(*peer_trouble)(void *context, uint64_t replica);
     /* True if fewer than FORWARD_UNSENT_BYTES_MAX bytes to the replica are unsent. */
     bool (*peer_has_room)(void *context, uint64_t replica);
-    /* To a client: packed at once. Above SEND_QUEUE_BYTES_MAX the environment closes the connection and
-     * calls client_closed in a later turn. */
+    /* Packs a message at once and sends it to a client. Above SEND_QUEUE_BYTES_MAX the environment closes the
+     * connection and calls client_closed in a later turn. */
     void (*client_send)(void *context, struct client_conn *conn, const Wire__ToClient *message);
-    /* The same to a ZooKeeper client: bytes as they are. */
+    /* Like client_send, for a ZooKeeper client: sends the bytes unchanged. */
     void (*client_send_bytes)(void *context, struct client_conn *conn, const void *bytes,
                               size_t len);
     /* True if few bytes to the client are unsent and, with `for_large`, few bytes of large answers to all clients. */
@@ -136,7 +137,7 @@ struct replica_env {
     /* Saves a snapshot to a file for an admin. Returns ERR_BUSY if another save is running, or the error that ended
      * this one. NULL: not supported. */
     enum err (*save)(void *context, const Wire__Save *wanted, struct save_state *out);
-    /* `count` random bytes. */
+    /* Writes `count` random bytes. */
     void (*random)(void *context, void *to, size_t count);
     /* CLOCK_MONOTONIC in microseconds, only for struct stats. NULL: the time of the turn is used. */
     uint64_t (*clock_us)(void *context);
@@ -148,13 +149,13 @@ struct replica_env {
     /* Durably marks the tree as unusable for all later starts, because it differs from the majority's at entry
      * `index`. A call of `fail` follows. */
     void (*diverged)(void *context, uint64_t index);
-    /* An error after which this replica must not go on: log line, exit status 1. */
+    /* Reports a fatal error: logs a line and exits with status 1. */
     void (*fail)(void *context, enum err err, const char *what);
 };
 
 /* The options for ZooKeeper clients. All zeros: ZooKeeper's defaults. */
 struct zk_options {
-    uint32_t timeout_ms_min;   /* of sessions; 0: 4 s */
+    uint32_t timeout_ms_min;   /* shortest session timeout; 0: 4 s */
     uint32_t timeout_ms_max;   /* 0: 40 s */
     uint32_t packet_bytes_max; /* jute.maxbuffer; 0: ZK_PACKET_BYTES_MAX */
     /* Concurrent ZooKeeper clients per address; 0: no limit. */
@@ -197,13 +198,14 @@ struct client_origin {
     bool trusted; /* unix socket and uid 0 or the uid of this daemon */
     uint32_t uid; /* SO_PEERCRED; 65534 over TCP without a certificate */
     uint32_t gid;
-    uint64_t key;                /* id of the key that it authenticated with; 0: none */
-    bool is_bound;               /* its key confines it to a directory (tree_client_key.h) */
-    bool read_only;              /* its key is read-only */
-    bool no_root;                /* it may not act as root */
+    uint64_t key; /* id of the client's key; 0: none */
+    /* the key confines the client to a directory (tree_client_key.h) */
+    bool is_bound;
+    bool read_only;              /* the key is read-only */
+    bool no_root;                /* the client may not act as root */
     bool admin;                  /* may manage members, keys, sessions and zxids */
     char address[128];           /* for log and status */
-    char subject[SUBJECT_BYTES]; /* of the certificate that it has shown; "": none */
+    char subject[SUBJECT_BYTES]; /* subject of the client's certificate; "": none */
 };
 
 #endif

@@ -10,7 +10,7 @@
 
 struct newest_members {
     struct raft_members members;
-    uint64_t index; /* of their entry */
+    uint64_t index; /* index of the entry that holds the members */
     /* the previous members, restored if that entry is truncated; count 0: it is committed */
     struct raft_members before;
     uint64_t before_index;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state shared by all modules of a replica. replica.c changes it and calls the modules in order. The modules read it
- * and keep their private state in structs of their own. Loop thread only.
+ * The state shared by all modules of a replica. replica.c changes it and calls the modules in order. The modules read
+ * it and keep their private state in structs of their own. Loop thread only.
  */
 #ifndef QUORUMFS_SERVER_BASE_STATE_H
 #define QUORUMFS_SERVER_BASE_STATE_H
@@ -29,14 +29,14 @@ struct members {
 /* server/ensemble/reconfig.c */
 struct reconfig {
     uint64_t due_ms;
-    uint64_t index; /* of the members at the last check */
+    uint64_t index; /* index of the members entry at the last check */
 };
 
 /* server/ensemble/upkeep.c */
 struct upkeep {
     uint64_t compact_due_ms;
-    bool low_space;         /* of the local disk */
-    bool refuses_growth;    /* low, leading, and nobody with space can lead */
+    bool low_space;         /* the local disk is nearly full */
+    bool refuses_growth;    /* this leader's disk is low, and no replica with space can lead */
     uint64_t slow_ms;       /* time of the last handover for a slow disk; 0: never */
     uint64_t leader_commit; /* the commit index at the last check */
     uint64_t stuck_index;   /* the applied index, unchanged since stuck_ms */
@@ -46,7 +46,7 @@ struct upkeep {
 struct replica {
     struct replica_env env;
     struct replica_options options;
-    struct replica_identity identity; /* as it is now: forming changes it */
+    struct replica_identity identity; /* changes when the ensemble forms */
     struct raft *raft;                /* NULL until replica_start */
     struct tree *tree;
     uint64_t now_ms;
@@ -87,7 +87,7 @@ struct replica {
     struct feeds *feeds;
 
     struct zk *zk;             /* server/zk */
-    struct buffer default_acl; /* of the configuration */
+    struct buffer default_acl; /* zk_default_acl of the configuration */
     /* default_acl is explicitly open: file modes do not restrict our ZooKeeper clients */
     bool is_free_of_modes;
 
@@ -122,11 +122,11 @@ enum err replica_step(const struct replica *replica, struct raft_event *event);
 enum err replica_pack(const Wire__Command *command, struct raft_entry **out);
 /* Appends a packed command to the log if this is the leader. */
 enum err replica_propose(const struct replica *replica, const void *bytes, size_t len);
-/* The same for an entry of replica_pack, which may be proposed many times. Only repeats are copied. */
+/* Like replica_propose, for an entry of replica_pack, which may be proposed many times. Only repeats are copied. */
 enum err replica_propose_entry(const struct replica *replica, struct raft_entry *entry);
-/* The same for an operation of the ensemble itself, which has no session. */
+/* Like replica_propose, for an operation of the ensemble itself, which has no session. */
 enum err replica_propose_op(const struct replica *replica, Wire__Op *op);
-/* Before replica_start it reports an empty follower. */
+/* Gets the status of the core. Before replica_start, reports a follower with an empty log. */
 void replica_raft_status(const struct replica *replica, struct raft_status *out);
 
 #endif

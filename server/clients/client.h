@@ -60,10 +60,11 @@ struct client {
     struct client_name name; /* for display */
     uint64_t reads;          /* number of reads requested */
     uint64_t session;        /* 0: none */
-    uint64_t epoch;          /* of its attachment */
-    uint64_t sequence; /* of the epoch's newest command, if the protocol does not number commands */
-    uint64_t ping;     /* number of the newest ping; 0: none yet */
-    size_t waiting;    /* pending requests, waits and commands */
+    uint64_t epoch;          /* the epoch in which the client attached to the session */
+    /* number of the epoch's newest command, if the protocol does not number commands */
+    uint64_t sequence;
+    uint64_t ping;  /* number of the newest ping; 0: none yet */
+    size_t waiting; /* pending requests, waits and commands */
     size_t waiting_bytes;
     LIST_HEAD(, proposal_row) proposals; /* its commands that are not applied yet */
     struct wait_list blocked; /* finished waits, blocked until the client reads its replies */
@@ -111,8 +112,8 @@ void client_add_pending(struct client *client, size_t bytes);
 void client_remove_pending(struct replica *replica, struct client *client, size_t bytes);
 /* Marks the client's session as alive. Any message counts. */
 void client_touch(struct replica *replica, struct client *client);
-/* The only exits to a client, one for each protocol. They send at once and filter nothing: native handlers call
- * native_send, and ZooKeeper's handlers reply through zk_client.c. */
+/* The only functions that send to a client, one for each protocol. They send at once and filter nothing: native
+ * handlers call native_send, and ZooKeeper's handlers reply through zk_client.c. */
 void client_send_message(struct replica *replica, struct client *client,
                          const Wire__ToClient *message);
 void client_send_bytes(struct replica *replica, struct client *client, const void *bytes,

@@ -26,8 +26,8 @@ struct change {
     uint64_t call;           /* identifies the request in the reply */
     bool tell_me;            /* the client wants the events of its change */
     bool is_checked;         /* stages changes that command_check_op has already checked */
-    ProtobufCBinaryData
-        program; /* the requesting program on the client's host; empty: the client itself */
+    /* the requesting program on the client's host; empty: the client itself */
+    ProtobufCBinaryData program;
     uint32_t program_uid;
 };
 

@@ -74,13 +74,13 @@ void leases_take_touch(const struct replica *replica, uint64_t from, const Wire_
         if (!sessions_extend(replica->sessions, touch->sessions[i], replica->now_ms) &&
             buffer_append(&round->except, &touch->sessions[i], sizeof touch->sessions[i]) !=
                 ERR_OK) {
-            round->replica = 0; /* The next touch confirms them. */
+            round->replica = 0; /* The next touch confirms these sessions. */
             return;
         }
     }
     struct raft_event event = {.type = RAFT_EV_READ,
                                .context = READ_CONTEXT(READ_FOR_TOUCH, number)};
-    (void)replica_step(replica, &event); /* If refused, the next touch confirms them. */
+    (void)replica_step(replica, &event); /* If refused, the next touch confirms the sessions. */
 }
 
 /* Tells a client of this replica which of its pings is confirmed. */
@@ -113,7 +113,7 @@ void leases_confirmed(struct replica *replica, uint64_t number, enum err err)
     if (round->replica == replica->identity.id) {
         leases_take_touched(replica, &touched);
     } else if (touched.n_except == 0 || tree_feature_level(replica->tree) >= FEATURE_ZOOKEEPER) {
-        /* Below that level a replica may not understand `except`; the next touch confirms the other sessions. */
+        /* Below FEATURE_ZOOKEEPER a replica may not understand `except`; the next touch confirms the other sessions. */
         Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
         message.body_case = WIRE__PEER_MESSAGE__BODY_TOUCHED;
         message.touched = &touched;
@@ -191,8 +191,8 @@ static void end_sessions(struct replica *replica)
     if (replica->leader_ready && replica->now_ms >= replica->leases->ending_due_ms &&
         tree_session_ending(replica->tree, &ending)) {
         replica->leases->ending_due_ms = replica->now_ms + ENDING_AGAIN_MS;
-        (void)propose_close(replica, ending.id,
-                            ending.epoch); /* If refused, retried at ending_due_ms. */
+        /* If refused, retried at ending_due_ms. */
+        (void)propose_close(replica, ending.id, ending.epoch);
     }
 }
 

@@ -26,7 +26,7 @@ struct change_record {
     uint64_t zxid;
     uint64_t parent; /* the directory that contains the node; for the root, the root */
     uint64_t to_parent;
-    uint32_t number; /* among the changes of the entry, from 1 */
+    uint32_t number; /* position among the changes of the entry, from 1 */
     uint32_t version;
     enum change_kind kind;
     enum node_kind node_kind;
@@ -61,8 +61,8 @@ struct change_position recent_changes_begin(const struct recent_changes *recent)
 /* True if a comes before b. */
 bool change_position_is_before(const struct change_position *a, const struct change_position *b);
 
-/* Returns the index of the first record after `position`, which must not be before recent_changes_begin. recent_changes_at takes
- * such an index and returns NULL after the last record. */
+/* Returns the index of the first record after `position`, which must not be before recent_changes_begin.
+ * recent_changes_at takes such an index and returns NULL after the last record. */
 uint64_t recent_changes_seek(const struct recent_changes *recent,
                              const struct change_position *position);
 const struct change_record *recent_changes_at(const struct recent_changes *recent, uint64_t at);

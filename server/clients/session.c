@@ -146,7 +146,7 @@ size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
     size_t wanted = sessions->touched_count < max ? sessions->touched_count : max;
     struct touched *touched = calloc(wanted, sizeof *touched);
     if (touched == NULL) {
-        return 0; /* They stay touched: the next turn tries again. */
+        return 0; /* The sessions stay touched: the next turn tries again. */
     }
     uint64_t number = ++sessions->last_batch;
     struct batch *batch = &sessions->batch[number % BATCHES_MAX];
@@ -187,7 +187,7 @@ void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct s
     for (size_t i = 0; i < batch->count; i++) {
         struct touched *touched = &batch->touched[i];
         if (left_out < except.count && except.ids[left_out] == touched->id) {
-            touched->id = 0; /* no session */
+            touched->id = 0; /* marks the session as left out */
             left_out++;
         }
     }

@@ -25,8 +25,8 @@ struct session {
     uint64_t close_asked_ms; /* leader: when the close was proposed; 0: not proposed */
     uint64_t changes;        /* number of the session's commands that this replica has applied */
     struct client *client;   /* attached here with this epoch, or NULL */
-    uint64_t attachment;     /* number of that attachment: pings count from 1 in each */
-    uint64_t ping;           /* newest ping of that client */
+    uint64_t attachment;     /* number of the attachment; pings count from 1 in each */
+    uint64_t ping;           /* newest ping of `client` */
     bool touched;            /* heard from since the last batch */
 };
 

@@ -29,7 +29,7 @@ uint32_t session_clamp(uint32_t wanted_ms, const struct session_limits *limits);
 
 struct session_request {
     uint64_t session;             /* 0: open a new session */
-    ProtobufCBinaryData password; /* of the existing session; PASSWORD_BYTES */
+    ProtobufCBinaryData password; /* the existing session's password; PASSWORD_BYTES */
     /* NONCE_BYTES that identify this request if the client repeats it on another connection. Empty: it never does. */
     ProtobufCBinaryData nonce;
     uint32_t timeout_ms; /* clamped; 0: the existing session keeps its timeout */

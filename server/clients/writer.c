@@ -29,7 +29,8 @@ static bool changes_node(const Wire__Op *op)
            body == WIRE__OP__BODY_STAMP;
 }
 
-/* A node stores the writer of its data, a history that of every change. */
+/* True if the tree stores the writer of this operation. A node stores the writer of its data, and a history stores the
+ * writer of every change. */
 static bool is_writer_stored(const struct tree *tree, const Wire__Op *op)
 {
     return tree_feature_level(tree) >= FEATURE_WRITERS &&
@@ -50,7 +51,7 @@ static size_t add_word(char *text, size_t len, const void *word, size_t word_len
     return len + word_len;
 }
 
-/* printf would take longer than all the rest. */
+/* Appends a decimal number. printf would take longer than building the rest of the text. */
 static size_t add_number(char *text, size_t len, uint32_t number)
 {
     char digits[10];

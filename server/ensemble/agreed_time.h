@@ -17,16 +17,16 @@
 
 struct clock_report {
     uint64_t id;
-    int64_t offset_ns; /* from our monotonic clock */
+    int64_t offset_ns; /* the reported clock minus our monotonic clock */
     uint64_t heard_ms;
-    bool is_wrong; /* it is wrong, and that has been logged */
+    bool is_wrong; /* the clock is wrong, and this has been logged */
 };
 
 /* All zeros: nothing was heard yet. */
 struct agreed_time {
     struct clock_report told[MEMBERS_MAX];
     size_t report_count;
-    int64_t offset_ns;    /* of the agreed time from our monotonic clock */
+    int64_t offset_ns;    /* the agreed time minus our monotonic clock */
     bool is_known;        /* a majority has agreed since the start */
     bool has_no_majority; /* no majority agrees, and that has been logged */
 };
@@ -44,7 +44,7 @@ void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, 
 int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *members, uint64_t self,
                         uint64_t now_ms, int64_t last_ns, bool leads);
 
-/* Sets how far that replica's clock is ahead of the agreed time. False if it has not sent its clock recently. */
+/* Sets how far the clock of replica `id` is ahead of the agreed time. False if it has not sent its clock recently. */
 bool agreed_time_ahead(const struct agreed_time *time, uint64_t id, uint64_t now_ms,
                        int64_t *out_ms);
 

@@ -27,7 +27,7 @@
 #define TELL_MS 1000u /* interval for sending digests */
 
 struct agreement {
-    struct digest_note digests[DIGEST_NOTES]; /* of this replica */
+    struct digest_note digests[DIGEST_NOTES]; /* this replica's own digests */
     uint64_t sent_index;                      /* digests up to here have been sent */
     uint64_t due_ms;
 };
@@ -138,7 +138,7 @@ void agreement_met(const struct replica *replica, struct peer *peer,
         peer->alarm = PEER_AGREES;
     }
     peer->feature_level = hello->feature_level;
-    agreement_check(replica); /* Its level may be the last that was missing. */
+    agreement_check(replica); /* The peer's level may be the last one missing. */
 }
 
 void agreement_check(const struct replica *replica)

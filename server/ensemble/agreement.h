@@ -16,9 +16,9 @@ void agreement_free(struct agreement *agreement);
 /* Call with a peer's hello, before peer->incarnation is updated. */
 void agreement_met(const struct replica *replica, struct peer *peer,
                    const struct replica_hello *hello);
-/* After each applied entry. */
+/* Call after each applied entry. */
 void agreement_applied(const struct replica *replica);
-/* ERR_MALFORMED. */
+/* Handles the digests that a peer has sent. ERR_MALFORMED. */
 enum err agreement_take_digests(const struct replica *replica, struct peer *from,
                                 const Wire__StateDigests *digests);
 /* True if this program supports the tree's feature level. Logs an error otherwise. */

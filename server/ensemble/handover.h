@@ -11,9 +11,9 @@
  * none. */
 uint64_t handover_successor(const struct replica *replica, const struct raft_members *members,
                             bool has_space);
-/* The successor with space, or else one without. 0: there is none. */
+/* Returns the successor with disk space, or else a successor without. 0: there is none. */
 uint64_t handover_choice(const struct replica *replica, const struct raft_members *members);
-/* Hands leadership to that choice, if there is one. */
+/* Hands leadership to the result of handover_choice, if there is one. */
 void handover(const struct replica *replica, const struct raft_members *members);
 
 #endif

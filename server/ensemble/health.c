@@ -48,7 +48,8 @@ static const char *trouble_of(const struct replica *replica, uint64_t id)
     return env->peer_trouble != NULL ? env->peer_trouble(env->context, id) : "";
 }
 
-/* A member is unreachable if this replica or the leader cannot reach it: it would not help if a third one failed. */
+/* A member is unreachable if this replica or the leader cannot reach it: such a member would not help if another one
+ * failed. */
 static void check_connection(const struct replica *replica, const struct peer *peer,
                              const struct progress *progress, struct health_member *out)
 {

@@ -8,12 +8,12 @@
 
 #include "server/base/state.h"
 
-#define HEALTH_TEXT_BYTES    400u  /* of one sentence; longer ones are cut */
-#define HEALTH_SUMMARY_BYTES 1500u /* of all sentences */
+#define HEALTH_TEXT_BYTES    400u  /* one sentence; longer ones are cut */
+#define HEALTH_SUMMARY_BYTES 1500u /* all sentences together */
 
 enum health_state {
     HEALTH_WORKS,
-    HEALTH_AT_RISK,    /* it takes changes, and a member has a risk */
+    HEALTH_AT_RISK,    /* the ensemble takes changes, but a member has a risk */
     HEALTH_NO_CHANGES, /* this replica refuses changes: `refusal` says why */
 };
 #define HEALTH_STATES 3u
@@ -21,7 +21,7 @@ enum health_state {
 /* The troubles of a member. */
 enum health_risk {
     RISK_UNREACHABLE,
-    RISK_BEHIND, /* it does not save the leader's entries in time, or does not vote yet */
+    RISK_BEHIND, /* does not save the leader's entries in time, or does not vote yet */
     RISK_DISK,
     RISK_CLOCK,
 };
@@ -35,7 +35,7 @@ struct health_member {
     bool is_self;
     bool has[HEALTH_RISKS];
     int64_t unreachable_since_s; /* since 1970; 0: it is reachable */
-    /* NULL: it reports neither version nor disk, because it is unreachable or of an older release. */
+    /* NULL: the member reports neither version nor disk, because it is unreachable or of an older release. */
     const char *version;
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
@@ -51,7 +51,7 @@ struct health_reason {
     char text[HEALTH_TEXT_BYTES];
 };
 
-/* Its pointers are valid until the replica gets its next event or turn. All texts are ASCII without quotation marks. */
+/* The pointers are valid until the replica gets its next event or turn. All texts are ASCII without quotation marks. */
 struct health {
     enum health_state state;
     char summary[HEALTH_SUMMARY_BYTES]; /* "at risk: member 1 is unreachable since ..." */

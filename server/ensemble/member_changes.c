@@ -272,7 +272,7 @@ static bool was_removed(const struct replica *replica, uint64_t id)
     return id != 0 && id <= members->last_id && raft_members_find(members, id) == NULL;
 }
 
-/* On the leader. */
+/* Executes a MembersChange. Leader only. */
 static enum err execute(const struct replica *replica, Wire__MembersChange *wanted)
 {
     if (wanted->action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER) {
@@ -285,7 +285,7 @@ static enum err execute(const struct replica *replica, Wire__MembersChange *want
     return execute_parts(replica, &wanted, 1);
 }
 
-/* The same for a ZooKeeper client's request. */
+/* Like execute, for a ZooKeeper client's reconfig. */
 static enum err execute_reconfig(const struct replica *replica, const Wire__Reconfig *wanted)
 {
     uint64_t version = 0;

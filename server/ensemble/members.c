@@ -206,6 +206,6 @@ void members_turn(struct replica *replica)
     raft_status(replica->raft, &status);
     follow_core(replica, &status);
     if (status.role != RAFT_LEADER && is_left_out(replica, &status)) {
-        leave(replica, status.members_index); /* A leader has handed over. */
+        leave(replica, status.members_index); /* A removed leader hands over first. */
     }
 }

@@ -12,7 +12,7 @@ struct digest_note {
     uint64_t index;
     uint64_t digest;
 };
-#define DIGEST_EVERY 1024u /* entries */
+#define DIGEST_EVERY 1024u /* entries between two digests */
 #define DIGEST_NOTES 64u   /* digests remembered per replica */
 
 /* The alarms logged about a peer's digests, by rising severity. Each is logged once. */
@@ -31,19 +31,19 @@ struct goal {
 #define VERSION_BYTES 64u
 
 struct peer {
-    /* From its hello. */
+    /* From the peer's hello. */
     uint64_t id;
     uint64_t incarnation;
-    bool known;                          /* its hello came */
+    bool known;                          /* the hello has arrived */
     bool empty;                          /* its data folder is empty */
-    bool refused;                        /* it was refused, which is logged once */
+    bool refused;                        /* the peer was refused, which is logged once */
     uint32_t feature_level;              /* the highest level that it supports */
     char clients[ADDRESS_BYTES_MAX + 1]; /* its address for clients; "": no TCP */
     /* members.c: set only for a guest (members_invite), else 0. */
     uint64_t members_index;
     char address[ADDRESS_BYTES_MAX + 1];
     /* forming.c */
-    uint64_t form_again_ms; /* if empty: when to send the next Form */
+    uint64_t form_again_ms; /* if `empty`: when to send the next Form */
     /* upkeep.c */
     uint64_t low_space_ms; /* when it last reported a low disk; 0: not low */
     bool refuses_growth;   /* it leads and refuses writes that need space */
@@ -58,7 +58,7 @@ struct peer {
     enum peer_alarm alarm;
     struct digest_note digests[DIGEST_NOTES];
     /* proposal.c */
-    /* in this round its commands from refused_first on must be resent; 0: none */
+    /* the peer must resend its commands of this round from refused_first on; 0: none */
     uint64_t refused_round;
     uint64_t refused_first;
 };

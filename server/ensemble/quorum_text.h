@@ -30,8 +30,8 @@ struct quorum_server {
 
 struct quorum_servers {
     size_t count;
-    struct quorum_server
-        server[MEMBERS_MAX]; /* in the order of the text; ids and addresses differ */
+    /* in the order of the text; ids and addresses differ */
+    struct quorum_server server[MEMBERS_MAX];
 };
 
 const struct quorum_server *quorum_servers_find(const struct quorum_servers *servers, uint64_t id);

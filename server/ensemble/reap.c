@@ -10,17 +10,18 @@
 #include "common/version.h"
 #include "server/tree/tree_history.h"
 
-#define REAP_PAUSE_MS 20u /* between two parts of one search */
-#define FOLLOW_MS \
-    1000u /* a follower notes the ensemble's age this often, to continue from it as leader */
+#define REAP_PAUSE_MS 20u /* pause between two parts of one search */
+/* a follower notes the ensemble's age this often, to continue from it as leader */
+#define FOLLOW_MS 1000u
 
-#define EXPIRE_MS 1000u /* between two looks at the histories */
+#define EXPIRE_MS 1000u /* interval between checks of the histories */
 
 struct reaper {
-    uint64_t expire_ms;     /* the next look at the histories */
-    uint64_t expire_ino;    /* that look begins here, so that all histories get their turn */
-    uint64_t expire_age_ms; /* of the ExpireOp that is on its way; 0: there is none */
-    uint64_t due_ms;        /* the next part of a search */
+    uint64_t expire_ms; /* time of the next check of the histories */
+    /* that check begins at this ino, so that all histories get their turn */
+    uint64_t expire_ino;
+    uint64_t expire_age_ms; /* age in the proposed ExpireOp; 0: none is pending */
+    uint64_t due_ms;        /* time of the next part of a search */
     uint64_t after;         /* the search continues after this ino */
     uint64_t age_ms;        /* the ensemble's age as last read from the tree */
     uint64_t age_seen_ms;   /* when that value was first seen; 0: not yet */

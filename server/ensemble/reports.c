@@ -23,8 +23,8 @@
 struct reports {
     uint64_t round_due_ms;
     bool is_due;
-    uint64_t term;      /* of the goals, and of the leader's report below */
-    struct goal commit; /* on the leader */
+    uint64_t term;      /* the term to which the goals and the leader's report below belong */
+    struct goal commit; /* on the leader: the goal for the commit index */
     /* On a follower: the leader's last report. */
     bool commits_hang;
     size_t progress_count;
@@ -57,7 +57,7 @@ static bool is_late(const struct goal *goal, uint64_t reached_index)
     return goal->rounds >= LATE_ROUNDS && reached_index < goal->index;
 }
 
-/* Goals and the leader's report count for one term. */
+/* Resets the goals and the leader's report when the term changes. */
 static void follow_term(const struct replica *replica)
 {
     struct reports *reports = replica->reports;

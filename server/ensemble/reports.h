@@ -20,8 +20,8 @@ struct absence {
 struct progress {
     uint64_t id;
     bool has_lag;         /* false: the member has not answered this leader */
-    uint64_t lag_entries; /* entries of the leader's log that it lacks */
-    bool is_behind;       /* it lacks an entry that is some seconds old */
+    uint64_t lag_entries; /* entries of the leader's log that the member lacks */
+    bool is_behind;       /* the member lacks an entry that is some seconds old */
     struct absence absence;
 };
 

@@ -18,7 +18,7 @@
 
 #define COMPACT_MS            1000u  /* interval of the compaction check */
 #define SLOW_SYNC_MS          500u   /* a leader whose disk takes longer than this hands over */
-#define SLOW_AGAIN_MS         10000u /* but not twice within this */
+#define SLOW_AGAIN_MS         10000u /* minimum interval between such handovers */
 #define STUCK_MS              2000u /* clients must move if a full disk blocks applying this long */
 #define SPACE_REPORT_VALID_MS 5000u /* a peer's space report is valid this long */
 

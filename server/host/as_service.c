@@ -108,7 +108,7 @@ static enum err check_place(const struct need *need, struct buffer *error)
 {
     static const struct {
         const char *folder;
-        bool is_hidden; /* else it is read-only */
+        bool is_hidden; /* false: the folder is read-only */
     } places[] = {{"/home", true},  {"/root", true},    {"/run/user", true},
                   {"/tmp", true},   {"/var/tmp", true}, {"/usr", false},
                   {"/boot", false}, {"/efi", false},    {"/etc", false}};

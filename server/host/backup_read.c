@@ -21,7 +21,7 @@ struct reading {
     const char *path;
     gzFile file;
     struct buffer *error;
-    uint8_t *row; /* ROW_BYTES_MAX */
+    uint8_t *row; /* buffer of ROW_BYTES_MAX bytes */
 };
 
 static enum err refuse(const struct reading *reading, enum err err, const char *why)

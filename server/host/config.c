@@ -23,7 +23,8 @@
 #include "common/version.h"
 #include "server/host/config_keys.h"
 
-#define KEPT_SEGMENTS 4u /* minimum in the retained log, since only whole segments are removed */
+/* minimum segments in the retained log, since only whole ones are removed */
+#define KEPT_SEGMENTS 4u
 
 struct reading {
     const char *path;

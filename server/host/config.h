@@ -77,8 +77,8 @@ struct config {
     char data[CONFIG_PATH_BYTES];
     struct config_address listen[LISTEN_MAX];
     size_t listen_count;
-    struct config_address
-        advertise; /* host "": derived from `listen`; port 0: the port of `listen` */
+    /* host "": derived from `listen`; port 0: the port of `listen` */
+    struct config_address advertise;
     bool plain_everywhere;
     char socket[CONFIG_PATH_BYTES];    /* "": none */
     struct config_address peer_listen; /* host "": a single replica without peers */
@@ -106,7 +106,7 @@ struct config {
     char sasl_users[CONFIG_PATH_BYTES];  /* names and passwords for DIGEST-MD5; "": none */
     char sasl_keytab[CONFIG_PATH_BYTES]; /* for Kerberos; "": none */
     bool sasl_remove_host;               /* kafka/host1@REALM is known as kafka@REALM */
-    bool sasl_remove_realm;              /* and without @REALM */
+    bool sasl_remove_realm;              /* kafka@REALM is known as kafka */
     bool join;                           /* do not form a new ensemble: wait to be added to one */
     struct raft_members members;         /* voters by ascending id, incarnations 0 */
 };

@@ -40,7 +40,7 @@
 #define HAND_OVER_MS 1000u /* on shutdown, a leader waits this long for its successor */
 
 struct daemon {
-    const char *path; /* of the configuration; NULL: none */
+    const char *path; /* path of the configuration; NULL: none */
     struct config *config;
     struct data data;
     struct handshake_self self;
@@ -49,7 +49,7 @@ struct daemon {
     uv_prepare_t prepare;
     uv_idle_t again; /* active: another turn is due at once */
     uv_timer_t timer;
-    uv_async_t woken; /* by the log thread and the store thread */
+    uv_async_t woken; /* signaled by the log thread and the store thread */
     uv_signal_t on_term;
     uv_signal_t on_int;
     uv_signal_t on_hup;

@@ -12,7 +12,7 @@
 
 struct data {
     const char *folder;
-    size_t segment_bytes; /* of the log */
+    size_t segment_bytes; /* size of a log segment */
     struct replica_identity identity;
     struct log *log;
     struct log_state log_state;

@@ -16,7 +16,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#define FILES_MAX 100000u /* scanned per folder */
+#define FILES_MAX 100000u /* most files scanned per folder */
 
 /* Counts the entries of a folder, and the bytes of its files. */
 static void measure_folder(const char *path, uint64_t *out_count, uint64_t *out_bytes)

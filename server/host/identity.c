@@ -215,8 +215,8 @@ enum err identity_note_diverged(const char *data, uint64_t index, struct buffer 
         index);
     written = write_file(path, &text, error);
     buffer_done(&text);
-    err = sync_folder(data,
-                      error); /* On a full disk the file may be empty, but only its name matters. */
+    /* On a full disk the file may be empty, but only its name matters. */
+    err = sync_folder(data, error);
     return written != ERR_OK && written != ERR_NO_SPACE ? written : err;
 }
 

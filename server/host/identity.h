@@ -34,7 +34,7 @@ void identity_note_ports(int lock_fd, const uint16_t *ports, size_t count);
 struct identity_found {
     bool is_used; /* a replica is running on the folder */
     bool has_identity;
-    uint64_t pid;           /* of the running replica; 0: not recorded */
+    uint64_t pid;           /* pid of the running replica; 0: not recorded */
     char ports[LOCK_BYTES]; /* " 2181 2888 "; "": not recorded */
     struct replica_identity identity;
 };

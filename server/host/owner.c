@@ -33,7 +33,7 @@ static const char *const replica_names[] = {
 static struct {
     const struct passwd *user;
     struct buffer *error;
-    dev_t device; /* of the path where the walk began */
+    dev_t device; /* device of the path where the walk began */
 } walk;
 
 /* Chowns `name`; `path` is for the message. */
@@ -120,7 +120,7 @@ static enum err give_all(const char *path)
     return ERR_IO;
 }
 
-/* Refuses while a replica of another user runs. One from `make install` runs as root without capabilities, so it
+/* Refuses while a replica of another user runs. A replica from `make install` runs as root without capabilities, so it
  * would lose access to its files and exit. */
 static enum err refuse_running(const struct config *config)
 {
@@ -143,8 +143,8 @@ static enum err refuse_running(const struct config *config)
     return ERR_BUSY;
 }
 
-/* A missing folder may be on a disk that is not mounted. A replica would take a new one for a lost
- * disk, or found an empty ensemble in it. */
+/* A missing folder may be on a disk that is not mounted. A replica would take a new folder for a lost disk, or found an
+ * empty ensemble in it. */
 static enum err refuse_missing(const char *data)
 {
     char parent[PATH_MAX];
@@ -152,7 +152,7 @@ static enum err refuse_missing(const char *data)
 
     if (real_folder_of(data, parent) && stat(parent, &found) == 0 &&
         found.st_uid == walk.user->pw_uid) {
-        return ERR_OK; /* The replica needs no help to make it. */
+        return ERR_OK; /* The replica can create the folder itself. */
     }
     (void)buffer_printf(walk.error,
                         "the data folder %s does not exist: mount its disk, or create it", data);

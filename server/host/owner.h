@@ -24,7 +24,7 @@ size_t owner_list_files(const struct config *config, struct owner_file out[OWNER
 bool owner_gives_file(const char *path, const char *config_path);
 /* False for a folder that holds files but no replica: `data = /` by mistake must change nothing. */
 bool owner_gives_folder(const char *data);
-/* True for the data folder of the packages. Any other may be missing because its disk is not
+/* True for the data folder that the packages configure. Any other folder may be missing because its disk is not
  * mounted. */
 bool owner_makes_folder(const char *data);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Opens the sockets that a replica listens on. Called by daemon.c; hands on to server/net/listener.c.
+ * Opens the sockets that a replica listens on. server/net/listener.c implements each socket.
  */
 #include "server/host/ports.h"
 

@@ -438,7 +438,7 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
         (void)buffer_printf(
             text, "The log was damaged: everything after its last intact entry is lost.\n");
     }
-    /* A diverged single voter is an older copy from a larger ensemble, and has to leave it. */
+    /* A diverged single voter is an older copy from a larger ensemble, and has to leave that ensemble. */
     is_alone = newest_members_is_alone(&survivor.newest, &survivor.state, &survivor.identity) &&
                !identity_is_diverged(config->data);
     if (is_alone && survivor.state.gave_up) {

@@ -177,7 +177,7 @@ enum err restore(const struct config *config, const char *path, struct buffer *t
     if (lock_fd >= 0) {
         (void)close(lock_fd);
     }
-    /* The snapshot names the members of the old ensemble, so this replica must leave it. */
+    /* The snapshot names the members of the old ensemble, so this replica must leave that ensemble. */
     if (err == ERR_OK) {
         err = recover_alone(config, /* yes */ true, &result, &report, error);
     }

@@ -22,8 +22,9 @@
 #include "server/host/backup.h"
 #include "server/store/snapshot.h"
 
-#define ALONE_MS  30000u /* a client that has not polled for this long is gone */
-#define SILENT_MS 1000u  /* the same if another client waits; clients poll ten times a second */
+#define ALONE_MS 30000u /* a client that has not polled for this long is gone */
+/* replaces ALONE_MS if another client waits; clients poll ten times a second */
+#define SILENT_MS 1000u
 
 enum saver_state {
     SAVER_IDLE,
@@ -37,15 +38,15 @@ struct saver {
     uv_loop_t *loop;
     struct store *store;
     enum saver_state state;
-    uint64_t id;       /* of the client's request */
-    uint64_t now_ms;   /* of the newest turn */
+    uint64_t id;       /* id of the client's request */
+    uint64_t now_ms;   /* time of the newest turn */
     uint64_t heard_ms; /* time of the client's last poll */
     enum err err;
     bool with_keys;
     bool again; /* another client took over: discard the running step */
     atomic_bool stop;
     uv_work_t work;
-    char checkpoint[SAVE_PATH_BYTES]; /* folder */
+    char checkpoint[SAVE_PATH_BYTES]; /* folder of the checkpoint */
     char file[SAVE_PATH_BYTES];
 };
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The path of a snapshot: the replica reports which peer needs one, the store makes a checkpoint, and
- * net/snapshot_send.c sends its files. On the peer, net/snapshot_take.c collects them, and daemon.c restarts the
+ * net/snapshot_send.c sends its files. On the peer, net/snapshot_receive.c collects them, and daemon.c restarts the
  * replica to install them.
  *
  * Invariant: the entries above a snapshot in transfer stay in the log, because its receiver continues from there.
@@ -72,7 +72,7 @@ static enum err on_offer(void *arg, uint64_t from, const Wire__SnapshotOffer *of
     uint64_t term = 0;
 
     if (!snapshots->started) {
-        return ERR_OK; /* It will be offered again. */
+        return ERR_OK; /* The snapshot will be offered again. */
     }
     return snapshot_receiver_offer(snapshots->receiver, from, offer,
                                    replica_applied(snapshots->replica, &term));

@@ -17,7 +17,7 @@
 struct listing {
     json_t *children;
     size_t count;
-    uint64_t cookie; /* of the last child listed */
+    uint64_t cookie; /* cookie of the last child listed */
 };
 
 static const char *kind_of(const struct node_attr *attr)

@@ -13,14 +13,14 @@
 #include "server/http/answer.h"
 #include "server/tree/tree_history.h"
 
-#define CHANGES_SHOWN    8u  /* of a history */
-#define CHANGES_EXAMINED 16u /* of a history, including the hidden ones */
+#define CHANGES_SHOWN    8u  /* changes shown per history */
+#define CHANGES_EXAMINED 16u /* changes examined per history, including hidden ones */
 #define REPLY_WORK_MAX   48u /* histories and changes that one reply examines, roughly */
 
 /* The last changes of one history. */
 struct listing {
     struct tree *tree;
-    struct buffer path; /* of the directory, empty for the root; then the path of a change */
+    struct buffer path; /* the directory's path, empty for the root; then the path of a change */
     size_t dir_len;
     size_t examined;
     json_t *changes;

@@ -13,15 +13,15 @@
 
 struct replica;
 
-/* Must start zeroed. A result maps each path to its row, as /status shows it. The paths that an anonymous client may not
- * read, and those beyond a limit, share one row with an empty path. */
+/* Must start zeroed. A result maps each path to its row, as /status shows it. The paths that an anonymous client may
+ * not read, and those beyond a limit, share one row with an empty path. */
 struct rollout_survey {
-    json_t *result;  /* of the last complete survey; NULL: none */
-    json_t *partial; /* of the survey in progress; NULL: none */
-    uint64_t after;  /* its next page */
+    json_t *result;  /* the last complete survey; NULL: none */
+    json_t *partial; /* the survey in progress; NULL: none */
+    uint64_t after;  /* cookie of the next page of `partial` */
     size_t page_count;
     size_t refusal_count;
-    uint64_t zxid; /* at which it began */
+    uint64_t zxid; /* zxid at which the latest survey began */
 };
 
 /* Reads the next page, if the tree has changed. Returns the milliseconds until the next call. */

@@ -16,17 +16,17 @@ struct replica;
 #define TIME_SERIES_STEPS   120u /* ten minutes */
 
 struct time_series_step {
-    uint64_t changes; /* by this replica's clients in this step */
+    uint64_t changes; /* changes by this replica's clients in this step */
     uint64_t reads;
     uint64_t change_us; /* 99th percentile of the latency of changes */
     uint64_t sync_us;
 };
 
 struct time_series {
-    struct time_series_step
-        step[TIME_SERIES_STEPS]; /* a ring; the next slot is count % TIME_SERIES_STEPS */
-    size_t count;                /* steps recorded so far */
-    struct histogram changes;    /* totals as of the last step */
+    /* a ring; the next slot is count % TIME_SERIES_STEPS */
+    struct time_series_step step[TIME_SERIES_STEPS];
+    size_t count;             /* steps recorded so far */
+    struct histogram changes; /* totals as of the last step */
     struct histogram sync;
     uint64_t reads;
 };

@@ -14,7 +14,7 @@
 #include "common/check.h"
 #include "server/log/log_records.h"
 
-#define ZEROS_BYTES (64u * KIB) /* zeroed in advance at a time */
+#define ZEROS_BYTES (64u * KIB) /* bytes zeroed in advance at a time */
 
 struct log_segment *log_tail(struct log *log)
 {
@@ -67,7 +67,7 @@ enum err log_segment_begin(struct log *log, uint64_t bytes, int *out_fd)
         err = log_disk_reserve(&log->disk, *out_fd, LOG_SEGMENT_TMP_NAME, reserve);
     }
     if (err != ERR_OK && *out_fd >= 0 && (err == ERR_NO_SPACE || err == ERR_UNSUPPORTED)) {
-        err = ERR_OK; /* it grows with each write */
+        err = ERR_OK; /* the file grows with each write instead */
     }
     return err;
 }

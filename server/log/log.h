@@ -68,16 +68,17 @@ struct log_options {
 struct log_state {
     uint64_t term; /* {0, 0} in a new folder */
     uint64_t vote;
-    uint64_t first_index; /* 1 in a new folder; the first entry that is there, or would be */
+    /* first entry in the log, or the next one if it is empty; 1 in a new folder */
+    uint64_t first_index;
     uint64_t last_index;  /* first_index - 1 when empty */
     uint64_t last_term;   /* before_term when empty */
-    int64_t last_time_ns; /* of the last entry, also one that was removed; 0 after a reset */
-    uint64_t before_term; /* of the entry first_index - 1; 0 if first_index is 1 */
-    uint64_t torn_bytes;  /* of a last group that was dropped; for the log line */
+    int64_t last_time_ns; /* time of the last entry, even a removed one; 0 after a reset */
+    uint64_t before_term; /* term of the entry first_index - 1; 0 if first_index is 1 */
+    uint64_t torn_bytes;  /* size of a torn last group that was dropped; for the log line */
     bool gave_up;         /* damaged entries were removed, as options.give_up_damaged asks */
-    bool vote_is_lost;    /* the record is missing or damaged: term and vote are 0 */
+    bool vote_is_lost;    /* the vote record is missing or damaged: term and vote are 0 */
     uint64_t lost_index;  /* the log was once durable up to here but now ends earlier; 0: no loss */
-    uint64_t lost_term;   /* of that entry */
+    uint64_t lost_term;   /* term of the entry lost_index */
     bool members_are_lost; /* one of the lost entries may have changed the members */
 };
 
@@ -167,12 +168,13 @@ struct log_save {
 /* The work that became durable. */
 struct log_saved {
     bool term_saved;
-    uint64_t term; /* of the record */
+    uint64_t term; /* term of the vote record */
     bool log_saved;
-    uint64_t index; /* and term of the last entry */
-    uint64_t entry_term;
+    uint64_t index;      /* index of the last entry */
+    uint64_t entry_term; /* term of that entry */
     bool compacted;
-    uint64_t first_index; /* of the log after compaction, and the term of the entry before it */
+    /* the first entry of the log after compaction; before_term is the term of the entry before it */
+    uint64_t first_index;
     uint64_t before_term;
     bool low_space;       /* current value (log_check_space); each change calls `wake` */
     uint64_t sync_us_max; /* the slowest group since the last poll, including one still running */

@@ -13,7 +13,7 @@
 #include "common/check.h"
 #include "server/log/log_records.h"
 
-/* After the first step of a change a full disk is like any other failure. */
+/* Turns ERR_NO_SPACE into ERR_IO: once a change has begun, a full disk is like any other failure. */
 static enum err final(enum err err)
 {
     return err == ERR_NO_SPACE ? ERR_IO : err;
@@ -177,7 +177,7 @@ static enum err remove_others(struct log *log, uint64_t first_index)
     return err;
 }
 
-/* The segment becomes the only one in the table. */
+/* Makes this segment the only one in the table. */
 static void begin_with(struct log *log, const struct log_header *header)
 {
     CHECK(pthread_mutex_lock(&log->lock) == 0);

@@ -65,11 +65,11 @@ enum err log_end_open(struct log *log)
     }
     if (err == ERR_OK && size >= sizeof(sector)) {
         err = log_disk_read(&log->disk, log->end_fd, END_NAME, sector, sizeof(sector), 0);
-        /* If it is damaged, the log itself is whole: disks are expected to fail in one place at a time. */
+        /* If the file is damaged, assume that the log is intact: disks are expected to fail in one place at a time. */
         if (err == ERR_OK && log_slot_decode(sector, &slot)) {
             log->end = (struct log_position){.index = slot.word[0], .term = slot.word[1]};
             log->members_index = slot.word[2];
-            log->end_is_unsynced = true; /* It may have been seen in the page cache only. */
+            log->end_is_unsynced = true; /* The record may be in the page cache only. */
         }
     }
     return err;

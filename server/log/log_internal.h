@@ -112,7 +112,7 @@ struct log_group {
     uint32_t count;
     uint64_t first_index;
     uint64_t chain;    /* checksum of the group before */
-    uint64_t checksum; /* of this one */
+    uint64_t checksum; /* checksum of this group */
 };
 
 /* An entry in the bytes of a group; `data` points into them. */
@@ -177,7 +177,7 @@ struct log_segment {
     uint64_t first_index;
     struct log_position before;
     uint64_t end;       /* offset after the last durable group */
-    uint64_t chain;     /* checksum of that group */
+    uint64_t chain;     /* checksum of the last durable group */
     uint64_t zeros_end; /* reserved space has been zeroed in advance up to here */
     struct log_mark *marks;
     size_t mark_count;
@@ -186,10 +186,10 @@ struct log_segment {
 
 /* The part of a segment to search for an index. */
 struct log_extent {
-    uint64_t segment; /* its first index */
+    uint64_t segment; /* first index of the segment */
     uint64_t offset;
     uint64_t end;
-    uint64_t index_end; /* one past the last index of the stretch */
+    uint64_t index_end; /* one past the last index of the extent */
 };
 
 /* Makes room for one more mark, so that log_segment_add cannot fail. */
@@ -205,12 +205,12 @@ struct log_window {
     struct log_disk disk;
     int fd; /* -1: none open */
     uint64_t segment;
-    uint64_t offset; /* of `bytes` */
+    uint64_t offset; /* file offset of `bytes` */
     struct buffer bytes;
 };
 
 void log_window_init(struct log_window *window, const struct log_disk *disk);
-void log_window_close(struct log_window *window); /* may be used again */
+void log_window_close(struct log_window *window); /* the window may be used again */
 void log_window_done(struct log_window *window);
 enum err log_window_open(struct log_window *window, uint64_t segment);
 /* Returns `len` bytes at `offset`, valid until the next call. Reads nothing past `end`, because only bytes before a
@@ -236,9 +236,9 @@ struct log {
     bool failed; /* a write failed: nothing more is written */
     int tail_fd;
     int vote_fd;           /* -1: the record was lost; the next vote makes a new one */
-    uint64_t vote_counter; /* of the newest record */
+    uint64_t vote_counter; /* counter of the newest vote record */
     int end_fd;
-    struct log_position end; /* as the file `end` has it; time_ns is not used */
+    struct log_position end; /* content of the file `end`; time_ns is not used */
     uint64_t members_index;  /* no later entry, present or lost, changes the members */
     bool end_is_unsynced;
     struct buffer group; /* the group that is being written */
@@ -246,7 +246,7 @@ struct log {
     uint32_t generation;
     bool truncation_due; /* the disk is full: `last` is cut, but no truncation group is written */
     bool has_reserve;
-    bool no_reserve; /* the file system cannot reserve */
+    bool no_reserve; /* the file system cannot preallocate space */
     bool low_space;  /* the last result of log_check_space */
 
     pthread_mutex_t lock; /* guards the following fields; held only briefly */
@@ -260,7 +260,7 @@ struct log {
     struct log_window window;
 };
 
-/* The last segment. From the writing thread. */
+/* Returns the last segment. Writing thread only. */
 struct log_segment *log_tail(struct log *log);
 
 /* Makes room for one more segment, so that log_segments_add cannot fail. */
@@ -272,7 +272,7 @@ void log_segments_add(struct log *log, const struct log_header *header);
  * log_segment_publish syncs and renames it; only then does the segment exist. (log.c) */
 enum err log_segment_begin(struct log *log, uint64_t bytes, int *out_fd);
 enum err log_segment_publish(struct log *log, uint64_t first_index, int fd);
-/* Frees the space and closes the file after an error between those two calls. Returns the error to report. */
+/* Frees the space and closes the file after an error before log_segment_publish. Returns the error to report. */
 enum err log_segment_give_up(struct log *log, enum err err, int *fd);
 /* Makes the file of a new segment after header->before. (log.c) */
 enum err log_segment_make(struct log *log, struct log_header *header, int *out_fd);

@@ -77,7 +77,7 @@ enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, 
 
 /* ---- entries ---- */
 
-/* Finds the stretch that holds an index. */
+/* Finds the extent that holds an index. */
 static enum err locate(struct log *log, uint64_t index, struct log_extent *out)
 {
     enum err err = ERR_NO_NODE;
@@ -100,7 +100,7 @@ static enum err locate(struct log *log, uint64_t index, struct log_extent *out)
 }
 
 struct walk {
-    uint64_t index; /* the next one wanted */
+    uint64_t index; /* index of the next entry wanted */
     /* Takes one entry; returns false to stop. */
     bool (*take)(void *arg, const struct log_entry_view *entry, enum err *err);
     void *arg;
@@ -131,7 +131,7 @@ static enum err walk_group(struct walk *walk, const uint8_t *bytes, const struct
     return ERR_OK;
 }
 
-/* Walks the groups of one stretch. The caller holds read_lock. */
+/* Walks the groups of one extent. The caller holds read_lock. */
 static enum err walk_extent(struct log *log, struct walk *walk, const struct log_extent *extent,
                             bool *out_more)
 {

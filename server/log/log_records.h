@@ -30,7 +30,7 @@ enum err log_end_open(struct log *log);
 bool log_end_is_ahead(const struct log *log);
 /* True if the log has lost entries, and one of them may have changed the members. */
 bool log_end_has_lost_members(const struct log *log);
-/* Notes that this entry may change the members. The next write of the file includes that. */
+/* Notes that this entry may change the members. The next write of the file `end` records this. */
 void log_end_note_members(struct log *log, uint64_t index);
 /* As log_end_note, after recovery: the file may lag after a power failure or an older release. */
 enum err log_end_catch_up(struct log *log);

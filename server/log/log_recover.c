@@ -27,7 +27,7 @@
 struct recovery {
     struct log *log;
     struct buffer *error;
-    uint64_t size; /* of the current file */
+    uint64_t size; /* size of the current file */
     bool is_last;
     bool gives_up; /* drop damaged entries instead of failing */
     uint64_t torn_bytes;
@@ -322,8 +322,9 @@ static enum err recreate_tail(struct log *log)
     return err == ERR_OK ? err : log_segment_give_up(log, err, &log->tail_fd);
 }
 
-/* The same without space for a new file: rewrites the same bytes in place. After a crash each sector holds either
- * its current or its previously durable content, so no durable data is lost; nothing else was trusted. */
+/* Like recreate_tail, when there is no space for a new file: rewrites the same bytes in place. After a crash each
+ * sector holds either its current or its previously durable content, so no durable data is lost; nothing else was
+ * trusted. */
 static enum err renew_tail_in_place(struct recovery *recovery)
 {
     struct log *log = recovery->log;

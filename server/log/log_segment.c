@@ -20,7 +20,7 @@
 /* File bytes between two marks: bounds a search, and gives 1024 marks for a full segment. */
 #define MARK_BYTES (64u * KIB)
 
-#define NAME_DIGITS 20u /* of the largest index */
+#define NAME_DIGITS 20u /* digits of the largest index */
 
 #define HEADER_CHECKSUM_AT (LOG_SECTOR_BYTES - 8u)
 
@@ -99,7 +99,7 @@ size_t log_group_fit(struct raft_entry *const *entries, size_t count)
     return fit;
 }
 
-/* Over everything but the checksum itself, which comes first. */
+/* Computes the checksum of a group over all bytes except the checksum field, which comes first. */
 static uint64_t checksum_of(const uint8_t *bytes, size_t len)
 {
     return XXH3_64bits(bytes + 8, len - 8);

@@ -8,7 +8,7 @@
  *     reserved ------------------------------------------------> released (space is low)
  *        ^                                                            |
  *        +------------------------------------------------------------+
- *                  log_check_space finds enough for both
+ *                  log_check_space finds room for the reserve again
  *
  * The reserve holds nothing that must be durable; it is recreated if a crash loses it.
  */
@@ -21,7 +21,7 @@
 struct stats {
     uint64_t free_bytes;
     uint64_t low_bytes;     /* below this much free, space is low */
-    uint64_t reserve_bytes; /* of the reserve file */
+    uint64_t reserve_bytes; /* size of the reserve file */
 };
 
 static uint64_t smaller(uint64_t a, uint64_t b)

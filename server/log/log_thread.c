@@ -202,7 +202,7 @@ static enum err gather(struct log_thread *thread, struct batch *batch)
     return ERR_OK;
 }
 
-/* Waits for work until the time; with the lock. */
+/* Waits for work until `until_us`. The caller holds the lock. */
 static void wait_until(struct log_thread *thread, uint64_t until_us)
 {
     struct timespec until = {.tv_sec = (time_t)(until_us / 1000000),
@@ -371,7 +371,7 @@ static bool write_batch(struct log_thread *thread, struct batch *batch)
     return err == ERR_OK;
 }
 
-/* Sleeps until there is something to do, at most LOOK_MS; with the lock. */
+/* Sleeps until there is something to do, at most LOOK_MS. The caller holds the lock. */
 static void wait_for_work(struct log_thread *thread)
 {
     uint64_t until_us = now_us() + LOOK_MS * 1000;

@@ -19,7 +19,7 @@ struct log_rest {
     uint64_t bytes; /* up to the last sector that is not all zeros */
     uint64_t zeros; /* all-zero sectors before that sector */
     uint8_t first[LOG_SECTOR_BYTES];
-    uint8_t trailer[LOG_TRAILER_BYTES]; /* the last bytes of that last sector */
+    uint8_t trailer[LOG_TRAILER_BYTES]; /* the last bytes of that sector */
     bool is_cut;                        /* the file ends within a sector */
     uint64_t looked_at;
     uint64_t zeros_behind;

@@ -13,7 +13,7 @@
 
 /* Storage for the modified copy of a change. */
 struct complete_change {
-    Wire__Part part; /* of a transaction */
+    Wire__Part part; /* used if the change is a part of a transaction */
     Wire__WriteOp content;
     char holder[HOLDER_BYTES_MAX];
     union {

@@ -14,8 +14,8 @@ struct op_context {
     uint32_t level;           /* feature level of the ensemble (common/version.h) */
     const struct buffer *acl; /* default ACL, for ZooKeeper clients, of new nodes; empty: none */
     uint64_t file_bytes_max;
-    uint64_t fence;  /* of the request */
-    uint64_t key;    /* of the client; 0: none */
+    uint64_t fence;  /* the fence of the request */
+    uint64_t key;    /* id of the client's key; 0: none */
     bool is_admin;   /* may state the key with which a restored node was made */
     bool keeps_face; /* the client's kernel keeps an open node's type (file or directory) */
     bool is_old;     /* an older mount: a node that it shows as a file may be a directory by now */

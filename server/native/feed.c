@@ -5,8 +5,8 @@
  * A stream is only a position in recent_changes.h, so a slow reader costs no memory. If that list drops
  * changes that a reader has not seen, the reader is told of a gap.
  *
- * The streams of hosts that reload (Watch.rollouts) are paced. Each message to one of them causes reads and a report, and
- * thousands at once would make all other clients wait.
+ * The streams of hosts that reload (Watch.rollouts) are paced. Each message to one of them causes reads and a report,
+ * and thousands at once would make all other clients wait.
  *
  * Invariants:
  *   1. All matching changes before `at` have been reported, or a gap has.
@@ -35,7 +35,7 @@
 #define MESSAGE_CREDIT    64u
 #define CREDIT_PER_MS     MESSAGE_CREDIT /* 1,000 messages a second */
 #define CREDIT_MAX        (32u * MESSAGE_CREDIT)
-#define TELL_MS_PER_PACED 10u /* each paced stream adds this to their TELL_MS */
+#define TELL_MS_PER_PACED 10u /* each paced stream adds this to the TELL_MS of all paced streams */
 
 struct feed {
     TAILQ_ENTRY(feed) link;
@@ -56,11 +56,11 @@ struct feed {
 struct feeds {
     TAILQ_HEAD(feed_list, feed) list; /* round robin: least recently served first */
     size_t count;
-    struct feed_list paced; /* the same, for the paced streams */
+    struct feed_list paced; /* like `list`, for the paced streams */
     size_t paced_count;
     size_t paced_left;   /* paced streams that may have something to send */
-    uint64_t paced_zxid; /* the applied index when paced_left was last reset, */
-    uint64_t paced_ms;   /* and the time */
+    uint64_t paced_zxid; /* the applied index when paced_left was last reset */
+    uint64_t paced_ms;   /* when paced_left was last reset */
     uint64_t credit;
     uint64_t credit_ms; /* the time up to which credit was given */
     size_t work;        /* budget left in this turn */
@@ -203,7 +203,7 @@ void feeds_more(const struct client *client, uint64_t watch)
 {
     struct feed *feed = find(client, watch);
 
-    if (feed != NULL) { /* It may have ended meanwhile. */
+    if (feed != NULL) { /* The stream may have ended meanwhile. */
         feed->wanted = true;
         if (feed->rollouts) {
             feed->feeds->paced_left = feed->feeds->paced_count;
@@ -353,7 +353,8 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     feeds->change_count -= is_match ? 0 : 1;
 }
 
-/* Adds a pin that applies to the stream's path. The pinned path stays hidden: the client may not be allowed to see it. */
+/* Adds a pin that applies to the stream's path. The pinned path stays hidden: the client may not be allowed to see
+ * it. */
 static void batch_add_pin(struct feeds *feeds, const struct feed *feed,
                           const struct change_record *record)
 {
@@ -493,7 +494,7 @@ static void paced_turn(struct replica *replica)
     feeds->work = TURN_WORK_MAX;
     while (feeds->paced_left > 0 && feeds->credit >= MESSAGE_CREDIT && feeds->work > 0) {
         feeds->credit -= feed_turn(replica, rotate(&feeds->paced), tell_ms) ? MESSAGE_CREDIT : 1;
-        /* A stream that has run out of work needs another visit. */
+        /* A stream that has used up the work budget needs another visit. */
         feeds->paced_left = feeds->work > 0 ? feeds->paced_left - 1 : feeds->paced_count;
     }
 }

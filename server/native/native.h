@@ -28,7 +28,7 @@ struct native_client {
     size_t name_bytes_max; /* longer names are sent shortened (short_names.h) */
     uint64_t confirmed_ping;
     uint64_t reported_ping; /* the newest confirmed ping reported to the client */
-    uint64_t recorded_ms;   /* time of that report */
+    uint64_t recorded_ms;   /* when reported_ping was reported */
     uint64_t marked_zxid;   /* the newest entry the client knows (restored.h); 0: none */
     uint64_t mark;
     struct watcher watcher; /* the client's promises */

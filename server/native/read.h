@@ -14,7 +14,7 @@ struct tree_identity read_identity(const struct client *client, const Wire__Iden
 /* Starts the Answer of a read. `grant` is the number of its promises; 0: none. */
 Wire__Answer read_answer(const struct replica *replica, const Wire__Request *request,
                          uint64_t grant);
-/* Starts the Answer of a read of this node, with a grant of promises unless the node is one of the past. */
+/* Starts the Answer of a read of this node, with a grant of promises unless the node was read from a history. */
 Wire__Answer read_node_answer(const struct replica *replica, struct client *client,
                               const Wire__Request *request, const Wire__Address *at);
 /* If a quota applies to the node, fills in `out` and attaches it to the answer. */

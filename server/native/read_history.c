@@ -13,7 +13,7 @@
 #define obstack_chunk_alloc malloc
 #define obstack_chunk_free  free
 
-#define LOG_PAGE_BYTES (64u * KIB) /* of paths */
+#define LOG_PAGE_BYTES (64u * KIB) /* bytes of paths in one page */
 
 /* The history that applies to the path of a request. */
 struct found {
@@ -83,9 +83,9 @@ struct page {
     struct tree_identity who;
     struct found found;
     size_t count_max;
-    size_t examined; /* changes, including those that the client may not see */
+    size_t examined; /* changes examined, including those that the client may not see */
     size_t bytes;
-    struct obstack memory; /* of the changes and their texts */
+    struct obstack memory; /* holds the changes and their texts */
     size_t count;
     Wire__LoggedChange *changes[LOG_PAGE_MAX];
 };

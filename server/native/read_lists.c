@@ -81,8 +81,8 @@ void read_xattrs(struct replica *replica, struct client *client, const Wire__Req
     struct buffer writer = {0};
     struct node_attr attr;
     bool is_of_mode = false;
-    who.free_of_modes =
-        replica->is_free_of_modes; /* as for the ZooKeeper clients that the ACL applies to */
+    /* Use the setting of the ZooKeeper clients that the ACL applies to. */
+    who.free_of_modes = replica->is_free_of_modes;
     enum err err = tree_xattrs(replica->tree, &at, &who, xattrs_add, &xattrs, &attr, &holder);
     if (err == ERR_OK) {
         err = xattrs.err;

@@ -30,7 +30,7 @@ struct removed_nodes {
     const struct watches *watches;
     uint64_t now_ms;
     struct removed_node *entries;
-    size_t bytes; /* of all entries, including their data in the tree */
+    size_t bytes; /* size of all entries, including their data in the tree */
 };
 
 static size_t bytes_of(const struct removed_node *entry)
@@ -59,8 +59,8 @@ static bool take(void *context, const struct node_attr *attr, const uint8_t *sma
     size_t len = small_data != NULL ? (size_t)attr->data_bytes : 0;
     struct removed_node *entry = entry_find(removed, attr->ino);
     if (entry != NULL) {
-        entry_free(removed,
-                   entry); /* Left over from a transaction that removed the node and then failed. */
+        /* Left over from a transaction that removed the node and then failed. */
+        entry_free(removed, entry);
     }
     if (!watch_is_promised(removed->watches, attr->ino)) {
         return false;

@@ -21,7 +21,7 @@ struct native_wait {
     struct wait wait; /* must be first: callbacks cast from it */
     LIST_ENTRY(native_wait) link;
     Wire__ToReplica *message;   /* owned */
-    uint64_t begin_us;          /* replica_read_begins */
+    uint64_t begin_us;          /* result of replica_read_begins */
     uint64_t fetch_deadline_ms; /* after this time, read even from disk; 0: not set yet */
 };
 

@@ -22,8 +22,8 @@ struct watcher {
     struct promise *newest;
     size_t count;
     uint64_t last_grant;
-    uint64_t number; /* of this watcher; 0: it never had a promise */
-    uint64_t stamp;  /* of the last watch_each that visited this watcher */
+    uint64_t number; /* identifies this watcher; 0: it never had a promise */
+    uint64_t stamp;  /* stamp of the last watch_each that visited this watcher */
     void *owner;
 };
 

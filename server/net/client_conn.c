@@ -570,8 +570,8 @@ void client_conns_sweep(struct client_conns *conns, uint64_t now_ms)
             conn->moved_ms = now_ms;
         }
         if (is_slow && conn->client != NULL) {
-            client_touch(conns->replica,
-                         conn->client); /* Its pings are stuck behind the replies it is reading. */
+            /* The client's pings are stuck behind the replies it is reading. */
+            client_touch(conns->replica, conn->client);
         }
         if ((conn->limit_ms == 0 || now_ms < conn->limit_ms) &&
             now_ms - conn->moved_ms < STALLED_MS) {

@@ -18,7 +18,7 @@
 #define TYPE_MULTI      14u
 #define ACL_LINE_FIELDS 3u
 #define PART_HEADER     9u
-#define IDS             8u /* xid and type, with which each packet begins */
+#define IDS             8u /* bytes of xid and type, with which each packet begins */
 #define TYPE_AT         4u
 /* Shorter data stays in its transaction's packet: writing it separately costs more. */
 #define CUT_BYTES_MIN (64u * KIB)
@@ -140,7 +140,7 @@ static enum frame_state take_data(const struct cutting *cutting)
     if (state != FRAME_WHOLE || len < bytes_min || len == UINT32_MAX) {
         return state == FRAME_WHOLE ? take_text(cutting) : state;
     }
-    /* No request ends with its data. */
+    /* Further fields always follow the data of a request. */
     if (len >= request->left - request->seen - 4 ||
         buffer_append_be32(&request->rest, ZK_CUT_MARK) != ERR_OK ||
         buffer_append_be32(&request->rest, request->data + 1) != ERR_OK ||

@@ -20,9 +20,9 @@
 #define LARGE_REQUEST_PARTS      (64u * KIB) /* approximate size of one packet of a transaction */
 
 struct large_request {
-    uint32_t bytes;     /* of the whole packet */
+    uint32_t bytes;     /* length of the whole packet */
     size_t left;        /* bytes not passed on yet; 0: no request in progress */
-    size_t seen;        /* how many of those bytes are already parsed into `rest` */
+    size_t seen;        /* how many of the `left` bytes are already parsed into `rest` */
     struct buffer rest; /* xid, type, and all fields but long data */
     const char *fields; /* the fields still to parse (see large_request.c) */
     size_t acl_fields;  /* ACL fields to parse before `fields` */

@@ -201,7 +201,7 @@ static void on_connected(void *arg)
     struct peer_conn *conn = arg;
     const unsigned int silent_ms = PEER_SILENT_MS;
 
-    /* Else a connection across a partition is tried again only after minutes. */
+    /* Without this timeout, a connection across a partition would be retried only after minutes. */
     (void)setsockopt(stream_fd(conn->stream), IPPROTO_TCP, TCP_USER_TIMEOUT, &silent_ms,
                      sizeof(silent_ms));
     send_hello(conn);

@@ -16,7 +16,7 @@
 #define SET_WATCHES2 105u
 #define LISTS        3u
 #define LISTS2       5u
-#define TYPE_AT      4u /* in the head */
+#define TYPE_AT      4u /* offset of the type in the head */
 #define PATH_LEAST   4u
 
 static unsigned lists_of(uint32_t type)

@@ -23,7 +23,7 @@
 #include "common/logging.h"
 #include "server/store/snapshot.h"
 
-#define DIAL_AGAIN_MS    500u   /* after a lost connection */
+#define DIAL_AGAIN_MS    500u   /* delay before redialing a lost connection */
 #define SENDER_SILENT_MS 30000u /* after this silence, wait for another offer */
 #define PATH_BYTES       700u
 
@@ -41,14 +41,14 @@ struct snapshot_receiver {
     uint64_t heard_ms;
     uint32_t file; /* index of the current file; file_count: all are complete */
     uint64_t offset;
-    uv_file fd; /* of `file`; -1: not open */
+    uv_file fd; /* descriptor of `file`; -1: not open */
     bool is_busy;
     bool stopped;
     bool is_complete;
     uv_fs_t request;
     uv_work_t work;
     enum err work_err;
-    uint8_t *bytes; /* SNAPSHOT_CHUNK_BYTES, allocated during a transfer */
+    uint8_t *bytes; /* buffer of SNAPSHOT_CHUNK_BYTES, allocated during a transfer */
     size_t len;
 };
 

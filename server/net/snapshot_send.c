@@ -3,8 +3,8 @@
  * The sending side of snapshots. The files come from a checkpoint of the store.
  *
  * Invariants:
- *   1. While a receiver is served, the checkpoint stays and the log after it is pinned. Otherwise the receiver would need
- *      another snapshot as soon as it has this one.
+ *   1. While a receiver is served, the checkpoint stays and the log after it is pinned. Otherwise the receiver would
+ *      need another snapshot as soon as it has this one.
  *   2. Each connection has at most one read in progress, so a receiver cannot make us hold more than one chunk beyond
  *      its stream's buffer.
  */
@@ -26,15 +26,16 @@
 #include "server/store/snapshot.h"
 
 #define RECEIVER_SILENT_MS 30000u /* timeout for a receiver that does not read */
-#define OFFER_AGAIN_MS     500u   /* the offer was lost, or the receiver was not ready for it */
-#define PATH_BYTES         700u
-#define READS_MAX          4u /* queued reads per connection */
+/* offer again after this: the offer was lost, or the receiver was not ready */
+#define OFFER_AGAIN_MS 500u
+#define PATH_BYTES     700u
+#define READS_MAX      4u /* queued reads per connection */
 
 /* A replica that is fetching the snapshot, or waiting for the checkpoint. */
 struct receiver {
     uint64_t replica;    /* 0: free */
     bool reads;          /* the receiver has begun to read */
-    uint64_t offered_ms; /* 0: not yet */
+    uint64_t offered_ms; /* time of the last offer; 0: none yet */
     uint64_t heard_ms;
 };
 
@@ -52,7 +53,7 @@ struct reader {
     uv_file fd;
     uint32_t fd_file; /* index of the open file; UINT32_MAX: none */
     uint64_t due_ms;  /* earliest time for the next chunk */
-    uint8_t *bytes;   /* SNAPSHOT_CHUNK_BYTES */
+    uint8_t *bytes;   /* buffer of SNAPSHOT_CHUNK_BYTES */
 };
 
 struct snapshot_sender {

@@ -140,10 +140,10 @@ static bool enter_newer_term(struct raft *raft, const struct raft_message *messa
 {
     switch (message->type) {
     case RAFT_MSG_PREVOTE:
-        return true; /* asks about a term that has not begun */
+        return true; /* a pre-vote names a term that has not begun */
     case RAFT_MSG_PREVOTE_ANSWER:
         if (!message->reject) {
-            return true; /* the same */
+            return true; /* a granted pre-vote names that future term too */
         }
         break;
     case RAFT_MSG_VOTE:
@@ -273,7 +273,7 @@ static void step_term_saved(struct raft *raft, uint64_t term)
     raft->saved_term = raft->record_term;
     raft->saved_vote = raft->record_vote;
     if (!raft_record_is_durable(raft)) {
-        return; /* it has changed meanwhile */
+        return; /* {term, vote} has changed meanwhile */
     }
     for (size_t i = 0; i < raft->deferred.count; i++) {
         raft_outbox_add(raft, &raft->out, &raft->deferred.messages[i]);

@@ -170,7 +170,7 @@ struct raft_event {
 /* ---- effects ---- */
 
 struct raft_read {
-    uint64_t context; /* of RAFT_EV_READ */
+    uint64_t context; /* copied from RAFT_EV_READ */
     uint64_t index;   /* answer when applied >= index */
     enum err err;     /* ERR_OK, or ERR_NO_LEADER: given up, ask again */
 };
@@ -209,7 +209,7 @@ struct raft_effects {
 
 struct raft_config {
     uint64_t id;
-    /* of this data folder; a member with another incarnation is not this replica */
+    /* incarnation of this data folder; a member with another incarnation is not this replica */
     uint64_t incarnation;
     uint64_t seed;            /* for timeouts and request numbers; differs at each start */
     uint32_t heartbeat_ms;    /* 50 */
@@ -221,15 +221,15 @@ struct raft_config {
 struct raft_start {
     uint64_t term;
     uint64_t vote;
-    uint64_t first_index; /* of the log on disk; log empty: last_index + 1 */
-    uint64_t last_index;  /* durable */
+    uint64_t first_index; /* first entry of the log on disk; empty log: last_index + 1 */
+    uint64_t last_index;  /* last durable entry */
     uint64_t last_term;
     uint64_t applied_index;
-    int64_t last_time_ns; /* of the last entry */
+    int64_t last_time_ns; /* time of the last entry */
     uint64_t lost_index;  /* the log was once durable up to this entry; 0: up to last_index */
     uint64_t lost_term;
-    struct raft_members members; /* of the newest RAFT_ENTRY_MEMBERS entry in log or store */
-    uint64_t members_index;      /* of that entry */
+    struct raft_members members; /* from the newest RAFT_ENTRY_MEMBERS entry in log or store */
+    uint64_t members_index;      /* index of that entry */
     /* The previous configuration, restored if that entry is truncated. count 0: that entry is committed. */
     struct raft_members members_before;
     uint64_t members_before_index;
@@ -272,7 +272,7 @@ struct raft_peer_status {
     uint64_t match_index; /* the last known value if the connection is closed */
     uint64_t next_index;
     bool active;   /* answered within an election timeout; leader only */
-    bool snapshot; /* it needs a snapshot; leader only */
+    bool snapshot; /* the peer needs a snapshot; leader only */
 };
 
 struct raft_status {

@@ -29,11 +29,11 @@
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
 
-#define GONE_MS         30u /* leader's connection broke: pre-vote after 0 to this */
-#define RETRY_MS_MIN    5u  /* between two attempts without a leader */
+#define GONE_MS         30u /* longest delay of a pre-vote after the leader's connection broke */
+#define RETRY_MS_MIN    5u  /* shortest delay between two attempts without a leader */
 #define RETRY_SHIFT_MAX 4u  /* the retry span starts at GONE_MS and doubles this many times */
 #define YIELD_MS        20u /* time left to another pre-candidate before we campaign */
-#define UNSYNCED_MS     10u /* until we look again whether the disk has caught up */
+#define UNSYNCED_MS     10u /* delay until we check again whether the disk has caught up */
 
 /* splitmix64 (Steele, Lea, Flood: "Fast splittable pseudorandom number generators"). */
 uint64_t raft_random(struct raft *raft)
@@ -169,7 +169,7 @@ static void campaign(struct raft *raft, bool force)
     CHECK(raft_may_campaign(raft) && raft->role != RAFT_LEADER);
     enter_term(raft, raft->term + 1, raft->config.id);
     raft->role = RAFT_CANDIDATE;
-    raft->own_vote = RAFT_VOTE_NONE; /* until it is durable */
+    raft->own_vote = RAFT_VOTE_NONE; /* our own vote counts only once it is durable */
     raft->campaign_waits = false;
     raft_set_leader(raft, 0);
     raft_election_reset(raft);
@@ -227,7 +227,7 @@ static void start_prevote(struct raft *raft)
 {
     CHECK(raft_may_campaign(raft) && raft->role != RAFT_LEADER);
     raft->role = RAFT_PRE_CANDIDATE;
-    raft->own_vote = RAFT_VOTE_GRANTED; /* promises nothing, so it needs no disk */
+    raft->own_vote = RAFT_VOTE_GRANTED; /* a pre-vote promises nothing, so it needs no disk */
     raft->campaign_waits = false;
     raft_set_leader(raft, 0);
     raft->attempts++;
@@ -288,7 +288,7 @@ void raft_election_on_peer_closed(struct raft *raft, uint64_t id)
     give_up_if_lost(raft);
 }
 
-/* The peer may have returned with an older disk. Our pre-vote tells it before its own timeout ends. */
+/* The peer may have returned with an older disk. Our pre-vote tells the peer so before its election timeout ends. */
 void raft_election_on_peer_connected(struct raft *raft, uint64_t id)
 {
     const struct raft_progress *peer = raft_progress_find(raft, id);

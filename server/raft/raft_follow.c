@@ -17,7 +17,7 @@ enum fit {
     FIT_YES,
     FIT_NO,
     FIT_UNKNOWN, /* the terms have to be read from disk */
-    FIT_BROKEN,  /* contradicts what is committed */
+    FIT_BROKEN,  /* the message contradicts committed entries */
 };
 
 static void commit_to(struct raft *raft, uint64_t index)
@@ -216,7 +216,7 @@ enum err raft_on_append(struct raft *raft, const struct raft_message *message)
     }
     raft_follower_commit(raft); /* Entries already on disk may now be verified. */
     if (message->log_index + message->entry_count <= raft->log.durable_index) {
-        raft->ack_wanted = true; /* all its entries are durable already */
+        raft->ack_wanted = true; /* all entries of the message are durable already */
     }
     return ERR_OK;
 }

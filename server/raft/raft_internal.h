@@ -87,7 +87,7 @@ struct raft_members raft_members_final(const struct raft_members *joint);
 struct raft_progress *raft_progress_find(struct raft *raft, uint64_t id);
 /* Rebuilds the peers from the members. Peers that stay keep their progress. */
 void raft_progress_update(struct raft *raft);
-/* True if this replica has a vote; if it may campaign; if the peer has a vote. */
+/* In order: true if this replica has a vote, if it may campaign, and if the peer has a vote. */
 bool raft_self_votes(const struct raft *raft);
 bool raft_may_campaign(const struct raft *raft);
 bool raft_peer_votes(const struct raft_progress *peer);

@@ -40,7 +40,7 @@ void raft_loss_enter_term(struct raft *raft)
 void raft_loss_on_message(struct raft *raft, const struct raft_message *message)
 {
     bool is_prevote = message->type == RAFT_MSG_PREVOTE;
-    uint64_t term = is_prevote ? message->term - 1 : message->term; /* of the sender */
+    uint64_t term = is_prevote ? message->term - 1 : message->term; /* the sender's current term */
 
     /* This incarnation has not promised to keep the entries of an earlier one. */
     if ((!is_prevote && message->type != RAFT_MSG_HEARTBEAT) || !raft->self_is_member ||

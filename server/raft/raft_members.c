@@ -13,7 +13,7 @@
 
 #define FORMAT       2u
 #define HEAD_BYTES   10u
-#define MEMBER_BYTES 18u /* without the address */
+#define MEMBER_BYTES 18u /* size of a member without its address */
 
 #define FLAG_VOTER     1u
 #define FLAG_WAS_VOTER 2u

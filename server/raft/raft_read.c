@@ -24,7 +24,7 @@
 #include <stdlib.h>
 
 #define CAPACITY_MIN      64u
-#define RESEND_HEARTBEATS 2u /* a request without an answer is sent again */
+#define RESEND_HEARTBEATS 2u /* heartbeats until an unanswered request is resent */
 #define TIMEOUT_ELECTIONS 5u /* the longest wait of a read, even with a leader */
 
 void raft_reads_done(struct raft_reads *reads)

@@ -160,7 +160,7 @@ bool raft_is_majority_with(const struct raft *raft, struct raft_progress *peer)
     return is_majority;
 }
 
-/* round 0: wants no answer. */
+/* Sends a heartbeat. With `round` 0 it asks for no answer. */
 static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64_t round)
 {
     bool may_lack = PLANT(LOSS_NOT_TOLD, false, peer->had > peer->match);
@@ -428,13 +428,13 @@ enum err raft_on_append_answer(struct raft *raft, const struct raft_message *mes
     raft_loss_note(raft, peer, message->log_index, message->log_term);
     moved = raft_progress_matched(raft, peer, message->log_index);
     if (peer->state == RAFT_SNAPSHOT && peer->next >= raft->log.disk_first) {
-        raft_progress_probe(raft, peer); /* it no longer needs a snapshot */
+        raft_progress_probe(raft, peer); /* the peer no longer needs a snapshot */
     }
     if (peer->state == RAFT_PROBE) {
         raft_progress_replicate(raft, peer);
     }
     if (moved) {
-        raft_leader_commit(raft); /* last: it may change the members, and with them the peers */
+        raft_leader_commit(raft); /* must come last: a commit may change members and peers */
     }
     return ERR_OK;
 }

@@ -55,7 +55,7 @@ struct raft_log {
 enum raft_progress_state {
     RAFT_PROBE,     /* match unknown: one append, then wait for its answer */
     RAFT_REPLICATE, /* match known: appends stream ahead up to the window */
-    RAFT_SNAPSHOT,  /* it needs compacted entries: only heartbeats until it has a snapshot */
+    RAFT_SNAPSHOT,  /* peer needs compacted entries: only heartbeats until it has a snapshot */
 };
 
 enum raft_vote_state {
@@ -79,7 +79,8 @@ struct raft_progress {
     bool closed;    /* its connection broke and nothing has come since */
     enum raft_vote_state vote;
     enum raft_progress_state state;
-    uint64_t match;    /* durable there and equal to our log, as reported on this connection */
+    /* durable on the peer and equal to our log, as reported on this connection */
+    uint64_t match;
     uint64_t had;      /* the last entry that its disk must still have (raft_loss.c) */
     uint64_t had_term; /* term of that entry or, if unknown, of an earlier one */
     uint64_t next;     /* the next entry to send; > match */
@@ -93,7 +94,8 @@ struct raft_progress {
     uint64_t fetch_after_ms;
     uint64_t commit_sent;  /* the peer will know of this commit index */
     uint64_t durable_sent; /* the peer will know that our log is durable up to here */
-    bool commits;          /* it commits on its own the entries that we both have (raft_follow.c) */
+    /* the peer itself commits the entries that we both have (raft_follow.c) */
+    bool commits;
     uint64_t round_acked;
     uint64_t heard_ms;
     uint64_t moved_ms; /* when match last moved or the window was last empty */
@@ -118,7 +120,7 @@ struct raft_reads {
     size_t capacity; /* a power of two, or 0 */
     size_t first;
     size_t count;
-    size_t asked;     /* how many of them have a round */
+    size_t asked;     /* number of waiting reads that have a round */
     uint64_t request; /* the newest request to a leader */
     uint64_t resend_ms;
 };
@@ -166,33 +168,33 @@ struct raft {
     struct raft_log log;
 
     struct raft_members members;
-    uint64_t members_index; /* of their entry */
-    /* restored if that entry is truncated; count 0: it is committed */
+    uint64_t members_index; /* index of the entry that holds `members` */
+    /* the previous members, restored if that entry is truncated; count 0: the entry is committed */
     struct raft_members members_before;
     uint64_t members_before_index;
     bool is_joint;
     bool self_voter;
     bool self_was_voter;
-    bool self_is_member; /* with this incarnation */
+    bool self_is_member; /* `members` lists this replica with this incarnation */
     struct raft_progress peer[MEMBERS_MAX];
     size_t peer_count;
 
     /* Elections. */
-    uint64_t timeout_ms; /* of this election */
+    uint64_t timeout_ms; /* timeout of the current election */
     uint64_t election_deadline_ms;
-    uint64_t heard_ms;   /* from the leader */
+    uint64_t heard_ms;   /* when the leader was last heard */
     bool leader_gone;    /* the leader's connection broke; until a leader is heard */
     uint32_t attempts;   /* elections since a leader was heard */
-    bool campaign_waits; /* until the local log is durable */
-    bool transfer_waits; /* likewise, for a leadership transfer */
+    bool campaign_waits; /* a campaign waits until the local log is durable */
+    bool transfer_waits; /* a leadership transfer waits until the local log is durable */
     enum raft_vote_state own_vote;
 
     /* Follower. */
-    uint64_t verified; /* equal to the leader's log up to here, as seen in this term */
+    uint64_t verified; /* our log equals the leader's up to here, as seen in this term */
     uint64_t acked;
     bool ack_wanted;
     uint64_t leader_durable; /* durable on the leader, as reported in this term */
-    bool loss_is_news;       /* log.lost_index is to be saved */
+    bool loss_is_news;       /* log.lost_index still has to be saved */
 
     /* Leader. */
     uint64_t noop_index;        /* the first entry of this term */

@@ -230,8 +230,8 @@ struct database_cursor *database_cursor_open(const struct database *database, co
     cursor->db = database->db;
     cursor->rows = 0;
     cursor->options = rocksdb_readoptions_create();
-    /* Before 8.7 the code for removed ranges drops the error of a read between two table files,
-     * and the scan skips rows. */
+    /* Before RocksDB 8.7 the code for removed ranges drops the error of a read between two table files, and the scan
+     * skips rows. */
     rocksdb_readoptions_set_ignore_range_deletions(cursor->options, 1);
     /* With the bound RocksDB does not walk over deleted rows after the last one that we want. */
     bound_len = bound_of_prefix(last, last_len, cursor->bound);

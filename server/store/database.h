@@ -32,7 +32,7 @@ void database_close(struct database *database);
 bool database_get(const struct database *database, const void *key, size_t key_len,
                   struct buffer *out);
 
-/* The same without waiting for the disk. False if the read would block; *out_found is then meaningless. */
+/* Like database_get, but never waits for the disk. False if the read would block; *out_found is then meaningless. */
 bool database_get_cached(const struct database *database, const void *key, size_t key_len,
                          struct buffer *out, bool *out_found);
 

@@ -12,8 +12,8 @@
 struct database {
     char *folder;                             /* owned */
     rocksdb_t *db;                            /* owned */
-    rocksdb_readoptions_t *read_options;      /* owned; of single rows */
-    rocksdb_readoptions_t *persisted_options; /* owned; of single rows in files */
+    rocksdb_readoptions_t *read_options;      /* owned; for reads of single rows */
+    rocksdb_readoptions_t *persisted_options; /* owned; for reads of single flushed rows */
     rocksdb_writeoptions_t *write_options;    /* owned */
     rocksdb_writebatch_t *batch;              /* owned; empty between two writes */
 };

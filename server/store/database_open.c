@@ -31,7 +31,7 @@
 #define BLOB_BYTES_MIN             (4u * KIB)  /* larger values go to blob files */
 #define BLOB_CACHE_BYTES           (32u * MIB) /* large values that were read lately */
 #define BLOB_FILE_BYTES            (64u * MIB)
-#define MEMTABLE_BLOOM_PART        0.02       /* of a write buffer */
+#define MEMTABLE_BLOOM_PART        0.02       /* fraction of a write buffer */
 #define BLOB_GARBAGE_PART          0.5        /* a blob file with more garbage is rewritten */
 #define BACKGROUND_JOBS_MAX        2          /* one flush, one compaction */
 #define SYNC_STEP_BYTES            (1u * MIB) /* no long stall of other fsyncs at a flush */
@@ -114,7 +114,7 @@ static void set_file_options(rocksdb_options_t *options)
     rocksdb_options_set_blob_gc_age_cutoff(options, BLOB_GARBAGE_PART);
     rocksdb_options_set_blob_gc_force_threshold(options, BLOB_GARBAGE_PART);
     rocksdb_options_set_bytes_per_sync(options, SYNC_STEP_BYTES);
-    /* Both would make the start depend on the number of files. */
+    /* Both of these steps would make the start time depend on the number of files. */
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
     rocksdb_options_set_skip_checking_sst_file_sizes_on_db_open(options, 1);
     /* Log only the header. Debian's library has assertions on, and one of them aborts the process at the next line
@@ -133,7 +133,7 @@ static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
         "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.1;"
         /* RocksDB would reserve megabytes for a new file: on a nearly full disk all that is left. */
         "allow_fallocate=false;"
-        /* Nothing reads the file OPTIONS. From 8.8 on a start would fail without space for it. */
+        /* Nothing reads the file OPTIONS. From RocksDB 8.8 on a start would fail without space for it. */
         "fail_if_options_file_error=false";
     rocksdb_options_t *all = rocksdb_options_create();
     char *error = NULL;

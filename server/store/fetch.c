@@ -42,7 +42,7 @@ struct fetch {
     pthread_t threads[THREADS];
     size_t thread_count; /* loop only */
 
-    pthread_mutex_t lock; /* for all below */
+    pthread_mutex_t lock; /* guards the following fields */
     pthread_cond_t changed;
     struct wanted rows[ROWS_FETCHED_MAX];
     uint64_t last_number;
@@ -136,7 +136,7 @@ static bool has_threads(struct fetch *fetch)
     return fetch->thread_count > 0;
 }
 
-/* Under the lock. */
+/* The caller holds the lock. */
 static bool fetch_locked(struct fetch *fetch, const void *key, size_t key_len, size_t prefix_len)
 {
     struct wanted *place = NULL;

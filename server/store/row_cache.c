@@ -31,7 +31,7 @@ struct slot {
 
 struct page {
     uint16_t count;
-    uint16_t row_bytes; /* of all rows */
+    uint16_t row_bytes; /* total size of all rows */
     uint16_t depth;     /* all rows share this many low hash bits */
     uint16_t hand;      /* the clock hand: the next candidate for eviction */
     struct slot slots[];

@@ -208,7 +208,7 @@ static enum err swap(const char *data)
     path_of(old, data, "store.old");
     path_of(incoming, data, "incoming");
     if (!exists(incoming)) {
-        return ERR_OK; /* it was done before a crash */
+        return ERR_OK; /* the swap was done before a crash */
     }
     if (exists(store)) {
         err = disk_err(disk_remove_folder(old));

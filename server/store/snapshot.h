@@ -26,7 +26,7 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-#define SNAPSHOT_NAME_BYTES 64u /* of a file of RocksDB, with the NUL */
+#define SNAPSHOT_NAME_BYTES 64u /* name of a RocksDB file, with the NUL */
 
 struct snapshot_file {
     char name[SNAPSHOT_NAME_BYTES];
@@ -35,8 +35,8 @@ struct snapshot_file {
 
 struct snapshot {
     uint64_t id;
-    uint64_t index; /* of the last entry in it, and its term */
-    uint64_t term;
+    uint64_t index; /* index of the snapshot's last entry */
+    uint64_t term;  /* term of that entry */
     size_t file_count;
     struct snapshot_file *files; /* owned */
 };

@@ -19,7 +19,7 @@
 
 #define RESERVED_BYTES (2u * MIB) /* a MANIFEST of some thousand table files */
 #define STEP_BYTES     (64u * KIB)
-/* With less RocksDB is not opened: it aborts the process if its first lines find the disk full. */
+/* RocksDB is not opened with less free space: it aborts the process if its first log lines find the disk full. */
 #define NEEDED_BYTES (128u * KIB)
 
 static bool name_reserve(const char *folder, char path[static PATH_MAX])

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rows of the tree: implements struct kv over the overlay, the row cache and RocksDB. "Near" and "cold" are
+ * The rows of the tree: implements struct kv over the overlay, the row cache and RocksDB. "Cached" and "cold" are
  * explained in database.h.
  *
  * Invariants:
@@ -38,7 +38,7 @@
 enum checkpoint_state {
     CHECKPOINT_NONE,
     CHECKPOINT_WAITS, /* its map is frozen and not yet given to the thread */
-    CHECKPOINT_RUNS,  /* the thread has it */
+    CHECKPOINT_RUNS,  /* the thread is making the checkpoint */
     CHECKPOINT_ENDED, /* the result has not been polled yet */
 };
 
@@ -51,9 +51,9 @@ struct store {
     struct fetch *fetch;         /* owned */
     struct buffer cached_row;    /* memory for a row */
     bool has_cold_rows;          /* a cold row was seen recently */
-    uint64_t cold_ms;            /* when the last one was seen */
+    uint64_t cold_ms;            /* when the last cold row was seen */
     bool only_looks;
-    uint64_t now_ms;   /* of the last store_poll */
+    uint64_t now_ms;   /* time of the last store_poll */
     uint64_t since_ms; /* when store_poll first saw rows in the active overlay */
     bool has_since;
     uint64_t flushed_log_bytes;         /* log_bytes when the last flush was asked for */
@@ -161,7 +161,7 @@ static void row_put(void *context, const void *key, size_t key_len, const void *
 {
     struct store *store = context;
 
-    /* For the map NULL is a tombstone, for the tree an empty value. */
+    /* In the map, a NULL value is a tombstone; for the tree it is an empty value. */
     enum err err =
         omap_put(store->overlay.active, key, key_len, value != NULL ? value : "", value_len);
     if (err != ERR_OK) {

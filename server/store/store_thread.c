@@ -35,16 +35,17 @@
 #include "common/limits.h"
 #include "common/logging.h"
 
-/* Without this a replica that refuses writes for lack of space would never see space again. */
+/* Interval for renewing the disk figures. Otherwise a replica that refuses writes for lack of space would never see
+ * space again. */
 #define DISK_SPACE_RENEW_S 1
 
-/* A full disk is tried again after so long. RocksDB itself looks for space every 5 s. */
+/* Retry interval on a full disk. RocksDB itself looks for space every 5 s. */
 #define RETRY_MS 500
 /* If RocksDB reports a full disk this many times although there is space, only a restart helps. */
 #define RETRIES_WITH_SPACE_MAX 120
 #define ENOUGH_SPACE_BYTES     (256u * MIB) /* more than a flush of all memtables needs */
 
-/* A write that RocksDB holds back is tried again after so long. */
+/* Retry interval for a write that RocksDB holds back. */
 #define STALL_RETRY_MS 10
 /* After this many retries a stall is logged, and a close stops waiting for it. */
 #define STALL_RETRIES_LONG 1000
@@ -69,7 +70,7 @@ struct store_thread {
     unsigned retries_with_space;
 
     pthread_mutex_t lock;
-    pthread_cond_t changed; /* any change below; at most one waits on each side */
+    pthread_cond_t changed; /* signals any change below; at most one waiter on each side */
     enum job_state state;
     struct store_job job;
     struct store_result result;
@@ -90,7 +91,7 @@ static void unlock(struct store_thread *thread)
     CHECK_OP(code, ==, 0);
 }
 
-/* The monotonic time in so many milliseconds. */
+/* Returns the monotonic time `ms` milliseconds from now. */
 static struct timespec time_after(long ms)
 {
     struct timespec time;

@@ -47,7 +47,7 @@ bool store_thread_is_busy(const struct store_thread *thread);
 /* True once for each job that is done. */
 bool store_thread_take_back(struct store_thread *thread, struct store_result *out);
 
-/* Waits until the job on its way is done. */
+/* Waits until the submitted job is done. */
 void store_thread_wait(struct store_thread *thread);
 
 /* Frees the map on the store thread: freeing many small rows takes milliseconds. */

@@ -18,7 +18,7 @@
 #include "common/check.h"
 #include "common/limits.h"
 
-/* Read at a time. */
+/* Bytes per read. */
 #define STEP_BYTES (256u * KIB)
 #define SECOND_NS  INT64_C(1000000000)
 
@@ -26,7 +26,7 @@ struct store_warm {
     pthread_t thread;
     sem_t stop;
     DIR *folder;
-    uint64_t left; /* bytes that may still be read; the thread's own */
+    uint64_t left; /* bytes that may still be read; only the thread uses this */
 };
 
 static int64_t now_ns(void)

@@ -384,7 +384,7 @@ struct children {
     tree_child_fn *each;
     void *arg;
     uint64_t parent;
-    uint64_t cookie; /* of the previous child */
+    uint64_t cookie; /* cookie of the previous child */
     bool stopped;
 };
 

@@ -2,8 +2,8 @@
  *
  * The replicated tree: applies committed commands to nodes, sessions and saved answers, and reads them. Pure and
  * deterministic: results depend only on the rows in the kv and on the entry, which supplies times, ids and identities
- * (docs/consensus.md, "Applying entries"). A "saved answer" is the stored result of a command, for its retries. A "turn"
- * is one iteration of the event loop.
+ * (docs/consensus.md, "Applying entries"). A "saved answer" is the stored result of a command, for its retries. A
+ * "turn" is one iteration of the event loop.
  * Call all functions from one thread. Names are bytes, not NUL-terminated.
  */
 #ifndef QUORUMFS_TREE_H
@@ -110,10 +110,12 @@ struct tree_address {
 /* The caller's identity: `trusted`, a ZooKeeper client (tree_acl.h), or a user whom the mode bits restrict. */
 struct tree_identity {
     bool trusted;
-    const uint8_t *zookeeper; /* its ids, as an ACL; not empty: a ZooKeeper client */
+    /* the ids of a ZooKeeper client, as an ACL; empty for other clients */
+    const uint8_t *zookeeper;
     size_t zookeeper_len;
     bool free_of_modes; /* a ZooKeeper client restricted by ACLs only */
-    uint64_t key;       /* of its connection, 0: none; checked for operations only (tree_scope.c) */
+    /* the connection's key, 0: none; checked for operations only (tree_scope.c) */
+    uint64_t key;
     const uint8_t *writer; /* name to record as the writer of data; operations only */
     size_t writer_len;
     uint32_t uid;
@@ -210,7 +212,7 @@ struct tree_lock {
     uint64_t owner;
     uint64_t start;
     uint64_t end;     /* last byte */
-    uint64_t zxid;    /* of the grant; for a waiting request, its ticket */
+    uint64_t zxid;    /* zxid of the grant; for a waiting request, its ticket */
     uint64_t asked;   /* held: the entry that requested exactly this range; 0: merged or split */
     int64_t since_ns; /* the time of `zxid`; 0: below FEATURE_CLIENTS */
     uint32_t pid;
@@ -248,11 +250,11 @@ uint64_t tree_due(struct tree *tree, uint64_t after, size_t count_max, int64_t n
 
 /* The limits and the usage of a directory's subtree. */
 struct tree_quota {
-    uint64_t ino;       /* of the directory */
+    uint64_t ino;       /* the directory with the quota */
     uint64_t nodes_max; /* 0: no limit */
     uint64_t bytes_max;
-    uint64_t nodes; /* without the directory */
-    uint64_t bytes; /* of data, including the directory's own */
+    uint64_t nodes; /* nodes in use, not counting the directory */
+    uint64_t bytes; /* data bytes in use, including the directory's own */
 };
 
 /* Gets the quota of the node or of its nearest ancestor with one. False: there is none. */
@@ -270,7 +272,7 @@ struct tree_session {
     uint64_t id;
     uint64_t epoch;
     uint32_t timeout_ms;
-    bool in_order; /* of a ZooKeeper client */
+    bool in_order; /* the session belongs to a ZooKeeper client */
     uint64_t key;  /* removing this key ends the session; 0: none */
     struct client_name client;
 };

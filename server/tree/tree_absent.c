@@ -24,12 +24,13 @@
 struct absent_dir {
     uint64_t ino;
     uint64_t known;
-    uint32_t misses; /* up to MISSES_BUSY; misses of other directories in this slot subtract */
+    /* counts up to MISSES_BUSY; a miss of another directory in this slot counts down */
+    uint32_t misses;
 };
 
 struct absent {
     struct absent_dir dirs[DIRS]; /* direct-mapped by ino */
-    uint64_t names;               /* in the filter */
+    uint64_t names;               /* number of names in the filter */
     uint64_t rest;                /* misses to skip before loading names again */
     uint64_t filter[BLOCKS][BLOCK_WORDS];
 };

@@ -8,8 +8,8 @@
  *      the window.
  *   2. An in-order session has one slot and never resends an answer: its replica has sent the result of the first
  *      entry, or has lost the connection. The slot only suppresses duplicates and refuses commands that come too early.
- *   3. A saved answer records the action, not the state of the node. Attributes, and whether a lock request still waits,
- *      are read again.
+ *   3. A saved answer records the action, not the state of the node. Attributes, and whether a lock request still
+ *      waits, are read again.
  */
 #include <string.h>
 
@@ -30,7 +30,7 @@ enum answer_offset {
     ANSWER_SEQUENCE = 4,
     ANSWER_ZXID = 12,
     ANSWER_INO = 20,
-    ANSWER_PARTS = 28, /* of a transaction: the results of its parts; with FLAG_NOTE: the note */
+    ANSWER_PARTS = 28, /* a transaction's part results; with FLAG_NOTE: the note */
 };
 
 enum part_offset {

@@ -16,10 +16,11 @@ struct saved_answer {
     bool created;
     bool in_order; /* the session keeps only this answer */
     bool removed;
-    uint8_t lock_space;      /* of a lock request that was granted or queued; else 0 */
-    size_t part_count;       /* of a transaction; else 0 */
+    uint8_t lock_space;      /* set for a lock request that was granted or queued; else 0 */
+    size_t part_count;       /* parts of a transaction; else 0 */
     struct tree_part *parts; /* when found: err, ino and created of each; from tree_parts_reserve */
-    struct node_name note;   /* of a recursive removal; when found: valid until the next entry */
+    /* result of a recursive removal; when found: valid until the next entry */
+    struct node_name note;
 };
 
 /* Looks up a saved answer and sets *out_found. ERR_ANSWER_LOST: the slot holds a newer answer. */

@@ -68,7 +68,7 @@ static enum err apply_once(struct apply *apply, const Wire__Command *command, en
     if (tree_waits(apply->tree)) {
         return ERR_OK;
     }
-    /* Below that level, saved answers have fewer fields. */
+    /* Below FEATURE_ZOOKEEPER, saved answers have fewer fields. */
     bool all = apply->tree->feature_level >= FEATURE_ZOOKEEPER;
     saved = (struct saved_answer){
         .sequence = command->sequence,
@@ -173,7 +173,7 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
     tree->term = entry->term;
-    /* From that level on, the leader lets time go back only to correct a wrong clock. */
+    /* From FEATURE_GUARDS on, the leader lets time go back only to correct a wrong clock. */
     if (entry->time_ns > tree->time_ns || tree->feature_level >= FEATURE_GUARDS) {
         tree->time_ns = entry->time_ns;
     }

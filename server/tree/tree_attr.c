@@ -187,8 +187,8 @@ bool setattr_is_valid(const void *message)
            !(op->of_data && (op->set_mode || op->set_uid || op->set_gid || op->set_lifetime));
 }
 
-/* Keeps only the changes that alter a field which nobody has set since the client looked. Even a chown to the same owner
- * would clear set-user-ID, which another client may have set. */
+/* Keeps only the changes that alter a field which nobody has set since the client looked. Even a chown to the same
+ * owner would clear set-user-ID, which another client may have set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
     const Wire__Rights *known = op->yields;
@@ -202,7 +202,7 @@ static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
                   (newer & RIGHTS_SET_GID) == 0;
 }
 
-/* The operation has been judged. */
+/* Applies an operation that has passed all checks. */
 static void change(struct apply *apply, struct node *node, const Wire__SetattrOp *op)
 {
     struct tree *tree = apply->tree;

@@ -13,9 +13,9 @@
 /* The rows that a read needs besides the node and its ancestors. */
 struct tree_extra_rows {
     uint64_t offset; /* start of the data range */
-    uint64_t bytes;  /* its length; may extend past the end */
-    bool has_more;   /* extended attributes and ACL */
-    bool has_page;   /* one page of children */
+    uint64_t bytes;  /* length of the range; may extend past the end */
+    bool has_more;   /* the read needs extended attributes and the ACL */
+    bool has_page;   /* the read needs one page of children */
     uint64_t cookie; /* the page starts after this cookie */
 };
 

@@ -26,10 +26,10 @@ struct tree_client_key {
     uint8_t secret[KEY_SECRET_BYTES];
     int64_t added_ns;
     bool read_only;
-    bool no_root; /* root's requests count as nobody's */
+    bool no_root; /* requests of root run as the user nobody */
     bool admin;   /* may manage members, keys, sessions and zxids */
     size_t path_len;
-    char path[PATH_BYTES_MAX + 1]; /* of its directory; "/": unbound */
+    char path[PATH_BYTES_MAX + 1]; /* the key's directory; "/": unbound */
 };
 
 /* False: there is no such key (any more). */

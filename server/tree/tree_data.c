@@ -51,7 +51,7 @@ static const uint8_t *chunk_load(struct tree *tree, const struct node *node, uin
     (void)past_row_get(tree, &node->attr, &key, &tree->scratch.large);
     if (node->attr.past_zxid != 0) {
         tree->scratch.large.len =
-            (size_t)least(tree->scratch.large.len, whole); /* an append keeps no chunk */
+            (size_t)least(tree->scratch.large.len, whole); /* an append saves no old chunk */
     }
     CHECK_OP(tree->scratch.large.len, <=, whole);
     CHECK(at != 0 || tree->scratch.large.len == whole);
@@ -233,7 +233,7 @@ static void window_store(struct data_patch *patch)
             row_put(tree, &key, tree->scratch.data.data + (at - patch->at),
                     chunk_bytes(patch->bytes, at));
         } else if (at >= patch->kept && at < patch->node->attr.data_bytes) {
-            row_remove(tree, &key); /* it has become zeros */
+            row_remove(tree, &key); /* the chunk is all zeros now */
         }
     }
 }

@@ -63,7 +63,8 @@ void tree_dir_drop(struct apply *apply, struct node *node, struct node *parent)
     acl_keep(apply->tree, &node->attr, change);
     link_drop(apply, node);
     change->attr = node->attr;
-    dir_changed(apply, parent, DIR_REMOVED, node->attr.kind == NODE_DIR, /* is one */ false);
+    dir_changed(apply, parent, DIR_REMOVED, node->attr.kind == NODE_DIR,
+                /* is a directory */ false);
     node_store(apply->tree, parent);
     change->parent_attr = parent->attr;
     zk_quota_charge(

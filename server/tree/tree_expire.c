@@ -16,12 +16,12 @@
 #include "server/tree/tree_operation.h"
 #include "server/tree/tree_report.h"
 
-#define TICKS       256u /* in the time that a history keeps */
+#define TICKS       256u /* ticks within the time that a history keeps */
 #define BATCH_ROWS  512u /* rows that one entry removes, roughly */
-#define BATCH_PARTS 128u /* rows of the journal among them */
+#define BATCH_PARTS 128u /* most journal rows in one batch */
 #define BATCH_BYTES (256u * KIB)
-#define SLACK_DIVISOR \
-    64u /* a full history frees this part of its limit, so that few entries have to */
+/* a full history frees 1/64 of its limit, so that few entries have to free any */
+#define SLACK_DIVISOR 64u
 
 /* ---- the journal ---- */
 

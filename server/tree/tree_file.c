@@ -107,7 +107,7 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     reapable_renew(apply->tree, attr);
     xattr_drop_capability(apply->tree, attr);
     /* As in Linux's setattr_should_drop_sgid(), a writer outside the group clears set-group-ID even without group
-     * execute permission. Below that level the bit stayed in this case. */
+     * execute permission. Below FEATURE_FILES the bit stays in this case. */
     bool all = apply->tree->feature_level >= FEATURE_FILES;
     if ((op->kill_suid_sgid || !apply->who.trusted) && attr->kind != NODE_DIR) {
         attr->mode &= ~MODE_SETUID;

@@ -256,7 +256,7 @@ enum err tree_history_find(struct tree *tree, struct node_name path,
 /* The nodes below a directory, without the subtrees that have a setting of their own. */
 struct survey {
     struct tree *tree;
-    uint64_t since_zxid;   /* of the history above; UINT64_MAX: there is none */
+    uint64_t since_zxid;   /* since_zxid of the history above; UINT64_MAX: there is none */
     struct buffer dirs;    /* be64 inos of the directories with children */
     struct buffer changed; /* be64 inos of the nodes that changed after since_zxid */
     struct omap *names;    /* be64(ino) -> be64: names of a hard-linked file not yet met */

@@ -36,8 +36,9 @@ enum err tree_history_find(struct tree *tree, struct node_name path,
 enum err tree_history_zxid_at(struct tree *tree, const struct tree_history *history,
                               int64_t time_ns, uint64_t *out);
 
-/* Like tree_children for a directory that it has found in the past, with a cookie of UINT64_MAX. Examines a limited
- * number of names, of which none may have existed then, and advances *cookie past them. Returns true at the end. */
+/* Like tree_children for a directory that tree_children has found in the past, with a cookie of UINT64_MAX. Examines a
+ * limited number of names, of which none may have existed then, and advances *cookie past them. Returns true at the
+ * end. */
 bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t *cookie,
                         tree_child_fn *each, void *arg);
 
@@ -76,8 +77,8 @@ bool tree_history_log(struct tree *tree, const struct tree_history *history, str
                       struct tree_log_cursor *cursor, tree_logged_fn *each, void *arg);
 
 /* The zxid of the newest change that tree_history_log lists for this path; that of the start of the history
- * if there is none. For a path deeper than the index, the search may end after a turn's share of work; the result is then
- * an upper bound. */
+ * if there is none. For a path deeper than the index, the search may end after a turn's share of work; the result is
+ * then an upper bound. */
 uint64_t tree_history_newest(struct tree *tree, const struct tree_history *history,
                              struct node_name path);
 

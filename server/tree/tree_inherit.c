@@ -2,8 +2,8 @@
  *
  * Files that mounts put in the place of a ZooKeeper application's node. Editors and copying programs replace a file
  * with another (sed -i, rsync), or rename it to a backup and create a new one under its name (vim, sed -i.bak). The
- * application should see its own node with new data. So the new file, its successor, inherits the old one's ACL, `native`
- * flag and kind.
+ * application should see its own node with new data. So the new file, its successor, inherits the old one's ACL,
+ * `native` flag and kind.
  *
  * Invariants:
  *   1. A file that a mount has renamed has at most one 'B' row under its ino, with the name that it vacated last. The
@@ -15,7 +15,7 @@
 #include "common/check.h"
 #include "common/version.h"
 
-#define MODE_READ_OTHERS 0044u /* of group and others */
+#define MODE_READ_OTHERS 0044u /* read bits of group and others */
 
 /* How long a vacated name passes on its properties. An editor creates the new file at once, an administrator soon
  * after; a later file is unrelated. */

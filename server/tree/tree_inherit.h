@@ -9,8 +9,8 @@
 
 /* Sets tree->has_vacated: checks whether any vacated names are recorded. */
 void inherit_load(struct tree *tree);
-/* `successor` replaces the file `old`, which may be removed already and had this ACL (empty: none). If `old` belonged to an
- * application, `successor` does from now on. The caller must call node_store. */
+/* `successor` replaces the file `old`, which may be removed already and had this ACL (empty: none). If `old` belonged
+ * to an application, `successor` does from now on. The caller must call node_store. */
 void inherit_from(const struct apply *apply, struct node_attr *successor,
                   const struct node_attr *old, const uint8_t *acl, size_t len);
 /* `successor` takes a free name. Acts like inherit_from if an application's node recently vacated that name. */

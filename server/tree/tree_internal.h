@@ -34,7 +34,7 @@ struct lock_front {
     size_t prefix_len; /* 0: nothing is known */
 };
 
-/* The nodes of an ending session are removed up to this ino. */
+/* The nodes of an ending session have been removed up to this ino. */
 struct ending_place {
     uint64_t session; /* 0: nothing is known */
     uint64_t ino;
@@ -51,10 +51,10 @@ struct tree {
     uint64_t next_ino;
     uint64_t node_count;
     uint64_t data_bytes;
-    uint64_t owned_count; /* of nodes with an owner; from FEATURE_ZOOKEEPER on */
-    uint64_t lock_count;  /* held and waited for; counted at the start */
+    uint64_t owned_count; /* nodes with an owner; counted from FEATURE_ZOOKEEPER on */
+    uint64_t lock_count;  /* held and waiting locks; counted at startup */
     uint64_t session_count;
-    uint64_t zookeeper_session_count; /* a subset of them; counted at startup */
+    uint64_t zookeeper_session_count; /* sessions of ZooKeeper clients; counted at startup */
     uint64_t ending_session;          /* any session that is ending; 0: none */
     struct ending_place ending_place;
     uint32_t feature_level;
@@ -65,7 +65,7 @@ struct tree {
     struct tree_zk_quota zk_quota;
     struct lock_front locks_held; /* for the most recently scanned sets */
     struct lock_front locks_waiting;
-    struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* of the row 'M' 'z', ascending */
+    struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* content of the row 'M' 'z', ascending */
     size_t zxid_base_count;
 
     struct tree_scratch scratch;
@@ -74,16 +74,16 @@ struct tree {
     struct zk_quota_memory zk_quota_memory;
     struct path_cache path_cache;
     struct key_scope scope;
-    bool is_refused_by_mode; /* tree_refused_by_mode */
+    bool is_refused_by_mode; /* the result of tree_refused_by_mode */
     uint64_t refused_by;
 
     struct omap *draft;   /* rows of the transaction that is being applied, or NULL */
-    uint64_t draft_bytes; /* of its long rows */
+    uint64_t draft_bytes; /* size of the long rows in `draft` */
     uint64_t put_bytes;   /* total of all rows ever put: a measure of work */
     /* State of an entry that continues in the next turn; else all NULL. */
     Wire__Command *command;
-    struct patch *patch; /* its write (tree_patch.c), */
-    struct multi *multi; /* or its transaction (tree_multi.c) */
+    struct patch *patch; /* the entry's write (tree_patch.c) */
+    struct multi *multi; /* the entry's transaction (tree_multi.c) */
 };
 
 /* The command that is being applied. */

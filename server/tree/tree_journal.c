@@ -190,7 +190,7 @@ struct writer {
     struct buffer row;
     uint32_t number;
     size_t records;
-    uint64_t bytes; /* of the rows that it lists */
+    uint64_t bytes; /* size of the rows that this row lists */
 };
 
 static void append(struct buffer *row, const void *bytes, size_t len)
@@ -414,7 +414,7 @@ static bool take_newer(void *arg, const uint8_t *key, size_t key_len, const uint
     return false;
 }
 
-/* Raises *newest to the newest entry up to `zxid` under one key of the index. Expired entries lie behind the others. */
+/* Raises *newest to the newest entry up to `zxid` under one key of the index. Expired entries sort after the others. */
 static void index_seek(struct tree *tree, const struct tree_history *history, enum index_kind kind,
                        struct node_name path, uint64_t zxid, uint64_t *newest)
 {

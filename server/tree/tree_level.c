@@ -72,8 +72,8 @@ struct run {
 
 struct field {
     uint32_t number;
-    uint64_t value;   /* of TYPE_VARINT, else 0 */
-    struct run bytes; /* of a value of TYPE_BYTES, else empty */
+    uint64_t value;   /* the value of a TYPE_VARINT field, else 0 */
+    struct run bytes; /* the value of a TYPE_BYTES field, else empty */
 };
 
 static bool take_varint(struct run *run, uint64_t *out)

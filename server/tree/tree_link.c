@@ -119,7 +119,7 @@ size_t link_names(struct tree *tree, const struct node *node)
         add_link(tree, node->attr.parent, node->name.bytes, node->name.len);
     }
     CHECK_OP(tree->links.names.len, ==, node->attr.links * sizeof(struct link_name));
-    for (size_t i = 0; i < node->attr.links; i++) { /* link_bytes no longer moves */
+    for (size_t i = 0; i < node->attr.links; i++) { /* tree->links.bytes no longer moves */
         struct link_name *link = (struct link_name *)(void *)tree->links.names.data + i;
         link->name.bytes = tree->links.bytes.data + at;
         at += link->name.len;
@@ -290,7 +290,7 @@ void link_drop(struct apply *apply, struct node *node)
         node->attr.links = 0;
         return;
     }
-    name = tree_event_name(tree, node->name); /* a copy: it is needed again */
+    name = tree_event_name(tree, node->name); /* copy the name: it is needed again */
     node_unlink(tree, node);
     ephemeral_name_removed(tree, &node->attr);
     node->attr.links--;
@@ -369,8 +369,8 @@ static enum err check(struct apply *apply, const struct place *from, const struc
 static void become_file(struct tree *tree, struct node_attr *attr)
 {
     if (attr->kind == NODE_PLAIN) {
-        path_cache_clear(
-            tree); /* The cached path may end here, and removing a file does not clear it. */
+        /* The cached path may end here, and removing a file does not clear it. */
+        path_cache_clear(tree);
         attr->kind = NODE_FILE;
         attr->face = FACE_BY_CONTENT;
         attr->lifetime = attr->owner != 0 ? attr->lifetime : LIFE_PERSISTENT;
@@ -421,7 +421,8 @@ enum err tree_link(struct apply *apply, const void *message)
     from->node->attr.azxid = apply->zxid;
     add_name(tree, from->node, to->parent->attr.ino, to->name, apply->zxid);
     ephemeral_name_added(tree, &from->node->attr);
-    dir_changed(apply, to->parent, DIR_ADDED, /* was a directory */ false, /* is one */ false);
+    dir_changed(apply, to->parent, DIR_ADDED, /* was a directory */ false,
+                /* is a directory */ false);
     node_store(tree, to->parent);
     tree_event_add(apply, CHANGE_CREATED, from->node)->parent_attr = to->parent->attr;
     zk_quota_charge(apply,

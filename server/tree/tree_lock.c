@@ -277,7 +277,7 @@ enum err tree_lock(struct apply *apply, const void *message)
         return cancel(apply, set, op->cancel);
     }
     if (wanted.type == LOCK_NONE) {
-        /* Whatever slot count it was acquired with. */
+        /* Release a semaphore whatever slot count it was acquired with. */
         wanted.end = set.space == LOCK_SLOTS ? UINT64_MAX : wanted.end;
         lock_place(apply->tree, set, wanted);
         lock_grant(apply, set);
@@ -400,8 +400,8 @@ bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only)
     for (size_t i = 0; i < count; i++) {
         lock_remove(apply->tree, found[i].set, found[i].state, &found[i].which);
     }
-    /* Sort, so that each node's queue is examined once, however many owners the session had there. Below that level it
-     * is examined once per run of locks on the same node. */
+    /* Sort, so that each node's queue is examined once, however many owners the session had there. Below
+     * FEATURE_ZOOKEEPER the queue is examined once per run of locks on the same node. */
     if (count > 1 && apply->tree->feature_level >= FEATURE_ZOOKEEPER) {
         qsort(found, count, sizeof(*found), compare_sets);
     }

@@ -40,7 +40,7 @@ void lock_place(struct tree *tree, struct lock_set set, struct tree_lock wanted)
 /* An interval tree over a subset of a list of locks. It finds a conflicting lock without scanning the list. */
 struct lock_spans {
     const struct buffer *list; /* must not change */
-    struct span_place *places; /* by start */
+    struct span_place *places; /* sorted by start */
     uint32_t *place_of;        /* index in the list to index in `places` */
     struct span_node *writes;  /* one tree of the write locks, one of all */
     struct span_node *all;

@@ -165,7 +165,7 @@ bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_
     bool is_found = false;
 
     if (!lock_owner_is_known(tree, wanted)) {
-        return false; /* nobody can wait for it */
+        return false; /* nobody can be waiting for this owner */
     }
     deadlock = calloc(1, sizeof(*deadlock));
     CHECK(deadlock != NULL);

@@ -35,7 +35,7 @@ enum lock_offset {
     LOCK_ROW_BYTES = 62,
 };
 
-/* Of a 'K' row's key. */
+/* Offsets in the key of a 'K' row. */
 enum index_offset {
     INDEX_OWNER = 9,
     INDEX_STATE = 17,
@@ -233,7 +233,7 @@ static bool visit_index(void *arg, const uint8_t *key, size_t key_len, const uin
     (void)value;
     (void)value_len;
     if (key_len == INDEX_OWNER) {
-        return true; /* the count */
+        return true; /* skip the row with the session's count */
     }
     CHECK_OP(key_len, ==, INDEX_BYTES);
     set = (struct lock_set){.ino = get_be64(key + INDEX_INO),

@@ -19,7 +19,7 @@
 
 struct span_place {
     uint64_t start;
-    uint32_t i; /* in the list */
+    uint32_t i; /* index in the list */
 };
 
 struct span_node {

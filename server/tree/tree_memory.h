@@ -16,11 +16,11 @@
  * same field. */
 struct tree_scratch {
     uint8_t key[PAST_KEY_BYTES_MAX]; /* a full key, including its name */
-    struct buffer value;             /* of a small row that was just read */
-    struct buffer large;             /* of a 'D' row that was just read */
+    struct buffer value;             /* value of a small row that was just read */
+    struct buffer large;             /* value of a 'D' row that was just read */
     struct buffer data;              /* window of a patch, or new attributes of a node */
-    struct buffer part;              /* of a staged write */
-    struct buffer acl;               /* of the node just checked */
+    struct buffer part;              /* one part of a staged write */
+    struct buffer acl;               /* ACL of the node just checked */
     struct buffer list;              /* be64 inos of nodes to remove */
     struct place at;                 /* the node that a request addresses */
     struct place to;    /* its second node: the target of a rename or link, the source of a copy */
@@ -33,26 +33,26 @@ struct tree_output {
     struct tree_change *changes;
     size_t change_count;
     size_t change_capacity;
-    struct obstack names;    /* of the changes and the result */
+    struct obstack names;    /* names in the changes and the result */
     void *names_start;       /* NULL before the first entry */
-    struct buffer gone_acls; /* of the removed nodes */
-    struct buffer grants;    /* struct tree_grant each */
-    struct tree_part *parts; /* of a transaction */
+    struct buffer gone_acls; /* ACLs of the removed nodes */
+    struct buffer grants;    /* array of struct tree_grant */
+    struct tree_part *parts; /* results of the parts of a transaction */
     size_t part_capacity;
     struct tree_quota_excess over;
 };
 
 /* The names of one hard-linked file (tree_link.c). Valid until the next call that lists or searches names. */
 struct link_memory {
-    struct buffer names; /* struct link_name each */
-    struct buffer bytes; /* of these names */
-    struct buffer row;   /* of a hard-linked file met by a scan */
+    struct buffer names; /* array of struct link_name */
+    struct buffer bytes; /* the bytes of these names */
+    struct buffer row;   /* row of a hard-linked file met by a scan */
 };
 
 /* Used only inside one call of tree_zk_quota.c. */
 struct zk_quota_memory {
     struct buffer names;   /* the components of a path */
-    struct buffer charges; /* of one change */
+    struct buffer charges; /* the quota charges of one change */
 };
 
 #endif

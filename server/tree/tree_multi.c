@@ -96,12 +96,12 @@ enum err multi_as_one(struct apply *apply,
 
 /* The progress of a transaction. */
 struct progress {
-    size_t tried;       /* number of parts */
+    size_t tried;       /* number of parts tried */
     struct stage stage; /* holds the first parts */
     uint32_t unpacked;  /* number of stage parts unpacked */
-    Wire__MultiOp
-        *staged; /* owned; the last one unpacked; NULL: continue with the operation's parts */
-    size_t next; /* index of the next part in there */
+    /* owned; the stage part unpacked last; NULL: continue with the operation's parts */
+    Wire__MultiOp *staged;
+    size_t next; /* index of the next part in `staged` or in the operation */
 };
 
 /* A transaction that waits for its next turn. Its changes are reported when it ends. */

@@ -61,12 +61,12 @@ enum row_offset {
     ROW_PZXID = 96,
     ROW_AZXID = 104,
     ROW_CREATES = 112,
-    ROW_CHILDREN = 120, /* in its lower seven bytes */
+    ROW_CHILDREN = 120, /* the lower seven bytes of this word */
     ROW_NEW_FILE = 120, /* one byte: rights_set and NEW_UNFINISHED */
     ROW_SUBDIRS = 128,  /* if the node cannot have children: links - 1 */
     ROW_OWNER = 136,
     ROW_HOLDER_LEN = 144,
-    ROW_HOLDER = 145, /* of ROW_FORMAT */
+    ROW_HOLDER = 145, /* in ROW_FORMAT only */
     ROW_FLAGS = 145,  /* in the other formats, whose holder comes later */
     ROW_EXTRA = 146,  /* the fields that the flags announce */
 };
@@ -75,8 +75,8 @@ enum row_offset {
 enum mode_more {
     MORE_MAKER = 0x8000,   /* PLAIN: native; other kinds: not native, once PLAIN (tree_link.c) */
     MORE_FACE = 0x6000,    /* an enum node_face */
-    MORE_STAGING = 0x2000, /* of a DIR, which has no face */
-    MORE_BINDS = 0x4000,   /* of a DIR: mode_binds_too */
+    MORE_STAGING = 0x2000, /* for a DIR, which has no face */
+    MORE_BINDS = 0x4000,   /* for a DIR: mode_binds_too */
     MORE_NULL = 0x1000,    /* the data is null */
 };
 

@@ -60,10 +60,10 @@
 #include "server/tree/tree.h"
 
 #define ROW_KEY_BYTES_MAX    (1u + 8u + 8u + NAME_BYTES_MAX)
-#define PAST_KEY_BYTES_MAX   (1u + ROW_KEY_BYTES_MAX + 8u) /* of an 'H' row */
+#define PAST_KEY_BYTES_MAX   (1u + ROW_KEY_BYTES_MAX + 8u) /* key of an 'H' row */
 #define JOURNAL_PREFIX_BYTES 10u
-#define ROW_HEAD_BYTES       72u /* of a key without the name of a node */
-#define COOKIE_MIN           16u /* smaller ones are left to the readers, for "." and the like */
+#define ROW_HEAD_BYTES       72u /* a key without the name of a node */
+#define COOKIE_MIN           16u /* smaller cookies are left to readers, for "." and the like */
 #define NONCE_BYTES          16u
 
 /* From entry `from` on, ZooKeeper clients see zxids increased by `added`. */
@@ -82,7 +82,7 @@ struct row_key {
 /* A node in memory with its row. Callers change attributes in `attr`; the holder and inline data stay in `row`. */
 struct node {
     struct node_attr attr;
-    struct node_name name; /* by node_set_name; of the root: empty */
+    struct node_name name; /* set by node_set_name; empty for the root */
     uint8_t name_bytes[NAME_BYTES_MAX];
     struct buffer row;
 };
@@ -93,7 +93,8 @@ struct row_key key_of_root(void);
 struct row_key key_of_child(uint64_t parent, const uint8_t *name, size_t name_len);
 struct row_key key_of_children(uint64_t parent, uint64_t cookie); /* where a listing begins */
 struct row_key key_of_path(uint64_t ino);
-struct row_key key_of_path_in(uint64_t ino, uint64_t parent); /* before its names in a directory */
+/* prefix of the node's names in a directory */
+struct row_key key_of_path_in(uint64_t ino, uint64_t parent);
 struct row_key key_of_path_name(uint64_t ino, uint64_t parent, struct node_name name);
 struct row_key key_of_linked(uint64_t ino);
 struct row_key key_of_data(uint64_t ino);
@@ -244,8 +245,8 @@ struct data_patch {
     struct node *node;
     uint64_t kept;     /* length of the old data that is preserved */
     uint64_t bytes;    /* new length */
-    uint64_t at;       /* of the window */
-    size_t len;        /* 0: between two windows */
+    uint64_t at;       /* offset of the window */
+    size_t len;        /* length of the window; 0: between two windows */
     size_t touched;    /* number of chunks changed so far */
     uint64_t saved_at; /* the history has the old chunks from `kept` up to here */
     bool overwrites;   /* the old data is not simply the beginning of the new */

@@ -21,7 +21,7 @@ typedef enum err operation_apply(struct apply *apply, const void *message);
 
 enum operation_session {
     IN_SESSION, /* commands have a session, a sequence number and an identity */
-    NO_SESSION, /* none of these: sent by the leader, or manages a session */
+    NO_SESSION, /* no session, sequence or identity: from the leader, or manages a session */
 };
 
 /* How an operation uses the nodes that it addresses. The client's key must allow that use (tree_scope.c). */
@@ -30,12 +30,13 @@ enum operation_scope {
     READS,
     LOCKS,
     CHANGES,
-    CHANGES_BELOW, /* not the key's own directory, whose name and quota the key's issuer controls */
-    MANAGES,       /* the ensemble, not nodes */
+    /* changes nodes, but not the key's own directory, whose name and quota the key's issuer controls */
+    CHANGES_BELOW,
+    MANAGES, /* manages the ensemble, not nodes */
 };
 
 struct operation {
-    const char *name; /* in Op and Part of wire.proto */
+    const char *name; /* field name in Op and Part of wire.proto */
     const ProtobufCMessageDescriptor *message;
     uint32_t level; /* feature level that introduced it; for later fields see tree_level.c */
     enum operation_session session;

@@ -7,7 +7,8 @@
  *
  * Invariants:
  *   1. An entry keeps a row at most once, before its first write.
- *   2. The directory with the history keeps its own row under an 'F' key, since its name belongs to the directory above.
+ *   2. The directory with the history keeps its own row under an 'F' key, since its name belongs to the directory
+ *      above.
  *   3. A node whose rows may have been overwritten without being kept is never shown: an ephemeral node, a directory
  *      with a setting, and a node with an 'H' 'P' row (past_hide).
  */
@@ -307,8 +308,8 @@ bool past_has_path(struct tree *tree, const struct history *history, const struc
 
 /* A position in the names of a directory, among today's rows or among the kept ones. */
 struct cursor {
-    size_t head_len; /* of the key before the cookie */
-    size_t tail_len; /* after the name */
+    size_t head_len; /* length of the key before the cookie */
+    size_t tail_len; /* length of the key after the name */
     bool is_at_end;
     struct past_key key; /* up to the end of the name */
 };

@@ -18,13 +18,14 @@
 /* The setting of a directory: its 'C' row. */
 struct history {
     struct tree_history shown;
-    bool is_removed;         /* the setting has no effect, and goes when its journal is empty */
-    uint64_t start_zxid;     /* of the entry that started the history */
-    uint64_t oldest_zxid;    /* of the first entry in the journal; 0: the journal is empty */
-    uint64_t newest_zxid;    /* of the last one */
+    /* the setting has no effect, and is deleted when its journal is empty */
+    bool is_removed;
+    uint64_t start_zxid;     /* the entry that started the history */
+    uint64_t oldest_zxid;    /* the first entry in the journal; 0: the journal is empty */
+    uint64_t newest_zxid;    /* the last entry in the journal */
     uint64_t due_zxid;       /* the entries up to here have expired */
-    uint64_t tick_zxid;      /* of the newest tick (tree_expire.c) */
-    uint64_t tick_ms;        /* its age */
+    uint64_t tick_zxid;      /* the entry of the newest tick (tree_expire.c) */
+    uint64_t tick_ms;        /* age of the ensemble at that tick */
     uint64_t oldest_tick_ms; /* NO_TICK: there is none */
     uint64_t drops_reports;  /* 1: the history has ended, and reports of hosts may be left */
 };
@@ -35,8 +36,8 @@ struct histories {
     /* The rows that the current entry has added to histories: be64(directory) key -> be64(bytes). NULL: none. */
     struct omap *added;
     struct buffer row; /* valid within one function of these modules */
-    struct history
-        settings[HISTORIES_MAX]; /* ascending by ino; never changed inside a transaction */
+    /* ascending by ino; never changed inside a transaction */
+    struct history settings[HISTORIES_MAX];
 };
 
 /* ---- tree_history.c ---- */
@@ -49,7 +50,8 @@ struct history *history_get(struct tree *tree, uint64_t ino);
 bool history_is_border(struct tree *tree, uint64_t ino);
 /* The history that applies to the names in a directory; NULL: there is none. */
 struct history *history_of_dir(struct tree *tree, uint64_t dir);
-/* Writes the row of a setting, or removes a removed setting whose rows are gone. Pointers to settings are then invalid. */
+/* Writes the row of a setting, or removes a removed setting whose rows are gone. Pointers to settings are then
+ * invalid. */
 void history_store(struct tree *tree, struct history *history);
 /* Checks that a name may move between these directories, or a node have a name in each. ERR_CROSS_HISTORY. */
 enum err history_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir);
@@ -68,7 +70,8 @@ void histories_end_entry(const struct apply *apply);
 struct history *past_history_of(struct tree *tree, const struct node_attr *attr);
 /* Keeps a row of this node, if a history applies. Call it before every write of an N, R, F, D, X or A row. */
 void past_keep(struct tree *tree, const struct node_attr *attr, const struct row_key *key);
-/* Hands the large data of a node that is being removed to its history. False: the node has none. */
+/* Hands the large data of a node that is being removed to its history. False: the node has no history, or no large
+ * data. */
 bool past_keep_data(struct tree *tree, const struct node_attr *attr);
 /* Hides a node in all earlier states of a history, which cannot keep the node's rows any longer. */
 void past_hide(struct tree *tree, const struct history *history, uint64_t ino);
@@ -106,7 +109,7 @@ struct journal_part {
     uint64_t zxid;
     uint32_t number;
     int64_t time_ns;
-    uint64_t bytes; /* of this row and the rows that it lists */
+    uint64_t bytes; /* size of this row and the rows that it lists */
     struct node_name writer;
     struct node_name records;
 };

@@ -21,9 +21,9 @@
 #define TURN_CHUNKS     PATCH_CHUNKS
 
 struct patch {
-    uint64_t index; /* of the entry */
+    uint64_t index; /* index of the entry */
     struct data_patch data;
-    struct stage_part *parts; /* owned; of the stage */
+    struct stage_part *parts; /* owned; the parts of the stage */
     uint32_t parts_known;
     struct omap *rows; /* owned; the draft, between turns */
     uint64_t digest;   /* including these rows */

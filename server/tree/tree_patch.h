@@ -12,7 +12,7 @@
 struct lengths {
     uint64_t kept;      /* old data that is preserved */
     uint64_t append_at; /* after all writes except the append */
-    uint64_t bytes;     /* at the end */
+    uint64_t bytes;     /* final length */
     uint64_t saved;     /* truncated data that a history has to copy */
 };
 

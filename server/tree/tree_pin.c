@@ -190,7 +190,7 @@ bool rollout_grows(const void *message)
     return op->only.len != 0;
 }
 
-/* The limit of a history keeps the users of one directory from taking all pins. */
+/* True if one more pin fits. The limit per history keeps the users of one directory from taking all pins. */
 static bool has_room(struct tree *tree, uint64_t dir)
 {
     struct pins pins = {.count = 0};

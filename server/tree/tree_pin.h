@@ -18,15 +18,15 @@ struct pin {
     struct watched_path at;
     uint64_t zxid; /* the other hosts stay at this state */
     int64_t time_ns;
-    uint64_t key;          /* of the client that set the patterns */
-    struct node_name only; /* the patterns */
+    uint64_t key;          /* key of the client that set the patterns */
+    struct node_name only; /* patterns of the host names that may take new changes */
 };
 
 /* All pins of the tree. Must start zeroed. */
 struct pins {
     size_t count;
     struct pin pin[PINS_MAX];
-    struct buffer rows; /* holds their names */
+    struct buffer rows; /* holds the names that the pins point to */
 };
 
 void pins_load(struct tree *tree, struct pins *out);

@@ -19,7 +19,7 @@ struct place {
     uint64_t moved;        /* found by path: the newest `moved` of the nodes on it */
     bool is_short;         /* found by a short name, which a node created later may take over */
     bool is_shut;          /* the root hides native nodes from this ZooKeeper client */
-    struct node_name name; /* in name_bytes */
+    struct node_name name; /* points into name_bytes */
     uint8_t name_bytes[NAME_BYTES_MAX];
     struct node slots[2];
 };
@@ -33,7 +33,7 @@ struct path_above {
 /* Caches the directory of the last resolved path: the next path often leads there too, or just below. */
 struct path_cache {
     struct buffer path; /* empty: nothing is known */
-    uint64_t parent;    /* ino of its parent */
+    uint64_t parent;    /* ino of the directory's parent */
     struct path_above above;
 };
 

@@ -7,9 +7,9 @@
 
 #include "server/tree/tree.h"
 
-/* Raises the recorded age of the ensemble to at least this one, and returns it. */
+/* Raises the recorded age of the ensemble to at least `age_ms`, and returns the recorded age. */
 uint64_t age_raise(struct tree *tree, uint64_t age_ms);
-/* True if the recorded age lags so far behind this one that an entry should record it. */
+/* True if the recorded age lags so far behind `age_ms` that an entry should record the new age. */
 bool age_is_due(struct tree *tree, uint64_t age_ms);
 /* Registers or unregisters a container or a node with a time to live. Ignores other nodes. */
 void reapable_added(struct tree *tree, const struct node_attr *attr);

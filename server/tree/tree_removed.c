@@ -3,8 +3,8 @@
  * Keeps the data of removed nodes that are still being read. Copying large data at removal would take far more than a
  * turn, so its rows stay in place until the removal hook drops them.
  *
- * These rows are not part of the replicated state: each replica has its own removal hook. The digest treats them as removed
- * with their node. No entry reads them, because inos are never reused.
+ * These rows are not part of the replicated state: each replica has its own removal hook. The digest treats them as
+ * removed with their node. No entry reads them, because inos are never reused.
  *
  * Invariants:
  *   1. A removed node whose rows are kept has a 'Z' row, and only such rows are ever dropped. A node that a rollback
@@ -41,7 +41,7 @@ enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint
     return data_read(tree, &node, offset, len, out);
 }
 
-/* Removes the chunks of a node in one of the ways of tree_row.c, and returns their number. */
+/* Removes the chunks of a node by calling `drop` on each, and returns their number. */
 static size_t drop_chunks(struct tree *tree, uint64_t ino, uint64_t bytes,
                           void (*drop)(struct tree *tree, const struct row_key *key))
 {

@@ -264,7 +264,7 @@ static void move(struct apply *apply, struct place *from, struct place *to,
     }
     node_unlink(tree, from->node);
     put_at(apply, from->node, &to->parent->attr, to->name);
-    dir_changed(apply, from->parent, DIR_REMOVED, is_dir, /* is one */ false);
+    dir_changed(apply, from->parent, DIR_REMOVED, is_dir, /* is a directory */ false);
     dir_changed(apply, to->parent, to->has_node ? DIR_REPLACED : DIR_ADDED, replaced_dir, is_dir);
     store_parents(tree, from, to);
 }

@@ -8,7 +8,8 @@
  * Invariants:
  *   1. A session has at most one report, and so has a name. Each 'Y' 'r' row has one 'Y' 'n' row that leads to it.
  *   2. The row 'Y' 's' counts the reports. Above REPORTS_KEPT_MAX the cursor removes all that are away. It passes twice
- *      as many reports as are added, so the count stays below REPORTS_KEPT_MAX + SESSIONS_MAX, and no report is refused.
+ *      as many reports as are added, so the count stays below REPORTS_KEPT_MAX + SESSIONS_MAX, and no report is
+ *      refused.
  */
 #include "server/tree/tree_report.h"
 

@@ -19,7 +19,7 @@ struct report {
     uint64_t zxid;
     uint64_t running_zxid;
     int64_t time_ns;
-    uint64_t age_ms; /* of the ensemble at that time */
+    uint64_t age_ms; /* age of the ensemble at the time of the report */
     int32_t exit_status;
     bool refused;
     struct node_name output;
@@ -29,7 +29,7 @@ struct report {
 struct report_batch {
     size_t count;
     struct report report[REPORT_BATCH_MAX];
-    struct buffer rows; /* holds their names */
+    struct buffer rows; /* holds the names that the reports point to */
 };
 
 /* Replaces the batch with the first count_max reports of sessions above `after`. */

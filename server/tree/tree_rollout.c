@@ -3,8 +3,8 @@
  * Compares the reports of hosts with the newest change of their paths, and with the pins. No state of a host is stored,
  * so none can be out of date.
  *
- * The reports lie in the order of their sessions. A page sorts them into groups, one for each watched path, and examines
- * each path once.
+ * The reports lie in the order of their sessions. A page sorts them into groups, one for each watched path, and
+ * examines each path once.
  */
 #include "server/tree/tree_rollout.h"
 
@@ -21,7 +21,7 @@
 /* A page ends after this much work. A report or a node costs 1, which is one or two microseconds. */
 #define PAGE_WORK_MAX   1500u
 #define WORK_GROUP      8u  /* finding the absolute path of a group */
-#define WORK_NEWEST     24u /* checking access to it, and finding its newest change */
+#define WORK_NEWEST     24u /* checking access to that path, and finding its newest change */
 #define WORK_BYTES      64u /* copying or matching this many bytes costs 1 */
 #define GROUPS_PAGE_MAX (PINS_MAX + PAGE_WORK_MAX / WORK_GROUP + 1)
 
@@ -48,9 +48,9 @@ struct page {
     struct tree *tree;
     const Wire__RolloutRead *read;
     const struct tree_rollout_reader *reader;
-    struct node_name path; /* of the read */
+    struct node_name path; /* the path that the read asks for */
     size_t work;
-    struct obstack memory; /* of groups, reports and their names */
+    struct obstack memory; /* holds the groups, the reports and their names */
     struct pins pins;
     struct node_name pin_paths[PINS_MAX]; /* absolute */
     struct report_batch batch;

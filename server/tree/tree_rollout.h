@@ -12,8 +12,9 @@
 #include "server/tree/tree.h"
 
 struct tree_rollout_reader {
-    struct tree_identity who; /* with its key */
-    bool is_bound;            /* to a directory: it sees no names or output of other keys */
+    struct tree_identity who; /* includes the reader's key */
+    /* the key is bound to a directory: no names or output of other keys are shown */
+    bool is_bound;
     /* Also counts the hosts of paths that the reader may not read. These rollouts have an empty path and no reports. */
     bool counts_all;
 };
@@ -28,8 +29,8 @@ struct tree_rollout_page {
     uint64_t next_cookie; /* 0: this is the last page */
 };
 
-/* With ERR_OK, *out is a page for tree_rollout_page_free. It does not point into the tree. ERR_NO_HISTORY: there is none
- * at, above or below the path. ERR_INVALID, ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG, ERR_MEMORY. */
+/* With ERR_OK, *out is a page for tree_rollout_page_free. It does not point into the tree. ERR_NO_HISTORY: there is
+ * none at, above or below the path. ERR_INVALID, ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG, ERR_MEMORY. */
 enum err tree_rollout_read(struct tree *tree, const Wire__RolloutRead *read,
                            const struct tree_rollout_reader *reader,
                            struct tree_rollout_page **out);

@@ -72,7 +72,7 @@ static void put(struct tree *tree, const struct node_name *row, const void *valu
         tree->kv.put(tree->kv.context, row->bytes, row->len, value, len);
         return;
     }
-    /* For the map NULL is a tombstone, for the tree an empty value. */
+    /* In the map, a NULL value is a tombstone; for the tree it is an empty value. */
     CHECK(omap_put(tree->draft, row->bytes, row->len, value != NULL ? value : "", len) == ERR_OK);
 }
 
@@ -168,7 +168,7 @@ void row_count_set(struct tree *tree, const struct row_key *key, uint64_t count)
 /* State of a scan that merges the draft into the rows of the kv. */
 struct merge {
     const struct omap *draft;
-    const struct omap_entry *next; /* of the draft; NULL: there are no more with the prefix */
+    const struct omap_entry *next; /* next row of the draft; NULL: no more have the prefix */
     const uint8_t *from;
     size_t prefix_len;
     row_fn *each;

@@ -9,10 +9,10 @@
 
 /* The cached key (tree_scope.c). */
 struct key_scope {
-    uint64_t asked; /* its id; 0: the cache is empty */
+    uint64_t asked; /* id of the key; 0: the cache is empty */
     bool is_there;
-    bool is_whole; /* it is bound to no directory */
-    bool has_top;  /* its directory exists */
+    bool is_whole; /* the key is bound to no directory */
+    bool has_top;  /* the key's directory exists */
     uint64_t top;
     struct tree_client_key key;
 };

@@ -23,7 +23,7 @@
 
 /* All formats have the same layout. */
 #define SESSION_FORMAT                 1u
-#define SESSION_FORMAT_IN_ORDER        2u /* of a ZooKeeper client */
+#define SESSION_FORMAT_IN_ORDER        2u /* the session of a ZooKeeper client */
 #define SESSION_FORMAT_IN_ORDER_ENDING 3u
 #define SESSION_FORMAT_ENDING          4u
 
@@ -33,7 +33,7 @@ enum session_offset {
     SESSION_TIMEOUT = 9,
     SESSION_PASSWORD = 13,
     SESSION_OPENED_BY = 29, /* nonce of the open entry */
-    SESSION_NONCE = 45,     /* of the newest open or attach */
+    SESSION_NONCE = 45,     /* nonce of the newest open or attach */
     SESSION_ROW_BYTES = 61,
     SESSION_KEY = 61, /* present if the client has a key or a name */
     SESSION_ROW_BYTES_KEY = 69,
@@ -404,7 +404,7 @@ enum err tree_session_close(struct apply *apply, const void *message)
     tree->session_count--;
     tree->zookeeper_session_count -= session.in_order ? 1 : 0;
     if (tree->ending_session == session.id) {
-        sessions_load(tree); /* There may be another one. */
+        sessions_load(tree); /* Another session may be ending. */
     }
     return ERR_OK;
 }

@@ -31,7 +31,7 @@ enum part_offset {
     PART_VERSION_OF_FORMAT = 0,
     PART_RANGE_COUNT = 1,
     PART_RANGES = 5,
-    PART_RANGE_BYTES = 12, /* of an offset and a length */
+    PART_RANGE_BYTES = 12, /* size of a range's offset and length */
 };
 
 /* ---- the summary of a stage ---- */
@@ -126,7 +126,7 @@ static void part_encode(struct tree *tree, const Wire__StageOp *op, struct stage
         const Wire__Range *range = op->ranges[i];
         uint64_t end = range->offset + range->data.len;
         if (range->data.len == 0) {
-            continue; /* as in a patch that is not staged */
+            continue; /* skip empty ranges, as an unstaged patch does */
         }
         count++;
         CHECK(buffer_append_be64(row, range->offset) == ERR_OK);

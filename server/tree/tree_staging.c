@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Staging directories: a session builds a subtree in one and then moves it out, so that it appears at once
- * (fs/ctl/restore_copy.h). The directory is ephemeral and has an owner. Its contents belong to no session, so a subtree of
- * any size can be moved out. Any remaining contents are removed with the session. They may be a million nodes, so each
- * entry removes a batch.
+ * (fs/ctl/restore_copy.h). The directory is ephemeral and has an owner. Its contents belong to no session, so a subtree
+ * of any size can be moved out. Any remaining contents are removed with the session. They may be a million nodes, so
+ * each entry removes a batch.
  *
  * Invariant: the rows alone determine each batch, so all replicas remove the same nodes.
  */
@@ -21,7 +21,7 @@ struct leaving {
 };
 
 struct gathering {
-    struct buffer *list; /* struct leaving each */
+    struct buffer *list; /* array of struct leaving */
     size_t left;         /* remaining budget of nodes */
 };
 
@@ -119,7 +119,7 @@ bool staging_drop(struct apply *apply, uint64_t ino, size_t changes_max)
             next->is_begun = true;
             gather_children(tree, leaving.ino, changes_max);
         } else if (leaving.is_begun && has_children(tree, leaving.ino)) {
-            next->has_children = true; /* There were more. */
+            next->has_children = true; /* The node has more children. */
         } else if (leaving.ino == ino) {
             if (row_get(tree, &known, &tree->scratch.value)) {
                 row_remove(tree, &known);

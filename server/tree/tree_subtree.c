@@ -12,14 +12,14 @@
  *
  * Invariants:
  *   1. A batch that has removed a node succeeds. If it stopped at a refusal, the next batch returns the error.
- *   2. The cursor only changes the order: a scan that finds nothing behind it starts again at the first child.
+ *   2. The cursor only changes the order: a scan that finds nothing after the cursor starts again at the first child.
  */
 #include "server/tree/tree_subtree.h"
 
 #include "common/check.h"
 
 #define COUNT_BYTES     8u
-#define CURSOR_BYTES    16u /* for each directory */
+#define CURSOR_BYTES    16u /* bytes per directory */
 #define LEVELS_PER_WORK 8u  /* events and quotas walk up from each node */
 
 /* A directory that is being emptied. */
@@ -31,10 +31,11 @@ struct level {
 
 struct removal {
     struct apply *apply;
-    struct buffer levels;   /* struct level each, from the top down */
-    struct buffer path;     /* of the current node, relative to the top */
-    struct buffer children; /* of the last scan: be64(cookie) be64(length) name each */
-    struct buffer cursor;   /* of the previous batch */
+    struct buffer levels; /* array of struct level, from the top down */
+    struct buffer path;   /* path of the current node, relative to the top */
+    /* result of the last scan: be64(cookie) be64(length) name for each child */
+    struct buffer children;
+    struct buffer cursor; /* cursor of the previous batch */
     uint64_t nodes;
     uint64_t work; /* the batch ends at REMOVE_NODES_MAX */
 };

@@ -87,7 +87,7 @@ struct node_attr {
     bool native; /* made by a mount or quorumctl: with no ACL, its mode limits ZooKeeper clients */
     enum node_face face;
     bool unfinished;    /* as in wire.proto */
-    uint8_t rights_set; /* the same: RIGHTS_SET_* */
+    uint8_t rights_set; /* RIGHTS_SET_* bits, as in wire.proto */
 };
 
 enum change_kind { /* the numbers of wire.proto's EventKind */
@@ -106,7 +106,7 @@ struct node_name {
 
 /* A moment between two entries. */
 struct tree_moment {
-    uint64_t zxid;     /* of the last entry before it */
+    uint64_t zxid;     /* the last entry before the moment */
     uint64_t next_ino; /* nodes created later have at least this ino */
 };
 
@@ -121,24 +121,24 @@ struct tree_change {
     uint64_t ino;
     /* After the change; for a removed node, before. `links` is not 0 if other names remain. */
     struct node_attr attr;
-    struct node_attr parent_attr; /* afterwards */
+    struct node_attr parent_attr; /* the parent after the change */
     uint64_t moved;               /* node_attr.moved before the change */
     uint64_t to_parent;
     struct node_name to_name;
-    uint64_t to_moved; /* likewise, of the replaced or exchanged node */
+    uint64_t to_moved; /* `moved` of the replaced or exchanged node before the change */
     struct node_attr to_parent_attr;
     bool replaced;
     bool exchanged;
     bool only_finished;             /* ATTR: as in wire.proto */
     bool only_times;                /* ATTR: no permission and no extended attribute was set */
     bool only_xattr;                /* ATTR: an extended attribute was set that is no ACL */
-    bool closed;                    /* the same */
+    bool closed;                    /* ATTR: as in wire.proto */
     bool truncated;                 /* DATA: the length was set first */
-    struct node_attr replaced_attr; /* exchanged: afterwards; replaced: as of a removed node */
+    struct node_attr replaced_attr; /* exchanged node: after the change; replaced node: before */
     size_t acl_at;         /* REMOVED, or replaced: offset of its ACL in tree_result.acls */
-    size_t acl_len;        /* 0: it had none */
+    size_t acl_len;        /* 0: the node had no ACL */
     bool is_logged;        /* a history applies, and the next three are set (tree_journal.c) */
-    uint64_t history;      /* ino of its directory */
+    uint64_t history;      /* ino of the directory with the history */
     struct node_name path; /* relative to that directory */
     struct node_name to_path;
 };
@@ -171,9 +171,9 @@ struct tree_grant {
 
 /* A limit of one of ZooKeeper's quotas is exceeded, or would have been. */
 struct tree_quota_excess {
-    uint64_t limits; /* ino of the zookeeper_limits; 0: no limit exceeded */
+    uint64_t limits; /* ino of the zookeeper_limits node; 0: no limit exceeded */
     bool is_hard;    /* the command was refused */
-    bool is_bytes;   /* else nodes */
+    bool is_bytes;   /* the limit is on bytes; false: on nodes */
     int64_t max;
     int64_t wanted;
 };
@@ -181,15 +181,15 @@ struct tree_quota_excess {
 /* The outcome of one command. */
 struct tree_result {
     enum err err;
-    uint64_t session; /* of the command; open and attach: the session */
+    uint64_t session; /* the command's session; for open and attach, the resulting session */
     uint64_t epoch;
     uint64_t sequence;
     bool replayed; /* the command had been applied before: this is its saved answer */
-    uint64_t zxid; /* of the entry that did it (replayed: of the first one) */
+    uint64_t zxid; /* the entry that applied the command (replayed: the original entry) */
     bool has_attr;
     bool has_parent_attr;
     bool has_to_parent_attr;
-    bool has_replaced_attr; /* rename: of the node that had the name, if it is still there */
+    bool has_replaced_attr; /* rename: the node that had the name still exists */
     uint64_t ino;           /* node made, changed, removed */
     struct node_attr attr;  /* as it is after this entry (replayed: as it is now, if it is there) */
     struct node_attr parent_attr;
@@ -197,28 +197,28 @@ struct tree_result {
     struct node_attr replaced_attr;
     struct node_name name;  /* create: the name, with its sequence number */
     bool created;           /* `ino` was created, and nothing else was done */
-    bool removed;           /* remove: the node `ino` */
+    bool removed;           /* remove: the node `ino` was removed */
     uint64_t removed_nodes; /* recursive remove; after an error `name` is the refused path */
     uint8_t lock_space;     /* lock: the requested enum lock_space, else 0 */
     uint32_t timeout_ms;    /* open, attach */
     uint8_t password[PASSWORD_BYTES];
     uint8_t nonce[16];   /* open, attach: lets the sender recognise its answer */
     bool session_open;   /* the command was an open or attach, even if refused */
-    bool session_opened; /* these three: how the set of sessions changed */
+    bool session_opened; /* this and the next two tell how the set of sessions changed */
     bool session_attached;
     bool session_closed;           /* `session` is gone (but see tree_session_ending) */
     bool session_close;            /* the command was a close, even if refused */
     uint64_t key;                  /* open, attach: the session's key; 0: none */
     uint64_t key_removed;          /* this key was removed; its clients are refused from now on */
-    size_t part_count;             /* of a transaction, else 0 */
+    size_t part_count;             /* parts of a transaction, else 0 */
     const struct tree_part *parts; /* valid until the next tree_apply */
     size_t change_count;
     const struct tree_change *changes; /* in order; valid until the next tree_apply */
-    const uint8_t *acls;               /* of nodes that are gone; valid until the next tree_apply */
+    const uint8_t *acls;               /* ACLs of removed nodes; valid until the next tree_apply */
     struct tree_quota_excess over;     /* the last limit that this entry exceeded */
     bool queued;               /* lock: waiting (replayed: still waiting); zxid is its ticket */
     struct node_name pin_path; /* rollout: the pin of this path has changed; empty: none has */
-    size_t expired_rows;       /* that histories have dropped: a measure of work */
+    size_t expired_rows;       /* rows that histories have dropped: a measure of work */
     size_t grant_count;
     const struct tree_grant *grants; /* valid until the next tree_apply */
 };

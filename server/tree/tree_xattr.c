@@ -21,7 +21,7 @@
 enum xattrs_offset {
     XATTRS_VERSION_OF_FORMAT = 0,
     XATTRS_FIRST = 1,
-    XATTR_HEAD_BYTES = 6, /* of the two lengths */
+    XATTR_HEAD_BYTES = 6, /* size of the two lengths */
 };
 
 #define SPACE          "user."
@@ -91,7 +91,7 @@ static bool is_acl(const struct xattr *xattr)
 static bool is_shown(const struct node_attr *attr, const struct xattr *xattr, enum xattr_view view)
 {
     if (is_named(xattr, POSIX_ACL_DEFAULT)) {
-        return node_shows_as_dir(attr); /* a PLAIN node keeps it while it is a file */
+        return node_shows_as_dir(attr); /* a PLAIN node keeps this ACL hidden while it is a file */
     }
     return view == XATTRS_ALL || is_acl(xattr) ||
            (view == XATTRS_OPEN && !is_in_space(xattr, SPACE_TRUSTED));
@@ -163,7 +163,7 @@ static void add(struct buffer *row, const struct xattr *xattr)
 struct change {
     bool was_there;
     size_t count;
-    size_t bytes; /* of names and values */
+    size_t bytes; /* total size of names and values */
 };
 
 static void add_counted(struct buffer *row, const struct xattr *xattr, struct change *change)
@@ -361,7 +361,7 @@ static void changed(struct apply *apply, struct node *node, bool sets_acl)
     apply->out->attr = node->attr;
 }
 
-/* ---- of a new file ---- */
+/* ---- attributes of a new file ---- */
 
 static struct xattr xattr_of(const Wire__XattrOp *op)
 {
@@ -413,7 +413,8 @@ static int compare_given(const void *a, const void *b)
     return order != 0 ? order : (one->number > other->number) - (one->number < other->number);
 }
 
-/* Builds the row of all given attributes in tree->scratch.data and returns their number. For a repeated name the last wins. */
+/* Builds the row of all given attributes in tree->scratch.data and returns their number. For a repeated name the last
+ * wins. */
 static size_t merge_given(struct tree *tree, Wire__XattrOp *const *ops, size_t count)
 {
     struct given *given = calloc(count, sizeof(*given));
@@ -442,7 +443,7 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
         replace(tree, &node->attr, merge_given(tree, ops, count));
         return;
     }
-    /* Below that level each attribute is a separate row write, and the digest depends on that. */
+    /* Below FEATURE_LARGE each attribute is a separate row write, and the digest depends on that. */
     for (size_t i = 0; i < count; i++) {
         const struct xattr new = xattr_of(ops[i]);
         load(tree, &node->attr);

@@ -133,7 +133,7 @@ static uint64_t find(struct tree *tree, uint64_t dir, struct node_name name, boo
 
     *out_is_whole = false;
     if (at == 0 || name.len == 0) {
-        return 0; /* the root lies under none */
+        return 0; /* no quota covers the root */
     }
     buffer_clear(&tree->zk_quota_memory.names);
     push(tree, name.bytes, name.len);
@@ -208,8 +208,8 @@ static bool is_separator(char letter)
            letter == '\n'; /* a newline comes from echo in a mount */
 }
 
-/* Loads the named node of a quota's directory into tree->scratch.walker and parses its numbers. False: the node is missing or
- * its text is invalid. */
+/* Loads the named node of a quota's directory into tree->scratch.walker and parses its numbers. False: the node is
+ * missing or its text is invalid. */
 static bool load(struct tree *tree, uint64_t quota, const struct node_name *name,
                  struct numbers *out)
 {

@@ -39,7 +39,7 @@ struct zk_quota_step {
     int64_t bytes;
 };
 
-#define ZK_QUOTA_STEPS_MAX 2u /* of one change: a rename has two */
+#define ZK_QUOTA_STEPS_MAX 2u /* steps of one change: a rename has two */
 
 /* Checks a change that consists of these steps. ERR_QUOTA: it exceeds a hard limit and the command enforces limits. A
  * removal is never refused. As in ZooKeeper, any change of length, even a reduction, is refused if the count is still

@@ -57,7 +57,7 @@ struct first_node {
     const char *path;
     struct buffer data;
     struct buffer acl;
-    uint64_t mzxid; /* the entry that its data is from; 0: none */
+    uint64_t mzxid; /* the entry that set the node's data; 0: none */
 };
 
 /* Creates such a node as ZooKeeper shows it: with no creating entry, and not counted in its parent's creates. Does
@@ -96,7 +96,7 @@ static void make(const struct apply *apply, const struct first_node *first)
     at->node->attr.pzxid = 0;
     at->node->attr.birth_ns = 0;
     at->node->attr.mtime_ns = first->mzxid != 0 ? apply->now_ns : 0;
-    at->node->attr.aversion = first->acl.len != 0 ? UINT32_MAX : 0; /* as ZooKeeper counts there */
+    at->node->attr.aversion = first->acl.len != 0 ? UINT32_MAX : 0; /* as in ZooKeeper */
     at->parent->attr.creates--;
     at->parent->attr.pzxid = pzxid;
     node_store(own.tree, at->node);

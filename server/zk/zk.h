@@ -66,7 +66,7 @@ bool zk_takes_parts(const struct replica *replica);
 
 struct zk_piece {
     uint32_t data;   /* number of the data in the connection, from 1 */
-    uint32_t number; /* of the piece, from 0; all but the last have ZK_PIECE_BYTES */
+    uint32_t number; /* position of the piece, from 0; all but the last have ZK_PIECE_BYTES */
     const uint8_t *bytes;
     size_t len;
 };

@@ -11,7 +11,7 @@
 #include "server/zk/zk_internal.h"
 
 #define SHA1_BYTES  20u
-#define BASE64_SIZE 32u /* of SHA1_BYTES, with its NUL */
+#define BASE64_SIZE 32u /* base64 of SHA1_BYTES, with its NUL */
 
 static bool is_text(const struct jute_bytes *bytes, const char *text)
 {

@@ -34,7 +34,7 @@ struct zk_counts {
 
 /* The last answered request of a connection, as `cons` shows it. */
 struct zk_last {
-    int32_t type;  /* of the request; 0: none yet */
+    int32_t type;  /* type of the request; 0: none yet */
     int64_t xid;   /* -1: none yet */
     uint64_t zxid; /* -1: none yet */
     uint64_t answered_ms;

@@ -20,7 +20,7 @@ struct place {
 /* Names that are counted in one go. */
 struct page {
     struct zk_descendants *below;
-    uint64_t cookie; /* of the last one */
+    uint64_t cookie; /* cookie of the last name counted */
     size_t count;
     size_t max;
     enum err err;
@@ -70,7 +70,7 @@ enum err zk_descendants_begin(struct replica *replica, struct client *client, co
         err = tree_acl_check(replica->tree, &attr, &who, ACL_READ);
     }
     if (err == ERR_OK && attr.ino == ROOT_INO) {
-        /* ZooKeeper finds the root below the empty path, too. */
+        /* For the empty path, ZooKeeper counts the root itself too. */
         out->total = tree_node_count(replica->tree) - (path.len != 0 ? 1 : 0);
     } else if (err == ERR_OK && attr.children != 0) {
         err = push(out, attr.ino);

@@ -21,8 +21,8 @@ struct zk_descendants {
     uint64_t total;
 };
 
-/* Starts the count for a getAllChildrenNumber request. The caller must call zk_descendants_done even after an error. Returns
- * ERR_MEMORY or an error for the client. */
+/* Starts the count for a getAllChildrenNumber request. The caller must call zk_descendants_done even after an error.
+ * Returns ERR_MEMORY or an error for the client. */
 enum err zk_descendants_begin(struct replica *replica, struct client *client, const uint8_t *body,
                               size_t len, struct zk_descendants *out);
 /* Counts for one turn. Sets *out_end when below->total is final. ERR_MEMORY. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Caches the names of directories with at least ZK_DIR_CACHE_NAMES_MIN children. Caching starts when a client lists such a
- * directory, or when one reaches that size while ZooKeeper clients are connected. The names are loaded once, one page
- * per turn, and zk_names_apply_change then applies each change. A directory is evicted after long disuse
+ * Caches the names of directories with at least ZK_DIR_CACHE_NAMES_MIN children. Caching starts when a client lists
+ * such a directory, or when one reaches that size while ZooKeeper clients are connected. The names are loaded once, one
+ * page per turn, and zk_names_apply_change then applies each change. A directory is evicted after long disuse
  * or when memory is needed.
  *
  * Invariant: between two entries, a list holds exactly the names of its directory with cookies up to cached->cookie.

@@ -18,7 +18,7 @@ struct zk;
 struct zk_cached_dir {
     UT_hash_handle hh;
     TAILQ_ENTRY(zk_cached_dir) link;
-    uint64_t ino;            /* of the directory */
+    uint64_t ino;            /* the directory */
     uint64_t cookie;         /* names up to this cookie are loaded; UINT64_MAX: all */
     uint64_t expected;       /* number of names when loading began */
     uint64_t used_ms;        /* time of the last listing, or when loading began */
@@ -37,8 +37,8 @@ struct zk_dir_cache {
 void zk_dir_cache_init(struct zk_dir_cache *dir_cache);
 void zk_dir_cache_done(struct zk_dir_cache *dir_cache);
 
-/* Returns the cached names of the directory whose current attributes are `dir`. NULL: it is not cached, and the caller must
- * read the tree. An incomplete list is still loading. Starts loading only if `may_begin`. */
+/* Returns the cached names of the directory whose current attributes are `dir`. NULL: it is not cached, and the caller
+ * must read the tree. An incomplete list is still loading. Starts loading only if `may_begin`. */
 struct zk_cached_dir *zk_dir_cache_find(struct replica *replica, const struct node_attr *dir,
                                         bool may_begin);
 bool zk_cached_dir_is_complete(const struct zk_cached_dir *cached);

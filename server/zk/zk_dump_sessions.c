@@ -13,7 +13,7 @@
 #include "server/zk/zk_internal.h"
 
 #define DATE_BYTES    64u
-#define SESSIONS_PAGE 200u /* gathered in one step */
+#define SESSIONS_PAGE 200u /* sessions gathered in one step */
 #define NODE_COST     4u   /* in steps: finding a path takes several lookups */
 
 enum dump_step {
@@ -26,21 +26,21 @@ enum dump_step {
 
 /* A session or connection and its expiry time, in monotonic ms. */
 struct ending {
-    uint64_t at_ms; /* the end of its tick */
+    uint64_t at_ms; /* the end of the tick in which it expires */
     uint64_t session;
     size_t address; /* for a connection: offset in zk_dump.addresses */
 };
 
 struct zk_dump {
     enum dump_step step;
-    struct buffer endings; /* struct ending */
+    struct buffer endings; /* array of struct ending */
     struct buffer addresses;
     size_t at;       /* index of the next ending */
     size_t left;     /* endings left in the current set */
     uint64_t after;  /* NODES: the session's last visited inode; 0: none */
     bool has_head;   /* NODES: the session id has been written */
     size_t owners;   /* sessions with ephemeral nodes */
-    bool is_leading; /* at the start of the dump; followers know no expiry times */
+    bool is_leading; /* this replica led when the dump began; followers know no expiry times */
 };
 
 void zk_dump_free(struct zk_dump *dump)

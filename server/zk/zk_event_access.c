@@ -77,7 +77,7 @@ static bool may_know(const struct zk_event_node *subject, const struct tree_iden
 
     may = may && tree_guard_grants(subject->tree, &guard, who, ACL_READ);
     while (may && ino != ROOT_INO) {
-        /* Only once: after a transaction, `dir` may lie below `top`. */
+        /* Go from `top` to `dir` only once: after a transaction, `dir` may lie below `top`. */
         bool is_top = ino == subject->top && !is_placed;
         is_placed = is_placed || is_top;
         ino = is_top ? subject->dir : node.attr.parent;

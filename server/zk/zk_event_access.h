@@ -10,8 +10,8 @@
 /* The node of an event. Its location is given explicitly, because the tree only knows the location after the entry. */
 struct zk_event_node {
     struct tree *tree;
-    const struct tree_result *result; /* of the entry; describes the removed nodes */
-    /* Index in its changes where the last search ended; initially 0. */
+    const struct tree_result *result; /* result of the entry; describes the removed nodes */
+    /* Index in result->changes where the last search ended; initially 0. */
     size_t *gone_at;
     const struct node_attr *attr; /* after the entry; for a removed node, before it */
     uint64_t top;                 /* the node or one of its ancestors */

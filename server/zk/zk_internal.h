@@ -35,7 +35,7 @@
 #include "server/zk/zk_watch.h"
 #include "server/zk/zk_write.h"
 
-#define ZK_TICK_MS 2000u /* of ZooKeeper's default configuration */
+#define ZK_TICK_MS 2000u /* tickTime of ZooKeeper's default configuration */
 
 /* Minimum encoded sizes of an ACL entry and of a string, in bytes. */
 #define ZK_ACL_LEAST  12u
@@ -61,9 +61,9 @@ struct zk_call {
     bool goes_on;  /* continues in the next call, which answers both (ZK_CONTINUES) */
     bool is_quick; /* a read that runs as soon as it is first, even if the send queue is full */
     size_t quick_bytes;   /* estimated answer size; 0 unless is_quick */
-    size_t names_bytes;   /* size in a listing of the names that it creates */
-    uint32_t data_from;   /* its long data has the numbers above this */
-    uint32_t data_to;     /* and up to this */
+    size_t names_bytes;   /* bytes that the names created by the call add to a listing */
+    uint32_t data_from;   /* the call's long data has numbers in (data_from, data_to] */
+    uint32_t data_to;     /* see data_from */
     size_t pending_bytes; /* for client_add_pending: the body and long data that waits with it */
     uint64_t came_ms;
     uint64_t begin_us;   /* for a read: from replica_read_begins */
@@ -78,8 +78,8 @@ TAILQ_HEAD(zk_calls, zk_call);
 struct zk_client {
     LIST_ENTRY(zk_client) link;
     struct client *client;
-    bool asked;           /* its ConnectRequest has arrived */
-    bool knows_read_only; /* it expects the read-only flag in the answer */
+    bool asked;           /* the client's ConnectRequest has arrived */
+    bool knows_read_only; /* the client expects the read-only flag in the answer */
     bool is_read_only;    /* read-only session: there is no leader */
     bool is_leaving;      /* the connection is closing */
     uint32_t timeout_ms;
@@ -112,12 +112,12 @@ struct zk {
     struct zk_watches *watches;
     struct zk_counts counts;
     struct zk_sizes answers;
-    struct zk_sizes proposals; /* applied as leader */
+    struct zk_sizes proposals; /* sizes of the commands applied as leader */
     uint64_t received_bytes;
     uint64_t sent_bytes;
-    uint64_t sessions_asked; /* ConnectRequests */
+    uint64_t sessions_asked; /* number of ConnectRequests */
     uint64_t refused;        /* connections over the limit of their address */
-    uint64_t too_large;      /* packets */
+    uint64_t too_large;      /* packets refused for their size */
     uint64_t auth_failed;
     uint64_t refusal_log_due_ms;
     uint64_t refusals_left_out; /* log lines suppressed since the last one */

@@ -8,8 +8,8 @@
  * length, so the names are counted first. The answer shows the state at the end of the count. At that moment the header
  * is sent and the watch is set. The names of that state follow in pages, as fast as the client reads them (zk_names.c).
  *
- * Usually the names of such a directory are cached, or are loaded now (zk_dir_cache.c), and need no count. The answer then
- * shows the state when the header is sent, regardless of later changes.
+ * Usually the names of such a directory are cached, or are loaded now (zk_dir_cache.c), and need no count. The answer
+ * then shows the state when the header is sent, regardless of later changes.
  *
  * A multiRead answer is "gathered" (built whole in memory), because its length is not known earlier. Each part shows
  * its own state, never older than that of the previous part. A multiRead may name one node any number of times. So its
@@ -35,7 +35,7 @@ struct zk_listing {
     TAILQ_ENTRY(zk_listing) link;
     struct client *client;
     struct zk_call *call; /* the client's first call; NULL: answer in this turn or not at all */
-    const uint8_t *body;  /* of the call */
+    const uint8_t *body;  /* body of the call */
     size_t len;
     bool has_begun;
     struct buffer path;   /* buffer for the unescaped path */
@@ -55,8 +55,8 @@ struct zk_listing {
 
     size_t part_at;              /* multiRead: offset in `body` of the current or next part */
     size_t data_part_at;         /* multiRead: offset in `packet` of a part with long data */
-    struct zk_descendants below; /* of a getAllChildrenNumber */
-    struct zk_owned owned;       /* of a getEphemerals */
+    struct zk_descendants below; /* state of a getAllChildrenNumber */
+    struct zk_owned owned;       /* state of a getEphemerals */
     struct node_attr node;       /* the node being read, as it was when the read began */
     unsigned begun;              /* attempts to read its data; 0: no data is being read */
 };
@@ -422,7 +422,7 @@ static enum err put_data_part(struct replica *replica, struct zk_listing *listin
         listing->left = 0;
     }
     if (is_by_pages && listing->call == NULL) {
-        return ERR_OK; /* It takes more than this turn. */
+        return ERR_OK; /* The part needs another turn. */
     }
     if (listing->begun == 0) {
         zk_put_multi_header(&out, ZK_GET_DATA, false, ZK_OK);
@@ -547,7 +547,7 @@ static enum err count_below(struct replica *replica, struct zk_listing *listing,
 
 /* ---- getData of a large node ---- */
 
-#define DATA_LENGTH_AT 20u /* after the header */
+#define DATA_LENGTH_AT 20u /* offset of the data's length, after the header */
 
 static enum err list_data(struct replica *replica, struct zk_listing *listing)
 {
@@ -570,7 +570,7 @@ static enum err list_data(struct replica *replica, struct zk_listing *listing)
 
 /* ---- getEphemerals ---- */
 
-#define OWNED_COUNT_AT 20u /* after the header */
+#define OWNED_COUNT_AT 20u /* offset of the count of paths, after the header */
 
 static enum err list_owned(struct replica *replica, struct zk_listing *listing)
 {

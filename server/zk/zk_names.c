@@ -13,7 +13,7 @@
 #include "common/check.h"
 #include "server/zk/zk_internal.h"
 
-#define LENGTH_BYTES 4u /* before each name */
+#define LENGTH_BYTES 4u /* length prefix of each name */
 
 void zk_names_count(struct zk_names *names, uint64_t ino)
 {

@@ -13,8 +13,8 @@
 #include "server/tree/tree.h"
 
 struct zk_names {
-    uint64_t ino;    /* of the directory; UINT64_MAX: no read in progress */
-    uint64_t cookie; /* of the last name that was read */
+    uint64_t ino;    /* the directory; UINT64_MAX: no read in progress */
+    uint64_t cookie; /* cookie of the last name that was read */
     uint64_t count;  /* counting: names read so far; taking: names still to write */
     uint64_t bytes;  /* counting: their size in a packet */
     bool is_taking;

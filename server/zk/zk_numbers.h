@@ -37,7 +37,7 @@ enum zk_type {
     ZK_WHO_AM_I = 107,
     ZK_CREATE_SESSION = -10, /* a ConnectRequest, which has no header */
     ZK_CLOSE_SESSION = -11,
-    ZK_ERROR = -1, /* of a result within a multi */
+    ZK_ERROR = -1, /* type of a failed result within a multi */
 };
 
 /* The values of ZooKeeper's KeeperException.Code that this server returns. */

@@ -19,8 +19,8 @@ struct replica;
 
 /* The position of a read; zeroed at the start. */
 struct zk_owned {
-    uint64_t ino;   /* of the last node that was looked at */
-    uint32_t count; /* of the paths that were written */
+    uint64_t ino;   /* the last node that was examined */
+    uint32_t count; /* number of paths written */
 };
 
 /* Writes the next page of paths that have the prefix given in the request `body`. Sets *out_end after the last page.

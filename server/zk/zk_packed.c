@@ -19,7 +19,7 @@
 #include "server/zk/zk_name.h"
 
 #define PART_BYTES   (8u * KIB)
-#define LENGTH_BYTES 4u /* before each name */
+#define LENGTH_BYTES 4u /* length prefix of each name */
 
 struct part {
     size_t users; /* reference count: the set and its views */
@@ -27,7 +27,7 @@ struct part {
 };
 
 struct slot {
-    uint64_t first; /* cookie */
+    uint64_t first; /* lowest cookie of the slot */
     struct part *part;
 };
 

@@ -10,7 +10,7 @@
 #include "common/err.h"
 
 struct zk_packed {
-    struct buffer slots; /* struct slot each (zk_packed.c) */
+    struct buffer slots; /* array of struct slot (zk_packed.c) */
     struct buffer wanted;
     uint64_t highest; /* highest cookie ever added */
     uint64_t count;   /* number of names */
@@ -20,7 +20,7 @@ struct zk_packed {
 
 /* A snapshot of the names, in any order. */
 struct zk_packed_view {
-    struct buffer parts; /* struct part * each */
+    struct buffer parts; /* array of struct part * */
     size_t at;           /* index of the next part */
     size_t *memory;
 };

@@ -24,19 +24,19 @@ struct zk_client;
 struct zk_parts {
     uint64_t stage;   /* the stage that holds the parts */
     uint32_t packets; /* packets so far; 0: no transaction is arriving */
-    uint32_t count;   /* of parts */
+    uint32_t count;   /* number of parts so far */
     enum err err;     /* the reason to refuse it, or ERR_OK */
 };
 
 /* The long data of a connection. */
 struct zk_pieces {
-    uint32_t came;      /* number of the newest data */
-    uint32_t named;     /* number of the newest data assigned to a request */
+    uint32_t came;      /* number of the newest long data field */
+    uint32_t named;     /* number of the newest field assigned to a request */
     size_t bytes;       /* size of the data after `named` */
     size_t names_bytes; /* size in a listing of the arriving transaction's new names */
     struct zk_parts parts;
-    struct buffer
-        stats; /* one byte per part of that transaction, up to the last 1; 1: answer with a Stat */
+    /* one byte per part of the arriving transaction, 1: answer with a Stat; trailing zeros are not stored */
+    struct buffer stats;
 };
 
 /* Data in a request: inline bytes, or the stage of the session that holds them. */

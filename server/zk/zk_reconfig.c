@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Handles reconfig, by which a ZooKeeper client changes the membership. The request starts when all earlier ones are
- * answered. It sends the changes to the leader (member_requests.c) and answers with the resulting /zookeeper/config, called
- * "the text" here.
+ * answered. It sends the changes to the leader (member_requests.c) and answers with the resulting /zookeeper/config,
+ * called "the text" here.
  *
  *     WAITS --(asked)--> ASKED --(begun)--> BEGUN --(the text shows it, or timeout)--> answered
  *     |   ^                |

@@ -6,8 +6,8 @@
 
 #include "server/zk/zk_internal.h"
 
-#define PAGE_STEPS 1000u        /* connections or watches in a turn, */
-#define PAGE_BYTES (128u * KIB) /* or about so many bytes */
+#define PAGE_STEPS 1000u        /* most connections or watches in a turn */
+#define PAGE_BYTES (128u * KIB) /* approximate limit of bytes in a turn */
 
 static void report_free(struct replica *replica, struct zk_report *report)
 {

@@ -57,7 +57,7 @@ struct zk_watches {
     size_t recursive; /* watches with one of BITS_RECURSIVE */
     uint64_t count;   /* data watches plus child watches */
     struct zk_watch_sums sums;
-    uint64_t stamp; /* of the newest event */
+    uint64_t stamp; /* stamp of the newest event */
     size_t bytes;   /* the sum of all watches_bytes */
     size_t gone_at; /* for the current entry; see struct zk_event_node */
     LIST_HEAD(, zk_watch_place) places;

@@ -24,7 +24,7 @@ struct zk_watcher {
     size_t watches_bytes;  /* counted against ZK_WATCHES_BYTES_MAX */
     bool is_full;          /* reaching a limit has been logged */
     struct client *client; /* NULL: disconnected */
-    uint64_t stamp;        /* of the newest event that was sent to it */
+    uint64_t stamp;        /* stamp of the newest event sent to the client */
 };
 
 enum zk_watch_bit {

@@ -424,7 +424,8 @@ struct word {
     char name[5];
     bool always; /* answered even if the replica is not serving */
     enum err (*answer)(struct replica *replica, struct buffer *out);
-    const struct zk_report_kind *lines; /* follow `answer`; both NULL: never answered */
+    /* lines that follow `answer`; both NULL: the word is never answered */
+    const struct zk_report_kind *lines;
 };
 
 /* gtmk and stmk are never answered: their trace mask belongs to ZooKeeper's own log. */

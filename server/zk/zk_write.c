@@ -388,7 +388,7 @@ static void op_of_part(const struct part *part, Wire__MultiOp *multi, Wire__Op *
     case WIRE__PART__BODY_STAMP:
     case WIRE__PART__BODY__NOT_SET:
     case _WIRE__PART__BODY__CASE_IS_INT_SIZE:
-        CHECK(part->wire.body_case != part->wire.body_case); /* take_part makes none. */
+        CHECK(part->wire.body_case != part->wire.body_case); /* take_part makes no other kind. */
     }
 }
 
