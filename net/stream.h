@@ -65,8 +65,8 @@ struct stream_events {
     enum frame_state (*cut)(void *arg, const uint8_t *bytes, size_t len, struct frame *out);
     /* stream_dial only: the connection is open, and the other side has proved the key if there is one. */
     void (*connected)(void *arg);
-    /* After stream_offer_tls or stream_begin_tls: both sides have proved the key of this name; "": the other side
-     * has shown a certificate (stream_subject). */
+    /* TLS is established, after stream_offer_tls or stream_begin_tls. Both sides have proved that they know the key
+     * `key_name`. If the name is empty, the other side has shown a certificate instead (stream_subject). */
     void (*secured)(void *arg, const char *key_name);
     /* A whole frame, valid during the call. */
     void (*frame)(void *arg, const struct frame *frame);

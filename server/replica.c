@@ -376,7 +376,8 @@ void replica_follow_role(struct replica *replica)
         sessions_extend_all(replica->sessions, replica->now_ms);
     }
     if (ready && !replica->leader_ready) {
-        agreement_check(replica); /* The level of a new ensemble rises at once. */
+        /* Check now, so that a new ensemble raises its feature level without delay. */
+        agreement_check(replica);
     }
     replica->leader_ready = ready;
 }

@@ -6,7 +6,7 @@
 
 #include "common/check.h"
 
-/* Fractions of the timeout, counted from the end of the lease; the session lives for 4/16 more. */
+/* Returns count/16 of the session timeout. lease_guard.h lists the deadlines in this unit. */
 static uint64_t sixteenths(const struct lease_guard *guard, uint64_t count)
 {
     return (uint64_t)guard->timeout_ms * count / 16;

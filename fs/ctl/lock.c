@@ -114,8 +114,8 @@ const struct command command_lock = {
     .summary = "run a program while holding a lock",
     .help = "Run a program while holding the lock of a node, which is created as an empty\n"
             "file if it is missing. The lock is the node's flock: flock(1) on a mounted file\n"
-            "waits in the same fair queue. The program has the path in QUORUMFS_LOCK, and in\n"
-            "QUORUMFS_FENCE a number that grows with each holder.\n"
+            "waits in the same fair queue. In the program's environment, QUORUMFS_LOCK is\n"
+            "the path and QUORUMFS_FENCE is a number that grows with each holder.\n"
             "\n"
             "  -s, --shared           allow other shared holders at the same time\n"
             "  -n, --slots N          a semaphore: up to N holders (independent of the flock)\n"

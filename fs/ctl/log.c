@@ -265,8 +265,8 @@ const struct command command_log = {
     .summary = "show who changed a file or directory, and when",
     .help = "List the changes at and below PATH that its history keeps, oldest first: zxid,\n"
             "time, host, user and program, and what happened. PATH need not exist any more.\n"
-            "The steps that a program takes to save a file are one line. The zxid of a line\n"
-            "names the state after it, for --at of get, diff and restore.\n"
+            "Saving a file is shown as one line, even if it took several steps. Pass a line's\n"
+            "zxid to --at of get, diff or restore for the state after that change.\n"
             "\n"
             "  -n, --lines N          show the newest N lines (default 100)\n"
             "  -a, --all              show each step, and temporary files\n",

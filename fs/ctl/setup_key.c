@@ -318,7 +318,7 @@ static bool has_replica(const struct setup_host *host)
     return has_one;
 }
 
-/* A host whose replica runs was set up by an earlier call. */
+/* Marks the hosts that already run a replica as done: an earlier `quorumctl setup` has set them up. */
 static void look_for_replicas(struct setup *setup)
 {
     for (size_t i = 1; i < setup->count; i++) {

@@ -84,8 +84,8 @@ const struct command command_slow = {
     .name = "slow",
     .arguments = "",
     .summary = "show where the time of slow changes went",
-    .help = "Show the last changes that took more than 100 ms, of clients of the replica that\n"
-            "answers. The columns say where the time went, in milliseconds:\n"
+    .help = "Show the last changes that took more than 100 ms. A replica lists only those of\n"
+            "its own clients. The columns say where the time went, in milliseconds:\n"
             "  LEADER   until a leader received it: no leader, or a slow network\n"
             "  DISKS    until a majority had it on disk\n"
             "  APPLY    until it was applied and answered: a busy processor\n"

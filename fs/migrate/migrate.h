@@ -217,7 +217,7 @@ struct migration {
  * are always right. */
 enum ctl_exit migrate_run(struct migration *migration);
 
-/* Completes a side's operation. The walk continues the task later, not from within this call. */
+/* The source or target calls this when its operation ends. The walk continues the task later, not within this call. */
 void migrate_done(struct migrate_task *task, enum err err);
 
 /* Fails the whole copy: no new work starts. Only the first failure is reported on stderr. `path` may be NULL. */
@@ -279,7 +279,7 @@ void migrate_ensemble_free(struct migrate_side *side); /* no operation may be pe
 /* Prints progress on stderr, at most once a second. */
 void migrate_progress(struct migration *migration);
 void migrate_note_loss(struct migration *migration, enum migrate_loss kind, const char *path);
-/* Records the losses of a node that was copied. */
+/* Records, for the summary, each property of a copied node that the target could not keep exactly. */
 void migrate_note_losses(struct migration *migration, const char *path,
                          const struct migrate_node *node);
 void migrate_lost_done(struct migration *migration);

@@ -178,7 +178,8 @@ static uint64_t changes(const struct migration *migration)
 }
 
 /* Counts the source's clients, without this import's `own` connections. Returns at least 1 if the source does not
- * answer, or for a session timeout after a server came or went: its clients may still reconnect. */
+ * answer. It also does so for one session timeout after a server has started or stopped, because clients may still
+ * reconnect. */
 static uint64_t clients_of(const struct migration *migration, struct migrate_place *place,
                            uint64_t own)
 {

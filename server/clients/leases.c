@@ -57,9 +57,9 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
 
 /* ---- touches ---- */
 
-/* A confirmed session must live for its whole timeout, so the leader does not confirm a session whose close may
- * already be in the log. Closes by an earlier leader are applied before leader_ready; this leader marks the sessions
- * that it proposes to close. */
+/* The leader does not confirm a session whose close may already be in the log, because a confirmed session must live
+ * for its whole timeout. The leader knows all such sessions: it has applied the closes of earlier leaders before
+ * leader_ready, and it marks a session when it proposes to close it. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch)
 {
     if (!replica->leader_ready) {
@@ -113,7 +113,8 @@ void leases_confirmed(struct replica *replica, uint64_t number, enum err err)
     if (round->replica == replica->identity.id) {
         leases_take_touched(replica, &touched);
     } else if (touched.n_except == 0 || tree_feature_level(replica->tree) >= FEATURE_ZOOKEEPER) {
-        /* Below FEATURE_ZOOKEEPER a replica may not understand `except`; the next touch confirms the other sessions. */
+        /* Below FEATURE_ZOOKEEPER a replica may ignore `except`, so an answer with exceptions is not sent. The next
+         * touch then confirms the live sessions. */
         Wire__PeerMessage message = WIRE__PEER_MESSAGE__INIT;
         message.body_case = WIRE__PEER_MESSAGE__BODY_TOUCHED;
         message.touched = &touched;

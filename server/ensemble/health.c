@@ -261,7 +261,7 @@ static void say_forming(const struct replica *replica, struct health *health)
     }
 }
 
-/* True if the members that would complete a majority answer, but with another key. */
+/* True if a majority is missing only because some voters use a different key. */
 static bool is_locked_out(const struct replica *replica, const struct health *health)
 {
     int strangers = 0;

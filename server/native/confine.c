@@ -181,7 +181,7 @@ static void set_left(struct replica *replica, const struct client *client, Wire_
     }
 }
 
-/* Sends an event whose directories are all inside. */
+/* Sends an event whose parent directories are all within the key's scope. */
 static void send_whole(struct replica *replica, struct client *client, const Wire__Event *whole)
 {
     Wire__Event event = *whole;

@@ -79,7 +79,8 @@ void answer_send(struct replica *replica, struct client *client, Wire__Answer *a
 void answer_read(struct replica *replica, struct client *client, const Wire__Request *request);
 /* True if the read would not block on the disk (tree_cached.h). */
 bool answer_is_cached(struct replica *replica, const Wire__Request *request);
-/* Sends the Answer of a write. With tell_me it grants no promises, except on the nodes of a transaction. */
+/* Sends the Answer of a write. `tell_me`: the client asked for the events of its own write. The Answer then grants
+ * no promises, unless the write is a transaction. */
 void answer_write(struct replica *replica, struct client *client, uint64_t call,
                   const struct tree_result *result, bool tell_me);
 void answer_error(struct replica *replica, struct client *client, uint64_t call, enum err err);

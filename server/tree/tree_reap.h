@@ -9,7 +9,7 @@
 
 /* Raises the recorded age of the ensemble to at least `age_ms`, and returns the recorded age. */
 uint64_t age_raise(struct tree *tree, uint64_t age_ms);
-/* True if the recorded age lags so far behind `age_ms` that an entry should record the new age. */
+/* True if a log entry should record `age_ms` as the ensemble's age, because the recorded age is too far behind. */
 bool age_is_due(struct tree *tree, uint64_t age_ms);
 /* Registers or unregisters a container or a node with a time to live. Ignores other nodes. */
 void reapable_added(struct tree *tree, const struct node_attr *attr);

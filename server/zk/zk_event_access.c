@@ -77,7 +77,8 @@ static bool may_know(const struct zk_event_node *subject, const struct tree_iden
 
     may = may && tree_guard_grants(subject->tree, &guard, who, ACL_READ);
     while (may && ino != ROOT_INO) {
-        /* Go from `top` to `dir` only once: after a transaction, `dir` may lie below `top`. */
+        /* The parent of `top` is taken to be `dir`, but only once: a transaction may have moved `dir` below `top`,
+         * and the walk would then never end. */
         bool is_top = ino == subject->top && !is_placed;
         is_placed = is_placed || is_top;
         ino = is_top ? subject->dir : node.attr.parent;

@@ -17,7 +17,8 @@
 #include "server/clients/command.h"
 #include "server/zk/zk_internal.h"
 
-#define PARTS_STAGE ((uint64_t)1 << 32) /* plus the sequence number of a command */
+/* The stage for the parts of a transaction has this number plus the client's current sequence number. */
+#define PARTS_STAGE ((uint64_t)1 << 32)
 
 static enum err propose_stage(struct replica *replica, struct client *client, Wire__StageOp *stage,
                               bool is_checked)

@@ -384,7 +384,7 @@ static enum err add_watch(struct reading *reading)
                            : WATCH_DATA_RECURSIVE | WATCH_CHILD_RECURSIVE);
 }
 
-/* The watch bits that a Watcher.WatcherType means for a client that has the watches `there`; 0: unknown type. Clients
+/* Converts a Watcher.WatcherType to watch bits; 0: unknown type. `there` holds the client's current watches. Clients
  * before 3.9 have no types for persistent watches and use Children and Data for them. */
 static unsigned bits_of_type(int32_t type, unsigned there)
 {

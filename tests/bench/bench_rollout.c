@@ -178,7 +178,7 @@ static void run_hosts(size_t count, char **servers, size_t server_count)
         if (i % IN_LOOP_MAX == 0) {
             CHECK(uv_loop_init(&loops[loop_count++]) == 0);
         }
-        /* With one address only, a client reconnects at the first late pong. */
+        /* Give each client all addresses: a client with only one reconnects as soon as a pong is late. */
         buffer_clear(&list);
         for (size_t k = 0; k < server_count; k++) {
             expect_ok(buffer_printf(&list, k != 0 ? ",%s" : "%s", servers[(i + k) % server_count]));

@@ -158,7 +158,7 @@ if [ -e /usr/share/java/zookeeper.jar ]; then
     THEIRS=$(leader_first "$ZOOKEEPER" "$THEIR_LEADER")
 fi
 
-# Process numbers are words without blanks: one argument each.
+# Split the process ids at blanks and newlines, into one array element each.
 IFS=$' \n' read -r -d '' -a their_pids < <([ -z "$THEIRS" ] || zookeeper_pids) || true
 
 ADDRESSES=([quorumfs]=$OURS [zookeeper]=$THEIRS)

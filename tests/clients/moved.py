@@ -5,8 +5,8 @@
 #   moved.py build ADDRESS         makes /app with all kinds of nodes and /large with 2,000, says "built"
 #                                  and holds the ephemeral ones until standard input ends
 #   moved.py special ADDRESS       adds a container and a node with a time to live to /app
-#   moved.py live ADDRESS          makes /live, which the next one changes
-#   moved.py change ADDRESS
+#   moved.py live ADDRESS          makes /live
+#   moved.py change ADDRESS        changes, removes and adds nodes below /live
 #   moved.py dump [stamps] ADDRESS PATH FILE...
 #                                  writes into each file a line for each node below its path: what follows the path,
 #                                  length and hash of its data, ACL, and the sequence number that a child would get;

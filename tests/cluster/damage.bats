@@ -140,7 +140,7 @@ grow_to_three()
     start_replica 2
     start_replica 3
     wait_for 10 grep -q "level=error .*event=entries_lost" "$T/2/log"
-    # Longer than an election takes.
+    # The write must fail, although 2 s would be enough for an election.
     ctl 3 --timeout 2 set /a other && return 1
     wait_for 10 health_says 2 "no leader: member 2 has lost changes: start member 1;"
     wait_for 10 health_says 3 "no leader: member 2 has lost changes: start member 1;"

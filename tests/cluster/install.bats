@@ -55,7 +55,7 @@ $T/root/usr/local/bin/other" ]
     [ "$(links_of_this_machine)" = "$before" ]
 }
 
-# rocksdb_of VERSION: $T/lib/pkgconfig describes such a RocksDB.
+# rocksdb_of VERSION: writes a pkg-config file for this version of RocksDB into $T/lib/pkgconfig.
 rocksdb_of()
 {
     mkdir -p "$T/lib/pkgconfig"

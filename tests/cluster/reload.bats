@@ -225,7 +225,7 @@ PYTHON
     ran web v2
 }
 
-@test "a host with a read-only key reports again in a new session, and is away when its watch ends" {
+@test "a host with a read-only key reports again in a new session, and counts as 'away' once its watch ends" {
     local session
     keep_history
     ctl 1 create /config/a v1

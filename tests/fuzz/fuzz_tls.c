@@ -26,7 +26,7 @@ static bool find(void *arg, const char *name, struct tls_psk *out)
 
 static const struct tls_server keys = {.find = find};
 
-/* Recorded bytes cannot prove possession of the key. */
+/* Feeds the input to one TLS endpoint. The handshake must not succeed: replayed bytes cannot prove the key. */
 static void take_alone(struct tls *tls, const uint8_t *data, size_t size)
 {
     struct buffer plain = {0};

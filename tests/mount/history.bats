@@ -152,7 +152,7 @@ assert all(e.inode() == e.stat().st_ino for e in os.scandir(sys.argv[1]))' "$AT/
     [ "$(cat "$AT/$zxid/sub/f")" = text ]
 }
 
-@test "a listing has all names of then, however many have come and gone since" {
+@test "a listing of the past is complete, however many names were created and removed since" {
     start
     local few many
     in_config() { (cd "$C" && python3 -c "import os; [os.$1(f'name-{i}') for i in range($2)]"); }

@@ -58,7 +58,7 @@ static void switch_off(struct sim_node *node)
     }
 }
 
-/* The victim is down. The checks count its log as it is now, whatever it loses later. */
+/* Saves the log of the stopped victim. The checks treat these entries as stored there, even after it loses them. */
 static void give_credit(struct sim_node *victim, const struct sim_durable *durable)
 {
     victim->is_damaged = true;

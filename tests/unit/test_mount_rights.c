@@ -227,7 +227,7 @@ static void a_mode_is_not_lost_to_a_new_owner(void **state)
     expect_shown(0644, 1000, 0);
 }
 
-/* The change that the rights overtake may set the old mode again. */
+/* The rights are sent first, and a later change sets the old mode again. The content must not undo that change. */
 static void rights_that_went_ahead_do_not_come_with_the_content(void **state)
 {
     (void)state;

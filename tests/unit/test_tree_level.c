@@ -227,8 +227,8 @@ static void enforcing_limits_needs_its_level(void **state)
 static void a_new_field_with_the_value_zero_needs_the_level_too(void **state)
 {
     struct tree_fixture *fixture = *state;
-    /* session, epoch and sequence 1, a trusted identity, and a write of nothing to the root with
-     * its field `stage` written as 0. */
+    /* An encoded command: session, epoch and sequence number are 1, and the identity is trusted. It writes 0 bytes to
+     * the root, and its field `stage` is present with the value 0. */
     const uint8_t bytes[] = {0x08, 0,    0x10, 1,    0x18, 1,    0x2a, 2,    0x08,
                              1,    0x32, 6,    0x12, 4,    0x0a, 0,    0x68, 0};
     uint8_t command[sizeof(bytes)];

@@ -191,7 +191,7 @@ static void ranges_clip(struct patch *patch, uint64_t bytes)
     }
 }
 
-/* Keeps invariant 2. */
+/* Turns the appended bytes into a range at the known end of the data (invariant 2, at the top of this file). */
 static enum err append_fold(struct patch *patch, uint64_t base_bytes)
 {
     if (patch->append.len == 0) {

@@ -339,8 +339,8 @@ static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Runs after the publish in flight, which also sets the times and could finish later: a large file is sent in parts.
- * A failure of that publish is reported to the writer, not here. */
+/* Runs after the publish in flight has ended. Otherwise a large file, which is sent in parts, could arrive later and
+ * overwrite the new times. A failure of that publish is reported to the writer, not here. */
 static void setattr_call(struct task *task, enum err published)
 {
     struct attr_task *set = (void *)task;
@@ -394,7 +394,7 @@ static bool setattr_rights_wait(struct attr_task *set)
     return ops_rights_wait(task, &rights);
 }
 
-/* Times join changes that are not published yet: set after the last write, they win. */
+/* Adds the times to the file's unpublished changes. They replace the times of earlier writes. */
 static void setattr_times_to_patch(const struct attr_task *set)
 {
     struct inode *inode = set->task.inode;

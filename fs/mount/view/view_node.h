@@ -22,7 +22,7 @@ enum view_kind {
     VIEW_PAST,    /* DIR/.quorumfs/at/MOMENT, and all below */
 };
 
-/* Identifies a node, together with its name and path. Has no padding, because it is hashed. */
+/* A node's hash key is this struct followed by the node's name and path. So the struct must have no padding. */
 struct view_key {
     uint64_t parent; /* nodeid */
     uint64_t zxid;   /* VIEW_PAST: the moment's zxid; else 0 */
