@@ -81,7 +81,7 @@ systemd-sysusers quorumfs-server.conf
 
 %files
 %license LICENSE
-%doc CHANGELOG.md docs/filesystem.md docs/history.md docs/zookeeper.md
+%doc CHANGELOG.md docs/filesystem.md docs/history.md docs/rollout.md docs/zookeeper.md
 %{_bindir}/quorumctl
 %{_bindir}/quorumfs
 %{_sbindir}/mount.*quorumfs

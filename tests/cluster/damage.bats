@@ -252,7 +252,8 @@ grow_and_lose_the_members()
     mv "$T/copy" "$T/$other/data"
     : >"$T/$other/log"
     start_replica "$other"
-    wait_for 20 grep -q "level=error .*event=entries_lost .*leader=$leader" "$T/$other/log"
+    # On a slow machine the leader has stepped down meanwhile, and its vote request reveals the loss.
+    wait_for 20 grep -qE "level=error .*event=entries_lost .*leader=($leader|0) " "$T/$other/log"
     # The replica catches up and has the lost entries again.
     wait_for 20 serves "$other"
     kill_replica "$leader"

@@ -136,7 +136,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     wait_for 10 grep 'event=refused_by_peer peer=3' "$T/copy/log"
     ctl 1 create /a # the leader would have changed the members by now
     [ "$(ctl 1 members | grep -c 'voter *yes')" = 3 ]
-    [ "$(grep -c 'event=stranger_refused peer=2 reason="the replica of this id runs' "$T/1/log")" = 1 ]
+    [ "$(grep -c 'event=stranger_refused peer=2 reason="a replica with this id is already running' "$T/1/log")" = 1 ]
     ! grep member_wiped "$T"/?/log || false
     # The copy keeps reconnecting, but does not log each attempt.
     [ "$(wc -l <"$T/copy/log")" -lt 12 ]

@@ -79,8 +79,8 @@ END
     [ "$(events all | tail -n 1)" = "removed /w 0" ]
     wait_for 5 has_lines plain 12
     diff <(events plain) <(events all | grep -v 'a.x20name')
-    # The zxids grow.
-    sort -c -n -k 1,1 "$T/all.lines"
+    # The zxids never fall.
+    sort -c -s -n -k 1,1 "$T/all.lines"
     end_watch
     [ ! -s "$T/all.err" ]
 }

@@ -214,6 +214,7 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
     (void)snprintf(child, sizeof child, "/e%" PRIu64 "/c-", client->id);
     switch (write->kind) {
     case SIM_WRITE_SETUP:
+    case SIM_WRITE_OUTSIDE: /* Its value is never 0. */
         send_create(client, write, write->value == 0 ? "/q" : path);
         break;
     case SIM_WRITE_CREATE:
@@ -265,9 +266,6 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
         break;
     case SIM_WRITE_KEY:
         send_key(client, write);
-        break;
-    case SIM_WRITE_OUTSIDE:
-        send_create(client, write, path);
         break;
     case SIM_WRITE_HISTORY:
         sim_history_send(client, write);
