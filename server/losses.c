@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handles a disk that has lost data that the replica had acknowledged (docs/consensus.md, "Damaged and old disks").
+ * Handles the loss of acknowledged data from this replica's disk (docs/consensus.md, "Damaged and old disks").
  *
  *     lost              others vote                               the only voter
  *     entries           votes only for replicas that have them    continues without them

@@ -241,8 +241,8 @@ out:
 
 /* ---- append ---- */
 
-/* Zeroes space ahead of small groups. The first write to preallocated space needs a metadata update, which
- * fdatasync waits for; the following groups then avoid that. A full disk is no error: the zeros are optional. */
+/* Zeroes space ahead of small groups. The first write to preallocated space needs a metadata update, and fdatasync
+ * waits for it. Groups written over the zeros need no such update. A full disk is no error: the zeros are optional. */
 static enum err write_zeros(struct log *log, const char *name, uint64_t from)
 {
     static const uint8_t zeros[ZEROS_BYTES];

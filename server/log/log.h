@@ -59,8 +59,8 @@ struct log_options {
 /* Space is low below this many free bytes (or a sixteenth of a smaller file system): the next segment would not
  * fit. Space stops being low at a quarter more. */
 #define LOG_LOW_SPACE_BYTES ((uint64_t)LOG_SEGMENT_BYTES)
-/* The reserve is a quarter of a segment (or a sixteenth of a smaller file system). That holds the deletes and
- * closes needed until segments can be removed. */
+/* The reserve is a quarter of a segment (or a sixteenth of a smaller file system). That is enough to log the deletes
+ * and closes until old segments can be removed. */
 #define LOG_RESERVE_PART 4u
 #define LOG_SPACE_PART   16u
 
@@ -101,7 +101,7 @@ void log_close(struct log *log);
 /* Makes {term, vote} durable in both slots, so that one bad sector cannot destroy it. */
 enum err log_save_term(struct log *log, uint64_t term, uint64_t vote);
 
-/* Durably records the leader's report that the log once had this entry and has lost it. log_open reports the entry
+/* Durably records that the log once had this entry and has lost it, as the leader reported. log_open reports the entry
  * as state->lost_index until the log has it again. */
 enum err log_save_end(struct log *log, uint64_t index, uint64_t term);
 
@@ -189,7 +189,7 @@ enum err log_thread_start(struct log *log, void (*wake)(void *arg), void *arg,
 /* From the loop. Submissions that wait are merged into one group with one fdatasync. ERR_MEMORY. */
 enum err log_thread_submit(struct log_thread *thread, const struct log_save *save);
 
-/* From the loop: schedules log_compact between two groups. The highest requested index wins. */
+/* From the loop: schedules log_compact between two groups. Of several pending requests, the highest index is used. */
 void log_thread_compact(struct log_thread *thread, uint64_t index);
 
 /* From the loop: returns the work that became durable since the last poll (merged: the newest term, the last index)

@@ -3,7 +3,7 @@
  * Removes entries from the log: the newest (truncate), the oldest (compact) or all (reset).
  *
  * Invariants:
- *   1. A segment leaves the table before its file is removed: no reader opens a name that is gone.
+ *   1. A segment leaves the table before its file is removed, so no reader opens a deleted file.
  *   2. Segments are removed from one end only, each durably before the next, so a crash leaves no hole.
  */
 #include <fcntl.h>

@@ -18,7 +18,7 @@
 #include "common/check.h"
 #include "server/log/log_internal.h"
 
-/* Interruptions in a row that one call survives; beyond that something is badly wrong. */
+/* A call fails after this many interruptions. */
 #define INTERRUPTS_MAX 1000
 
 /* True if the failed call was only interrupted and should be retried. */
@@ -208,7 +208,7 @@ enum err log_disk_unlink(struct log_disk *disk, const char *name)
 
 enum err log_disk_list(struct log_disk *disk, void (*each)(void *arg, const char *name), void *arg)
 {
-    /* Only opening the folder can be interrupted: no name comes twice. */
+    /* Only opening the folder can be interrupted, so a retry lists no name twice. */
     long result = TEMP_FAILURE_RETRY(disk->io->list(disk->io->context, disk->folder, each, arg));
 
     return result == 0 ? ERR_OK : failed(disk, "readdir", ".", 0, errno);

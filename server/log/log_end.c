@@ -9,12 +9,12 @@
  * No entry after the members index changes the members. So a single voter can tell whether its
  * lost entries may have added other voters.
  *
- * It is written after each group and synced about once a second by the log thread, so it adds no sync to a write.
+ * The file is written after each group and synced about once a second by the log thread, so it adds no sync to a write.
  * After a power failure it may lag behind the log, but it is never wrong.
  *
  * Invariants:
- *   1. It names no entry that the log has not held durably, and none that was removed since.
- *   2. While it is ahead of the log it is not changed: it is the only record of the missing entries.
+ *   1. The file names only an entry that was once durable in the log and has not been truncated since.
+ *   2. While the file is ahead of the log it is not changed, because it is the only record of the missing entries.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -167,7 +167,7 @@ bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t 
 
 /* The index is sparse: one mark per about 64 KiB of file, and one after each truncation. A mark covers the indexes
  * from its own up to the next mark's. Searching from the mark's offset, the first group that holds such an index
- * holds the live entry. (Truncated entries lie under earlier marks, beyond the indexes that those cover.) */
+ * holds the live entry. (Truncated entries are stored after earlier marks, which no longer cover them.) */
 struct log_mark {
     uint64_t index;
     uint64_t offset;
@@ -289,7 +289,7 @@ bool log_make_room(struct log *log, enum err *err);
 /* Looks for the reserve. (log_space.c) */
 enum err log_space_open(struct log *log);
 
-/* Finds all segments, checks every group, makes the tail anew, or the first segment of a new log.
+/* Finds all segments, checks every group and rewrites the tail. In a new log, creates the first segment.
  * (log_recover.c) */
 enum err log_recover(struct log *log, const struct log_options *options, struct log_state *state,
                      struct buffer *error);

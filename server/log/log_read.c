@@ -12,7 +12,7 @@
 #include "common/check.h"
 #include "server/log/log_internal.h"
 
-/* The size of one read: an append message for a follower needs few system calls. */
+/* The size of one read. It is large, so that an append message for a follower needs few system calls. */
 #define WINDOW_BYTES (256u * KIB)
 
 /* ---- the window ---- */

@@ -32,7 +32,8 @@ bool log_end_is_ahead(const struct log *log);
 bool log_end_has_lost_members(const struct log *log);
 /* Notes that this entry may change the members. The next write of the file `end` records this. */
 void log_end_note_members(struct log *log, uint64_t index);
-/* As log_end_note, after recovery: the file may lag after a power failure or an older release. */
+/* Like log_end_note, but called after recovery. The file may lag behind the log after a power failure, or if an older
+ * release wrote the log. */
 enum err log_end_catch_up(struct log *log);
 /* Records that the log is durable up to log->last. */
 enum err log_end_note(struct log *log);

@@ -9,8 +9,8 @@
  *     a gap between two segments       -> ERR_CORRUPT
  *     segments of an older generation  -> removed: the log was reset
  *
- * At most one group is ever unsynced, and a segment is begun only when all before it is synced, so
- * a torn group is the last. log_torn.c tells it from one that was damaged later.
+ * Only the last group can be torn: at most one group is ever unsynced, and a new segment is created only after all
+ * earlier groups are synced. log_torn.c distinguishes a torn group from one that was damaged later.
  */
 #include <fcntl.h>
 #include <inttypes.h>
@@ -323,8 +323,8 @@ static enum err recreate_tail(struct log *log)
 }
 
 /* Like recreate_tail, when there is no space for a new file: rewrites the same bytes in place. After a crash each
- * sector holds either its current or its previously durable content, so no durable data is lost; nothing else was
- * trusted. */
+ * sector holds either its current or its previously durable content, so no durable data is lost. Data that was not
+ * durable has not been relied on yet. */
 static enum err renew_tail_in_place(struct recovery *recovery)
 {
     struct log *log = recovery->log;

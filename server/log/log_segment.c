@@ -127,7 +127,7 @@ static enum err group_begin(struct buffer *out, const struct log_group *group, u
         return ERR_MEMORY;
     }
     out->len = group->bytes;
-    put_be64(bytes, 0); /* the checksum comes last, and the trailer reads this sector before it */
+    put_be64(bytes, 0); /* log_trailer_put reads this sector before the checksum is set */
     put_be32(bytes + 8, GROUP_MAGIC);
     put_be32(bytes + 12, group->kind);
     put_be32(bytes + 16, group->bytes);

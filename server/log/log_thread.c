@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The log on a thread of its own, so that the loop never waits for a disk. The loop submits work
- * and polls for completions; the thread takes all work that waits as one batch, which is mostly one group and one
- * fdatasync: while one batch is being synced the next one gathers.
+ * The log on a thread of its own, so that the loop never waits for a disk. The loop submits work and polls for
+ * completions. The thread takes all waiting work as one batch, which is usually one group and one fdatasync. While a
+ * batch is being synced, the work for the next one accumulates.
  *
  *     loop: submit -> waiting -> (thread: takes a batch, writes, syncs) -> done -> poll: loop
  *
  * Invariants:
  *   1. Work is done and reported in the order of submission.
- *   2. References to entries are taken and given back on the loop only: their counts are not
- *      atomic. The thread reads entries between the two.
+ *   2. Only the loop takes and releases references to entries, because the counts are not atomic. The thread reads an
+ *      entry while the loop holds a reference.
  *   3. A batch is reported as a whole, after all of it is durable. In a batch the newest
- *      {term, vote} is written first, then at most one truncation, then the entries: if the process dies in
- *      between, no message that depends on the batch has been sent.
+ *      {term, vote} is written first, then at most one truncation, then the entries. If the process dies in between, no
+ *      message that depends on the batch has been sent.
  *   4. After a failed write nothing is reported; the process ends. A full disk blocks the batch and all later ones;
  *      only the removal of old segments continues, because it makes room.
  */
@@ -130,7 +130,7 @@ static _Noreturn void give_up(struct log_thread *thread, const struct log_save *
     _exit(1);
 }
 
-/* True if the job can join the batch: a truncation must come before all entries, and all entries must fit one
+/* True if the job can be added to the batch. A truncation must come before all entries, and all entries must fit one
  * group. A larger job is a batch of its own. */
 static bool fits(const struct batch *batch, size_t batch_bytes, const struct job *job)
 {

@@ -5,8 +5,8 @@
  *
  * Unwritten space reads as zeros, and a crash keeps or loses each sector of an unfinished write as a whole. So a
  * torn group is correct except for some sectors that are all zeros. Every other difference is damage. The trailer
- * of a group makes the missing sectors known: its last byte is never zero, and it counts the sectors that were
- * zeros from the beginning.
+ * of a group reveals missing sectors. Its last byte is never zero, and it counts the sectors that were meant to be all
+ * zeros.
  *
  * This file does no I/O.
  */

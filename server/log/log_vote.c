@@ -9,8 +9,8 @@
  *   2. A vote is answered only after both slots have it, each with an fdatasync of its own
  *      (docs/consensus.md, "Terms and votes"). So a crash leaves one intact slot, and one bad sector never loses a
  *      vote that was sent.
- *   3. At a start the record is written anew before it is trusted: a failed sync before may have
- *      left it in the page cache only.
+ *   3. At start the record is rewritten before it is trusted, because an earlier failed sync may have left it in the
+ *      page cache only.
  *   4. A record with no intact slot is left untouched until there is a new vote, so the next start sees the loss
  *      too.
  */

@@ -7,7 +7,7 @@
  *   2. While {term, vote} is not durable, messages go to `deferred` (docs/consensus.md,
  *      "Terms and votes"). At most one record is being saved, so a report always refers to that record.
  *   3. Effects stay until raft_effects_done. Events may be stepped between raft_effects and
- *      raft_effects_done (their effects are the next turn's), but none that truncates the log.
+ *      raft_effects_done (their effects are the next turn's), unless they truncate the log.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -46,7 +46,8 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_start 
     raft->members_before_index = start->members_before_index;
     raft_progress_update(raft);
     raft_election_reset(raft);
-    raft->reads.request = raft_random(raft) >> 1; /* raft_read.c says why; never overflows */
+    raft->reads.request =
+        raft_random(raft) >> 1; /* differs from numbers before a restart; never overflows */
     if (raft->self_voter && !raft->is_joint && raft_members_voters(&raft->members) == 1) {
         raft->election_deadline_ms = raft->now_ms; /* the only voter need not wait */
     }
@@ -326,8 +327,8 @@ static void step_peer_closed(struct raft *raft, uint64_t id)
     }
     if (raft->role == RAFT_LEADER && peer != NULL) {
         raft_progress_probe(raft, peer); /* messages in flight are lost */
-        /* The peer may return with an older disk. Only entries that it acknowledges again count for a majority or
-         * are committed on it. */
+        /* The peer may return with an older disk. So an entry counts for a majority, and is reported to the peer as
+         * committed, only after the peer has acknowledged it again. */
         peer->match = PLANT(MATCH_KEPT, peer->match, 0);
         /* a heartbeat reports `had` to the peer */
         raft->heartbeat_wanted = raft->heartbeat_wanted || peer->had > 0;

@@ -157,8 +157,8 @@ struct raft_event {
     struct raft_entry **entries;
     size_t entry_count;
     const struct raft_members *members;
-    /* An entry dated less than this before the previous entry gets the previous entry's time, because clocks never
-     * agree fully. 0: no limit. */
+    /* If the entry's time is before the previous entry's by less than this, it gets the previous entry's time, because
+     * clocks never agree fully. 0: no limit. */
     int64_t time_back_ns;
     uint64_t peer;
     uint64_t index;

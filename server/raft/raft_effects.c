@@ -60,7 +60,7 @@ void raft_outbox_add(struct raft *raft, struct raft_outbox *outbox,
     size_t *entry_at = raft_grow(raft, outbox->entry_at, &outbox->entry_at_capacity,
                                  outbox->count + 1, sizeof(*entry_at));
 
-    /* Either may have moved although the other failed. */
+    /* One array may have been reallocated even if the other could not grow. */
     outbox->messages = messages != NULL ? messages : outbox->messages;
     outbox->entry_at = entry_at != NULL ? entry_at : outbox->entry_at;
     if (messages == NULL || entry_at == NULL) {
@@ -275,7 +275,7 @@ void raft_effects_done(struct raft *raft)
     }
     raft->loss_is_news = raft->loss_is_news && effects->lost_index == 0;
     if (effects->save_count > 0) {
-        /* Invariant 3 of raft.c. */
+        /* The log was not truncated since raft_effects (invariant 3 of raft.c). */
         CHECK_OP(raft->reported.truncations, ==, raft->log.truncations);
         raft_log_submitted(&raft->log, effects->save_count);
     }

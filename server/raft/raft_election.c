@@ -22,7 +22,7 @@
  *      The candidate decides which votes count.
  *   7. A replica whose disk has lost entries votes as if it still had them, and does not campaign.
  *   8. A voter demoted by an entry that is not known to be committed may still campaign, without counting its own
- *      vote: such replicas may be the only ones with the entry (dissertation 4.2.2).
+ *      vote: demoted voters may be the only replicas that have the entry (dissertation 4.2.2).
  *
  * Rule 2 does not apply after the leader's connection broke, so that a killed leader is replaced at once.
  */
@@ -209,7 +209,7 @@ static void win_if_won(struct raft *raft)
     }
 }
 
-/* Gives up as soon as a majority is impossible, which makes a split vote cheap. */
+/* Ends the campaign as soon as a majority is impossible, so that a split vote costs little time. */
 static void give_up_if_lost(struct raft *raft)
 {
     bool voted = raft->role == RAFT_CANDIDATE;
@@ -309,7 +309,8 @@ static bool is_up_to_date(const struct raft *raft, const struct raft_message *me
 }
 
 /* Two simultaneous pre-candidates would both win the pre-vote and then split the vote. So if their logs are equal,
- * the lower id steps back. Other replicas give the candidate they support a little time. */
+ * the one with the lower id becomes a follower again. A follower that grants a pre-vote delays its own campaign a
+ * little. */
 static void yield_to(struct raft *raft, const struct raft_message *message)
 {
     uint64_t deadline_ms = raft->now_ms + YIELD_MS + random_between(raft, 0, GONE_MS);

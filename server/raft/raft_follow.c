@@ -4,11 +4,11 @@
  *
  * Invariants of a follower:
  *   1. Entries up to the commit index are never removed.
- *   2. An entry that may equal the leader's is never removed, not even to write it again: it may be
- *      counted as durable here. So terms must be known before a truncation; those of entries from
- *      before the start are read from the own disk first (raft_log_scanned).
- *   3. It acknowledges min(durable, verified): durable entries that a message of this term's leader
- *      has covered. Entries sent only by an older leader do not count.
+ *   2. An entry that may equal the leader's is never removed, not even to write it again, because the leader may count
+ *      it as durable here. So a truncation needs the terms of the entries. The terms of entries written before this
+ *      process started are first read from disk (raft_log_scanned).
+ *   3. It acknowledges min(durable, verified). An entry is verified once a message from this term's leader has shown
+ *      that it matches the leader's log. Entries sent only by an older leader do not count.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"

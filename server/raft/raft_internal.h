@@ -54,8 +54,8 @@ bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term);
 bool raft_log_lacks(const struct raft_log *log);
 /* Records that the disk once had this entry. True if this reveals a loss that was not known yet. */
 bool raft_log_had(struct raft_log *log, uint64_t index, uint64_t term);
-/* Drops old entries from memory: those up to `done_index` above RAFT_TAIL_BYTES_MIN, later ones above
- * RAFT_TAIL_BYTES_MAX. */
+/* Drops the oldest entries from memory. Entries up to `done_index` are dropped while more than RAFT_TAIL_BYTES_MIN are
+ * in memory, later entries only while more than RAFT_TAIL_BYTES_MAX are. */
 void raft_log_trim(struct raft_log *log, uint64_t done_index);
 /* Sets *index to the largest index <= *index whose term is <= term, and *out_term to its term. If the search
  * reaches unknown terms, it stops there with *out_term 0. */
@@ -79,7 +79,7 @@ bool raft_members_can_follow(const struct raft_members *now, const struct raft_m
  * and no member leaves: then it is `wanted`. */
 enum err raft_members_between(const struct raft_members *now, const struct raft_members *wanted,
                               struct raft_members *out);
-/* Returns the final configuration of a joint one. */
+/* Returns the configuration that follows a joint one. */
 struct raft_members raft_members_final(const struct raft_members *joint);
 
 /* ---- raft_progress.c ---- */
@@ -110,7 +110,8 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
  * the peer reported it, or 0. It is needed because we do not know the terms of entries from before our start. */
 void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
                     uint64_t term);
-/* Call when a term begins: its leader may replace uncommitted entries. */
+/* Call when a term begins. Lowers each peer's `had` to the commit index, because the new leader may replace uncommitted
+ * entries. */
 void raft_loss_enter_term(struct raft *raft);
 /* Checks whether the message names entries that the local disk has lost. Ignores messages of an older term. */
 void raft_loss_on_message(struct raft *raft, const struct raft_message *message);

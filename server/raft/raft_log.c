@@ -9,8 +9,8 @@
  *                                          |durable       |submitted    |not yet     |
  *
  * Saves are reported by (index, term). An index may be written, truncated and written again, even
- * with the same term (ABA), so a truncation is submitted only when nothing is in flight: invariant
- * 4 of struct raft_log.
+ * with the same term (ABA), so a truncation is submitted only when no save is in flight (invariant 4 of struct
+ * raft_log).
  */
 #include "server/raft/raft_internal.h"
 
@@ -125,7 +125,7 @@ bool raft_log_term(const struct raft_log *log, uint64_t index, uint64_t *out_ter
     return true;
 }
 
-/* Adds a run at the end of one of the two tables; the oldest is forgotten when it is full. */
+/* Appends a run to log->runs or log->scan. If the table is full, the oldest run is dropped. */
 static void run_add(struct raft_run *runs, size_t *count, uint64_t index, uint64_t term)
 {
     if (*count > 0 && runs[*count - 1].term == term) {

@@ -5,8 +5,8 @@
  * Heartbeats and pre-votes name that entry, and a peer whose log ends before it knows of its loss.
  *
  * Invariants:
- *   1. A peer's `had` is committed, or an entry in the log of this term's leader. So the peer cannot
- *      have removed it unless it is in a newer term, and an intact disk is never mistaken for an old one.
+ *   1. A peer's `had` is committed, or an entry in the log of this term's leader. So the peer can have removed that
+ *      entry only in a newer term, and an intact disk is never mistaken for an old one.
  *   2. A replica that learns of a loss has forgotten its term, too. It enters the sender's term, so that no deposed
  *      leader can form a majority with it.
  */

@@ -2,19 +2,19 @@
  *
  * Linearizable reads without a log entry (ReadIndex, dissertation 6.4).
  *
- * Leader: waiting reads get a heartbeat round and a read index. The index is the current commit index, or a higher
- * one that a follower may have committed first (raft_follow.c). The reads complete once that index is committed
- * here and a majority has answered their round or a later one: no other leader can have committed anything before
- * then. Rounds only grow, so an answer to an old one confirms nothing new (etcd-io/raft #397). Before the no-op of
- * the term is committed no read gets a round: the commit index may lag behind what an earlier leader answered.
+ * Leader: waiting reads get a heartbeat round and a read index. The index is the current commit index, or a higher one
+ * if a follower may have committed entries before the leader (raft_follow.c). The reads complete once that index is
+ * committed here and a majority has answered their round or a later one: no other leader can have committed anything
+ * before then. Rounds only grow, so an answer to an old one confirms nothing new (etcd-io/raft #397). Before the no-op
+ * of the term is committed no read gets a round: the commit index may lag behind what an earlier leader answered.
  *
  * A follower's request itself confirms the leader: the follower was still in this term after its reads arrived. If
  * the two are a majority, as in an ensemble of three, the answer needs no round. The request confirms no other
  * reads, because they may have arrived after it was sent.
  *
  * Follower: waiting reads go to the leader as one numbered request, and the answer completes all reads up to its
- * number. Numbers start at a random value. So a number from before a restart is either below all current numbers
- * and completes nothing, or above them and is ignored.
+ * number. Numbers start at a random value. So an answer to a request from before a restart does no harm. If its number
+ * is too low, it completes no read; if it is too high, it is ignored.
  *
  * Invariant: the first `asked` reads have a round, ascending; the others have none.
  */

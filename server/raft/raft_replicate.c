@@ -4,11 +4,11 @@
  *
  * Invariants of a leader:
  *   1. It never removes or rewrites an entry of its log.
- *   2. It commits by counting only entries of its own term (dissertation 3.6.2, figure 3.7);
- *      older ones are committed with them.
- *   3. A peer's match is what that peer said is durable and equal, in this term and since
- *      its connection last broke.
- *   4. Heartbeats carry no entries and wait for no window.
+ *   2. Only entries of its own term are committed by counting replicas (dissertation 3.6.2, figure 3.7). Older entries
+ *      are committed with them.
+ *   3. A peer's match is the last entry that the peer has acknowledged as durable and equal to ours. Only
+ *      acknowledgements of this term and of the current connection count.
+ *   4. Heartbeats carry no entries and are sent even if the peer's window of appends is full.
  */
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
@@ -170,9 +170,9 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
         peer->durable_sent = raft->log.durable_index;
         raft->durable_announced = raft->log.durable_index;
     } else {
-        /* The peer remembers this index (raft_loss.c). It must be committed: a peer with older
-         * members may take the two of us for a majority and commit up to it, and our reads would
-         * not wait for that. */
+        /* The peer remembers this index (raft_loss.c). The index must be committed. Otherwise a peer with an older
+         * configuration could take the two of us for a majority and commit up to the index, and our reads would not
+         * wait for those entries. */
         peer->durable_sent = raft->log.durable_index < raft->log.commit_index
                                  ? raft->log.durable_index
                                  : raft->log.commit_index;
@@ -264,7 +264,7 @@ static bool send_next(struct raft *raft, struct raft_progress *peer)
     return true;
 }
 
-/* True if the peer lacks the news that it needs to advance its commit index. */
+/* True if a heartbeat would let the peer advance its commit index. */
 static bool is_behind(const struct raft *raft, struct raft_progress *peer)
 {
     bool commits = peer->commits && raft_is_majority_with(raft, peer);

@@ -6,9 +6,9 @@
  * Invariants:
  *   1. The WAL is off. A crash leaves the state after some batch, as RocksDB keeps a batch whole in one memtable
  *      and flushes memtables in order; the log has all later entries.
- *   2. One column family: without a WAL, a crash can leave several inconsistent.
- *   3. No write waits inside RocksDB. From version 8.9 on its recovery from a full disk waits for
- *      all writes to end, and a write that waits for a flush would never end.
+ *   2. There is one column family. Without a WAL, a crash could leave several families inconsistent with each other.
+ *   3. No write waits inside RocksDB. From version 8.9 on, RocksDB recovers from a full disk only after all writes have
+ *      ended. A write that waits for a flush would therefore deadlock.
  *   4. No row is removed by a range, so iterators may ignore such removals.
  */
 #include "server/store/database_internal.h"
@@ -196,13 +196,13 @@ enum err database_flush(struct database *database, bool wait)
     rocksdb_flush(database->db, options, &error);
     rocksdb_flushoptions_destroy(options);
     err = classify_error("flush_failed", error);
-    /* A flush that found the disk full while RocksDB was recovering from another is reported as successful
+    /* RocksDB reports success for a flush that finds the disk full during the recovery from an earlier failure
      * (facebook/rocksdb#8046). */
     return err == ERR_OK && wait && has_unflushed(database) ? ERR_NO_SPACE : err;
 }
 
-/* The smallest byte string above all that begin with the prefix: the prefix without its trailing
- * 0xff bytes, its last byte one higher. 0: there is none, or it is too long for us. */
+/* Computes the smallest byte string that sorts after all keys with this prefix: drops trailing 0xff bytes and
+ * increments the last byte. Returns its length, or 0 if there is none or it exceeds BOUND_BYTES_MAX. */
 static size_t bound_of_prefix(const void *prefix, size_t prefix_len, char *bound)
 {
     const unsigned char *bytes = prefix;

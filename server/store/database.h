@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The store's interface to RocksDB: point reads, scans, batch writes and checkpoints. Any failure after the open
- * ends the process, because a replica that cannot trust its disk must stop; the log has all that the store lacks.
- * The exception is a full disk, which is waited out.
+ * ends the process, because a replica that cannot trust its disk must stop; the log has all changes that the store
+ * lacks. The exception is a full disk: the store waits for space.
  *
  * A row is "cached" if it can be read without waiting for the disk, else "cold".
  */

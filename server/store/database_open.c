@@ -34,7 +34,7 @@
 #define MEMTABLE_BLOOM_PART        0.02       /* fraction of a write buffer */
 #define BLOB_GARBAGE_PART          0.5        /* a blob file with more garbage is rewritten */
 #define BACKGROUND_JOBS_MAX        2          /* one flush, one compaction */
-#define SYNC_STEP_BYTES            (1u * MIB) /* no long stall of other fsyncs at a flush */
+#define SYNC_STEP_BYTES            (1u * MIB) /* so that a flush does not stall other fsyncs for long */
 #define INFO_LOG_LEVEL_FATAL       4          /* InfoLogLevel of RocksDB */
 #define INFO_LOG_BYTES_MAX         (1u * MIB)
 #define INFO_LOG_FILES_MAX         2
@@ -117,8 +117,8 @@ static void set_file_options(rocksdb_options_t *options)
     /* Both of these steps would make the start time depend on the number of files. */
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
     rocksdb_options_set_skip_checking_sst_file_sizes_on_db_open(options, 1);
-    /* Log only the header. Debian's library has assertions on, and one of them aborts the process at the next line
-     * after a line found the disk full. Errors reach our own log anyway. */
+    /* Log only the header. Debian's library has assertions on. If a log line finds the disk full, an assertion aborts
+     * the process at the next line. Errors reach our own log anyway. */
     rocksdb_options_set_info_log_level(options, INFO_LOG_LEVEL_FATAL);
     rocksdb_options_set_max_log_file_size(options, INFO_LOG_BYTES_MAX);
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES_MAX);
@@ -131,7 +131,7 @@ static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
         /* The rows of a batch are sorted by key. Within a key space (the first byte), the memtable uses the
          * previous insert as a hint for the next. */
         "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.1;"
-        /* RocksDB would reserve megabytes for a new file: on a nearly full disk all that is left. */
+        /* RocksDB would reserve megabytes for a new file, which could take all space left on a nearly full disk. */
         "allow_fallocate=false;"
         /* Nothing reads the file OPTIONS. From RocksDB 8.8 on a start would fail without space for it. */
         "fail_if_options_file_error=false";

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Non-blocking file reads inside a RocksDB call. RocksDB can only tell whether its own cache has a row, but a read
- * from the page cache is also faster than handing it to another thread.
+ * Non-blocking file reads inside a RocksDB call. RocksDB can only tell whether its own cache has a row. But a row in
+ * the page cache should be read at once too, because that is faster than handing the read to another thread.
  *
- * The pread() below interposes that of the C library for the whole process (disk_quota.c says why).
+ * The pread() below interposes that of the C library for the whole process (RocksDB's C API has no hook for file I/O).
  */
 #undef _FORTIFY_SOURCE /* its pread() is inline and cannot be defined here */
 

@@ -4,8 +4,8 @@
  * the store thread, oldest first.
  *
  * Invariants:
- *   1. A key in a newer map is newer than the same key in an older one, and that one is newer than
- *      the same key in RocksDB: a reader takes the first that it finds.
+ *   1. For the same key, a newer map has a newer value than an older map, and any map has a newer value than RocksDB.
+ *      So a reader uses the first value that it finds.
  *   2. A frozen map does not change while it is frozen, so that two threads may read it.
  */
 #include "server/store/overlay.h"

@@ -7,7 +7,7 @@
  *   1. A frozen map holds the results of whole entries only, as it is frozen between two entries;
  *      so RocksDB always holds the state after some entry, and its applied index names that entry.
  *   2. The frozen map is dropped only after its batch is in RocksDB: a reader never misses it.
- *   3. A job is on its way exactly while store_thread_is_busy(); a frozen map implies that.
+ *   3. store_thread_is_busy() is true exactly while a job is outstanding. If a frozen map exists, a job is outstanding.
  *   4. Maps reach RocksDB in order and without gaps, because later results depend on earlier ones. If a map cannot
  *      be written, no later map is.
  *

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The rows of the tree on disk: RocksDB with its WAL off, one column family, and before it an overlay in memory that
- * takes the results of entries (docs/consensus.md, "The store"). Reads go overlay, frozen overlays, row cache, RocksDB.
- * The overlay is frozen when it is old (OVERLAY_FREEZE_MS) or large (OVERLAY_FREEZE_BYTES), and written by the store
- * thread as ONE batch; the tree keeps its applied index in a row of the same overlay, so data and applied index are
- * always consistent.
+ * takes the results of entries (docs/consensus.md, "The store"). A read searches the overlay, the frozen overlays, the
+ * row cache and RocksDB, in this order. The overlay is frozen when it is old (OVERLAY_FREEZE_MS) or large
+ * (OVERLAY_FREEZE_BYTES), and written by the store thread as ONE batch; the tree keeps its applied index in a row of
+ * the same overlay, so data and applied index are always consistent.
  *
  * Call all functions from the loop unless noted. This is the only folder that includes <rocksdb/c.h>.
  */
@@ -43,15 +43,14 @@ void store_close(struct store *store);
  * line and ends the process with status 1. */
 struct kv store_kv(struct store *store);
 
-/* To be called between two entries, never within one: takes back a written overlay, freezes the
- * active one if it is due (`now_ms` monotonic) and none is on its way, asks for a flush when
- * `log_bytes` (bytes of log appended so far, any base) has grown by STORE_FLUSH_LOG_BYTES
- * since the last flush. */
+/* Call between two entries, never within one. Releases an overlay that has been written. Freezes the active overlay if
+ * it is due (`now_ms` is monotonic) and no other is being written. Requests a flush when `log_bytes` (bytes of log
+ * appended so far, from any base) has grown by STORE_FLUSH_LOG_BYTES since the last flush. */
 void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes);
 
-/* The active overlay is full and a frozen one is still being written: do not apply further entries
- * now; `wake` will be called. While the disk is full this stays so: the same batch is tried again every 500 ms.
- * Other errors of the disk log an error line and end the process with status 1. */
+/* True if the active overlay is full and a frozen one is still being written. Apply no further entries until `wake` is
+ * called. While the disk is full this stays true, and the same batch is tried again every 500 ms. Other errors of the
+ * disk log an error line and end the process with status 1. */
 bool store_is_full(const struct store *store);
 
 /* The row as it would be after a crash now: as of the last flush. Appends the value to *out; false

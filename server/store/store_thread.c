@@ -17,7 +17,7 @@
  *
  * Invariants:
  *   1. `lock` guards all fields below it; `busy` belongs to the loop.
- *   2. At most one job is on its way, and at most one map waits to be freed.
+ *   2. At most one job is outstanding, and at most one map waits to be freed.
  *   3. `wake` is called without the lock, after the job is DONE, and never after a close began.
  */
 #include "server/store/store_thread.h"
@@ -201,7 +201,7 @@ static enum err write_map(struct store_thread *thread, const struct omap *map)
 /* Does the job. Called without the lock; the map stays as it is while the state is GIVEN. */
 static struct store_result do_job(struct store_thread *thread, const struct store_job *job)
 {
-    /* A flush is not waited for: overlays go on into the next memtable meanwhile. */
+    /* Only a checkpoint waits for the flush. Otherwise later overlays are written to the next memtable meanwhile. */
     bool wait = job->checkpoint != NULL;
     struct store_result result = {.is_written = true};
     enum err err = ERR_OK;
