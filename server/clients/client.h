@@ -27,11 +27,12 @@ struct client_protocol {
     /* The open or attach was applied or refused. If it was refused, client->session is 0. */
     void (*opened)(struct replica *replica, struct client *client,
                    const struct tree_result *result);
-    /* The command `call` was applied. The client's own close is the last command reported. tell_me: the client has
-     * received the changes as events. */
+    /* The command `call` was applied. The client's own close is the last command reported. If `tell_me` is true, the
+     * client has received the changes as events. */
     void (*applied)(struct replica *replica, struct client *client, uint64_t call,
                     const struct tree_result *result, bool tell_me);
-    /* The leader has heard of the client since that ping. NULL: the protocol has no numbered pings. */
+    /* The leader has confirmed that the client was alive at the ping with this number. NULL: the protocol has no
+     * numbered pings. */
     void (*confirmed)(struct replica *replica, struct client *client, uint64_t ping);
     /* The membership change that the client requested has begun (ERR_OK) or was refused. */
     void (*members_told)(struct replica *replica, struct client *client, uint64_t call,
@@ -112,7 +113,7 @@ void client_add_pending(struct client *client, size_t bytes);
 void client_remove_pending(struct replica *replica, struct client *client, size_t bytes);
 /* Marks the client's session as alive. Any message counts. */
 void client_touch(struct replica *replica, struct client *client);
-/* The only functions that send to a client, one for each protocol. They send at once and filter nothing: native
+/* The only functions that send to a client, one for each protocol. They send at once and filter nothing. So native
  * handlers call native_send, and ZooKeeper's handlers reply through zk_client.c. */
 void client_send_message(struct replica *replica, struct client *client,
                          const Wire__ToClient *message);
@@ -121,7 +122,7 @@ void client_send_bytes(struct replica *replica, struct client *client, const voi
 /* Sends the queued replies, then closes the connection. */
 void client_end(struct replica *replica, struct client *client, const char *reason);
 void clients_end(struct replica *replica, const char *reason);
-/* Calls client_end for all clients that authenticated with this key, which was removed. */
+/* Call after a key was removed. Calls client_end for all clients that authenticated with the key. */
 void clients_end_key(struct replica *replica, uint64_t key);
 /* Call once per turn. Resumes reading from paused clients that have room again. */
 void clients_resume(struct replica *replica);

@@ -98,8 +98,9 @@ static uint64_t bytes_of_write(struct replica *replica, const Wire__WriteOp *op)
     return bytes < touched ? bytes : touched;
 }
 
-/* A transaction is held in memory as a whole. From FEATURE_POSIX on, the tree limits its size, identically on all
- * replicas. At lower levels the admitting replica must do so: 4,096 small patches could take 4 GiB. */
+/* True if a transaction is too large to hold in memory as a whole. From FEATURE_POSIX on, the tree limits its size,
+ * identically on all replicas. At lower levels the admitting replica must do so: 4,096 small patches could take 4
+ * GiB. */
 static bool is_too_much(struct replica *replica, const Wire__Op *op)
 {
     uint64_t bytes = 0;
@@ -300,7 +301,8 @@ static void complete(struct replica *replica, const struct proposal_key *key,
     uint64_t call = proposal->call;
     bool tell_me = proposal->tell_me;
     size_t bytes = proposal->entry->len;
-    /* A resend from an old epoch may have the same sequence number. Only the client's own epoch counts. */
+    /* A command that was resent in an old epoch may have the same sequence number. Only the client's own epoch
+     * counts. */
     if (key->kind == PROPOSAL_COMMAND && client->epoch != result->epoch) {
         return;
     }

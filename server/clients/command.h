@@ -25,7 +25,7 @@ struct change {
     uint64_t answered_below; /* the client has the replies to all lower sequence numbers */
     uint64_t call;           /* identifies the request in the reply */
     bool tell_me;            /* the client wants the events of its change */
-    bool is_checked;         /* stages changes that command_check_op has already checked */
+    bool is_checked;         /* command_check_op has already checked the changes being staged */
     /* the requesting program on the client's host; empty: the client itself */
     ProtobufCBinaryData program;
     uint32_t program_uid;
@@ -35,7 +35,8 @@ struct change {
 bool command_may_open_session(struct replica *replica, bool is_zookeeper);
 /* The largest data size that a client may give a node. */
 uint64_t command_file_bytes_max(const struct replica *replica);
-/* Checks the names, size and disk space of the operation. ERR_BAD_NAME, ERR_FILE_TOO_BIG, ERR_LIMIT, ERR_DISK_LOW. */
+/* Checks the names and size of the operation, and the free disk space. ERR_BAD_NAME, ERR_FILE_TOO_BIG, ERR_LIMIT,
+ * ERR_DISK_LOW. */
 enum err command_check_op(struct replica *replica, const Wire__Op *op);
 
 /* Proposes the change; client_protocol.applied reports the outcome. Nothing was proposed on an error: ERR_BAD_NAME,

@@ -22,7 +22,7 @@
 #define TOUCH_SESSIONS_MAX 8192u
 #define TOUCH_ROUNDS_MAX   256u
 
-/* A touch that the leader took and that a quorum round will confirm. */
+/* A touch that the leader has received. It waits for a quorum round to confirm it. */
 struct touch_round {
     uint64_t replica; /* the sender; 0: free */
     uint64_t batch;
@@ -58,8 +58,8 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
 /* ---- touches ---- */
 
 /* The leader does not confirm a session whose close may already be in the log, because a confirmed session must live
- * for its whole timeout. The leader knows all such sessions: it has applied the closes of earlier leaders before
- * leader_ready, and it marks a session when it proposes to close it. */
+ * for its whole timeout. The leader knows all such sessions. It applies the closes of earlier leaders before
+ * leader_ready is set, and it marks each session that it proposes to close. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch)
 {
     if (!replica->leader_ready) {
@@ -185,7 +185,8 @@ static void expire_sessions(struct replica *replica)
     sessions_expired(replica->sessions, replica->now_ms, expire, replica);
 }
 
-/* Continues to close a session that had too many nodes or locks for one entry, shortly after the previous part. */
+/* A session with too many nodes or locks for one entry is closed in parts. Proposes the next part, shortly after the
+ * previous one. */
 static void end_sessions(struct replica *replica)
 {
     struct tree_session ending;

@@ -21,7 +21,7 @@ void member_requests_client_closed(struct replica *replica, const struct client 
 /* Times out the requests that the leader has not answered. */
 void member_requests_turn(struct replica *replica);
 
-/* Handles a request from another replica, which takes this one for the leader. ERR_MALFORMED. */
+/* Handles a request from another replica, which believes that this replica is the leader. ERR_MALFORMED. */
 enum err member_requests_take(struct replica *replica, uint64_t from, const Wire__MembersAsk *ask);
 /* Handles the leader's reply. */
 void member_requests_answered(struct replica *replica, const Wire__MembersTold *reply);

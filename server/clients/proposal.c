@@ -197,8 +197,8 @@ bool proposals_any_new(const struct proposals *proposals)
 
 /* ---- on the leader ---- */
 
-/* Order matters. If a new lock request overtook the preceding unlock, the lock would end up without a holder.
- * Reordered commands of a ZooKeeper client would wait for OFFER_AGAIN_MS. */
+/* Commands must stay in order. If a new lock request were applied before the preceding unlock, the lock would end up
+ * without a holder. Reordered commands of a ZooKeeper client would wait for OFFER_AGAIN_MS. */
 enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
                                 const Wire__Forward *forward)
 {
@@ -214,7 +214,7 @@ enum err proposals_take_forward(const struct replica *replica, struct peer *peer
             peer->refused_first = forward->first + i;
         }
     }
-    /* Repeat the refusal for each message: it may be lost. */
+    /* Repeat the refusal for each message, because an earlier refusal may have been lost. */
     if (is_refused && forward->round != 0) {
         Wire__ForwardRefused refused = WIRE__FORWARD_REFUSED__INIT;
         refused.round = peer->refused_round;

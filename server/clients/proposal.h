@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Commands that this replica admitted for its clients and that are not applied yet. They are
- * offered to the leader again after every change of leader or connection; the tree takes each only
- * once (docs/consensus.md, "Exactly once"). Thread of the loop.
+ * offered to the leader again after every change of leader or connection; the tree applies each only once
+ * (docs/consensus.md, "Exactly once"). Event loop thread only.
  */
 #ifndef QUORUMFS_SERVER_CLIENTS_PROPOSAL_H
 #define QUORUMFS_SERVER_CLIENTS_PROPOSAL_H
@@ -50,8 +50,8 @@ struct proposals *proposals_new(uint64_t seed);
 /* Call after all clients are dropped. */
 void proposals_free(struct proposals *proposals);
 
-/* Copies `proposal` and takes a reference to its entry. Replaces a proposal with the same key in place: the client
- * has resent the command. ERR_MEMORY: nothing has changed. */
+/* Copies `proposal` and takes a reference to its entry. If the client has resent a command, the copy replaces the
+ * proposal with the same key and keeps its position. ERR_MEMORY: nothing has changed. */
 enum err proposals_add(struct proposals *proposals, const struct proposal *proposal);
 /* NULL: none. */
 struct proposal *proposals_find(struct proposals *proposals, const struct proposal_key *key);

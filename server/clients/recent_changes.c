@@ -9,8 +9,8 @@
  *   1. The ring holds the records in (zxid, number) order. Record `at`, with first <= at < end, is in slot at %
  *      slots.
  *   2. `begin` is after every dropped record and before every record in the ring.
- *   3. A cached path is that of its directory as of the last applied entry, or the directory is gone: inode numbers
- *      are never reused, and a rename of a directory clears the cache.
+ *   3. A cached path is correct as of the last applied entry, unless its directory was removed. This holds because
+ *      inode numbers are never reused, and a rename of a directory clears the cache.
  */
 #include "server/clients/recent_changes.h"
 

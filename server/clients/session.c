@@ -22,7 +22,7 @@ struct session_row {
     UT_hash_handle hh;
 };
 
-/* The sessions that one Touch named, with the ping that each had then. */
+/* The sessions that one Touch message listed, each with its newest ping number at that time. */
 struct batch {
     uint64_t number; /* 0: free */
     size_t count;
@@ -167,8 +167,8 @@ size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
         row = row->hh.next;
     }
     CHECK_OP(count, ==, wanted);
-    /* Round robin: busy clients are touched again at once, and if they always came first, later sessions would
-     * expire. */
+    /* The next batch continues here. Busy sessions are touched again at once, so if every batch began with the first
+     * session, the later ones would expire. */
     sessions->next_row = row;
     *batch = (struct batch){.number = number, .count = count, .touched = touched};
     *out_batch = number;

@@ -66,8 +66,8 @@ void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct s
                             void (*each)(void *arg, struct session *session, uint64_t ping),
                             void *arg);
 
-/* Leader: extends the deadline of a session. False: it is unknown or its close was proposed; its
- * client must not be told that the leader has heard of it. */
+/* Leader: extends the deadline of a session. Returns false if the session is unknown or its close was proposed. The
+ * client must then get no confirmation of its ping. */
 bool sessions_extend(struct sessions *sessions, uint64_t id, uint64_t now_ms);
 
 /* Calls is_there() for the key of each session that has one. Sessions whose key is gone expire at once. */

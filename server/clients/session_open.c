@@ -82,8 +82,8 @@ enum err session_begin(struct replica *replica, struct client *client,
                               : attach(replica, client, &with_nonce);
 }
 
-/* Disconnects the session's previous client. An open or attach that was resent on another connection keeps the
- * epoch, so no epoch change disconnects that client. */
+/* Disconnects the session's previous client. Normally the new epoch does that, but an open or attach that was resent on
+ * another connection keeps the epoch. */
 static void detach(struct replica *replica, struct session *session, const struct client *newer)
 {
     struct client *old = session->client;

@@ -6,8 +6,8 @@
  * waits that may be over:
  *   1. One read index serves all waits that arrived before it was requested. They are queued in order of arrival.
  *   2. Waits that know their zxid are sorted by it.
- *   3. Only the first few waits for rows on disk (`cold`) are visited: the store fetches no more at a time, and each
- *      fetched row triggers another turn.
+ *   3. Only the first few waits for rows on disk (`cold`) are visited, because the store fetches only a few rows at a
+ *      time. Each fetched row triggers another turn.
  *   4. Only the first wait of a client with a full send queue (`blocked`) is visited.
  */
 #include "server/clients/wait.h"
@@ -148,7 +148,8 @@ void wait_drop(struct replica *replica, struct wait *wait)
     }
 }
 
-/* Completes a wait whose entry is applied. False: there is an obstacle, and the wait is now queued for it. */
+/* Completes a wait whose entry is applied. Returns false if an obstacle (wait.h) delays the reply; the wait is then
+ * queued until the obstacle is gone. */
 static bool end(struct replica *replica, struct wait *wait)
 {
     struct client *client = wait->client;

@@ -116,7 +116,7 @@ size_t writer_mark(uint64_t key, char *text, size_t len)
 ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *stored)
 {
     static const char hidden[] = "- - -";
-    /* The first zero byte is the mark: the text has none, but the key may contain some. */
+    /* The first zero byte separates the text from the key. The text has no zero bytes, but the key may. */
     const uint8_t *mark = stored->len == 0 ? NULL : memchr(stored->data, '\0', stored->len);
     size_t len = mark == NULL ? stored->len : (size_t)(mark - stored->data);
     bool has_key = mark != NULL && stored->len == len + KEY_MARK_BYTES;

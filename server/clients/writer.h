@@ -3,8 +3,8 @@
  * The writer of a node's data, as user.znode.writer shows it: `host user program`. The text is stored with the data,
  * so all replicas report the same, even after the writer has disconnected.
  *
- * A client whose key is bound to a directory may only see clients that have the same key. So a text about a client
- * that is stored with a node (also user.znode.holder) ends with a zero byte and the client's key, if it had one.
+ * A client whose key is bound to a directory may only see clients that have the same key. So if the client had a key,
+ * the stored text ends with a zero byte and the id of that key. The same applies to user.znode.holder.
  */
 #ifndef QUORUMFS_SERVER_CLIENTS_WRITER_H
 #define QUORUMFS_SERVER_CLIENTS_WRITER_H
@@ -14,8 +14,8 @@
 #include "server/clients/client.h"
 #include "server/clients/command.h"
 
-/* Builds in `text` the writer for the identity of the change. The result is empty if the tree would not
- * store it. Names that clients supply are sanitized to one line of text. */
+/* Builds in `text` the description of the writer who makes this change. The result is empty if the tree would not store
+ * it. Names that clients supply are sanitized to one line of text. */
 ProtobufCBinaryData writer_of(const struct replica *replica, const struct client *client,
                               const struct change *change, char text[static WRITER_BYTES_MAX]);
 
