@@ -24,8 +24,8 @@ struct complete_change {
     };
 };
 
-/* Writes in a transaction differ: no kernel has checked them, and below FEATURE_POSIX they get no size limit of
- * their own. */
+/* Completes a write. A write in a transaction (`is_part`) never gets keeps_face, because no kernel has checked it.
+ * Below FEATURE_POSIX it gets no size limit of its own either. */
 static Wire__WriteOp complete_write(const struct op_context *context, const Wire__WriteOp *asked,
                                     bool is_part)
 {

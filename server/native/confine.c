@@ -2,10 +2,11 @@
  *
  * The output filter for clients whose key is bound to a directory.
  *
- * Requests for nodes outside it are refused earlier (read.c, server/tree/tree_scope.c). This module handles the
- * rest: neighbours that come with an answer (the directory's own parent, a quota above it), nodes that have moved
- * away since, and events. A node that leaves the directory appears removed, and one that enters appears created. A
- * promise on a node outside is revoked at the node's next change.
+ * "Inside" and "outside" refer to that directory. Requests for nodes outside are refused earlier (read.c,
+ * server/tree/tree_scope.c). This module filters events, nodes that have since moved out of the directory, and other
+ * nodes that an answer mentions (the directory's own parent, a quota above it). A node that leaves the directory
+ * appears removed, and one that enters appears created. A promise on a node outside is revoked at the node's next
+ * change.
  */
 #include "server/native/confine.h"
 
@@ -115,7 +116,7 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
 
     message.body_case = WIRE__TO_CLIENT__BODY_ANSWER;
     message.answer = &answer;
-    /* A node of the past was found by a path inside, wherever it is now. */
+    /* A node from a history was found by a path inside, so the client may see it even if it is outside now. */
     answer.attr = whole->past ? whole->attr : answered(replica, client, whole->attr, &attr);
     answer.parent_attr = answered(replica, client, whole->parent_attr, &parent_attr);
     answer.to_parent_attr = answered(replica, client, whole->to_parent_attr, &to_parent_attr);
@@ -167,7 +168,8 @@ static void withdraw(struct replica *replica, struct client *client, uint64_t zx
     send(replica, client, &message);
 }
 
-/* A file has lost a name inside. For the client the file is gone if its other names are outside. */
+/* Adjusts the event for a file that has lost a name inside. If all its remaining links are outside, the event reports
+ * the file as removed. */
 static void set_left(struct replica *replica, const struct client *client, Wire__Event *event,
                      Wire__Attr *room)
 {
@@ -231,7 +233,8 @@ static void send_moved(struct replica *replica, struct client *client, uint64_t 
     send_whole(replica, client, &event);
 }
 
-/* Sends a rename across the boundary as a removal of the old node at the inside name and a creation of the new one. */
+/* Reports a rename of which only one name is inside. The client sees the old node at that name (if any) removed, and
+ * the new node (if any) created. */
 static void send_half(struct replica *replica, struct client *client, const Wire__Event *event,
                       bool is_from_inside)
 {
@@ -299,7 +302,8 @@ static void send_linked(struct replica *replica, struct client *client, uint64_t
     }
 }
 
-/* True if the event's name is inside. A file with several links gets an event for each, so its directory decides. */
+/* True if the event's name is inside. A file with several links gets an event for each link, so the link's directory is
+ * checked and not the file. */
 static bool is_name_inside(struct replica *replica, const struct client *client,
                            const Wire__Event *event)
 {

@@ -105,7 +105,8 @@ uint64_t native_maker(struct replica *replica, const struct tree_result *result)
 
 void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker)
 {
-    /* No kernel made the update of a quota counter, so the session that made the change gets this event too. */
+    /* A quota counter is updated by the tree and not by a client's kernel. So the session that caused the update needs
+     * this event too. */
     if (watches_count(replica->watches) > 0) {
         send_change(replica, change, tree_change_is_count(change) ? 0 : maker);
     }

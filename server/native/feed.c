@@ -9,7 +9,7 @@
  * and thousands at once would make all other clients wait.
  *
  * Invariants:
- *   1. All matching changes before `at` have been reported, or a gap has.
+ *   1. All matching changes before `at` have been reported, either as changes or as a gap.
  *   2. A message with changes or a gap is sent only if a WatchMore arrived since the last such message.
  *   3. native_of(client)->feeds holds the client's feed_count streams, at most WATCHES_PER_CONNECTION_MAX.
  */
@@ -31,7 +31,7 @@
 #define WORK_BYTES    64u    /* sending this many bytes costs 1 */
 #define WORK_RIGHTS   32u    /* cost of a permission check */
 
-/* The pace. Examining a stream costs 1 credit. */
+/* The rate limit of paced streams, in credits. Examining a stream costs 1 credit. */
 #define MESSAGE_CREDIT    64u
 #define CREDIT_PER_MS     MESSAGE_CREDIT /* 1,000 messages a second */
 #define CREDIT_MAX        (32u * MESSAGE_CREDIT)
@@ -45,7 +45,7 @@ struct feed {
     uint64_t watch; /* the stream's number, chosen by the client */
     bool recursive;
     bool rollouts; /* as in Watch */
-    bool wanted;   /* a WatchMore came */
+    bool wanted;   /* a WatchMore has arrived */
     struct change_position at;
     uint64_t sent_zxid;
     uint64_t recorded_ms;
@@ -281,8 +281,8 @@ static bool may_list(struct replica *replica, const struct client *client, uint6
                          NULL, &attr, &end) == ERR_OK;
 }
 
-/* True if the client may see this name in the directory `dir`. For a client whose key is bound to a directory, the
- * path of an ancestor is replaced in *path by that of the bound directory. */
+/* True if the client may see this name in the directory `dir`. For a client whose key is bound to a directory, *path is
+ * set to that directory if it names one of its ancestors. */
 static bool may_see(struct replica *replica, const struct client *client, uint64_t dir,
                     ProtobufCBinaryData *path)
 {
@@ -321,8 +321,8 @@ static void batch_add(struct feeds *feeds, const struct change_record *record)
     feeds->bytes += CHANGE_AROUND + record->path_len + record->to_path_len;
 }
 
-/* Like batch_add, but only as far as the client may see the record. A half-visible rename becomes a removal or a
- * creation. */
+/* Like batch_add, but leaves out the names that the client may not see. If the client may see only one name of a
+ * rename, it is sent a removal or a creation. */
 static void batch_add_seen(struct replica *replica, const struct feed *feed,
                            const struct change_record *record)
 {

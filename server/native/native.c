@@ -141,7 +141,8 @@ static void send_pong(struct replica *replica, struct client *client)
     native_send(replica, client, &message);
 }
 
-/* Normally the next Pong reports the confirmation. Sends one at once if the client's lease would run short. */
+/* Normally the next Pong reports the confirmation. Sends a Pong at once if the client's lease would otherwise come too
+ * close to expiry. */
 static void ping_confirmed(struct replica *replica, struct client *client, uint64_t ping)
 {
     struct native_client *native = native_of(client);
@@ -233,8 +234,8 @@ static void opened(struct replica *replica, struct client *client, const struct 
     }
     send_opened(replica, client, result->err, result, restored);
     if (restored && result->session_attached && client->session != 0) {
-        /* The copy was made during this session, so its sequence numbers no longer match. If the close is refused,
-         * the session expires. */
+        /* The ensemble was restored from a copy made during this session, so the session's sequence numbers no longer
+         * match the client's. Close the session. If the close is refused, the session expires. */
         (void)command_close(replica, client, /* call */ 0);
     }
 }

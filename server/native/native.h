@@ -56,7 +56,7 @@ enum err native_message(struct replica *replica, struct client *client,
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message);
 /* Call when this replica starts to serve. Welcomes the clients that were waiting. */
 void native_serving(struct replica *replica);
-/* Call when a leader is found or lost. Notifies all clients that believe otherwise, so that they need not poll
+/* Call when a leader is found or lost. Notifies all clients that have not been told yet, so that they need not poll
  * during an election. */
 void native_leader_changed(struct replica *replica);
 
@@ -65,7 +65,8 @@ void native_leader_changed(struct replica *replica);
 /* Answers a request, at once or later. ERR_MALFORMED: the request is invalid and gets no answer. */
 enum err native_request(struct replica *replica, struct client *client,
                         const Wire__ToReplica *message);
-/* The identity to use for a request. Only a trusted connection may act for another user, and some keys not for root. */
+/* The identity to use for a request. Only a trusted connection may act for another user, and some keys may not act for
+ * root. */
 Wire__Identity request_identity(const struct client *client, const Wire__Identity *claimed);
 void native_waits_drop(struct replica *replica, struct native_client *native);
 

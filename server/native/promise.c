@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Promises that clients give back, or reclaim after a change of replica (docs/consensus.md, "Promises"). Answers
- * grant them (answer.c) and events fulfil them (event.c).
+ * Handles the promises that clients release, or reclaim after they move to another replica (docs/consensus.md,
+ * "Promises"). Answers grant them (answer.c) and events fulfil them (event.c).
  */
 #include "common/plant.h"
 #include "server/base/state.h"

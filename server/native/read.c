@@ -270,7 +270,8 @@ static enum err check_data(struct replica *replica, const struct client *client,
     return is_known ? ERR_OK : err;
 }
 
-/* For reads of today's state only: the node that had a path earlier may now be where the client has no access. */
+/* Like check_nodes, but refuses an address in a past state. The node that had the path at that time may have moved to a
+ * directory that the client cannot access. */
 static enum err check_present(struct replica *replica, const struct client *client,
                               const ProtobufCMessage *message)
 {

@@ -23,7 +23,7 @@ struct found {
     Wire__History wire;
 };
 
-/* Attaches the history to the answer, if the path has a setting above it. */
+/* Attaches the history to the answer, if a history setting applies to the path. */
 static enum err find(struct replica *replica, const struct tree_identity *who,
                      const Wire__Address *at, struct found *out, Wire__Answer *answer)
 {
@@ -138,7 +138,8 @@ static bool may_see(struct page *page, ProtobufCBinaryData *path, uint64_t zxid)
     return true;
 }
 
-/* Hides the paths that the client may not see: half a rename becomes a removal or a creation. False: none is left. */
+/* Hides the paths that the client may not see. A rename with one hidden path becomes a removal or a creation. Returns
+ * false if all paths are hidden. */
 static bool filter(struct page *page, Wire__LoggedChange *change)
 {
     bool is_rename = change->kind == WIRE__EVENT_KIND__EVENT_RENAMED;

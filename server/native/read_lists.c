@@ -81,7 +81,7 @@ void read_xattrs(struct replica *replica, struct client *client, const Wire__Req
     struct buffer writer = {0};
     struct node_attr attr;
     bool is_of_mode = false;
-    /* Use the setting of the ZooKeeper clients that the ACL applies to. */
+    /* The ACL applies to ZooKeeper clients, so use their free_of_modes setting to read it. */
     who.free_of_modes = replica->is_free_of_modes;
     enum err err = tree_xattrs(replica->tree, &at, &who, xattrs_add, &xattrs, &attr, &holder);
     if (err == ERR_OK) {
@@ -94,7 +94,7 @@ void read_xattrs(struct replica *replica, struct client *client, const Wire__Req
         err = answer.past ? buffer_append(&path, at.path, at.path_len)
                           : tree_path(replica->tree, attr.ino, &path);
     }
-    /* This may fail: the kernel is given the POSIX ACLs even for a user who may not read the node. */
+    /* Ignore a failure to read the writer. The kernel needs the POSIX ACLs even if the user may not read the node. */
     if (err == ERR_OK &&
         tree_writer(replica->tree, &at, &who, &writer, &answer.written_ns) == ERR_OK) {
         answer.writer = writer_shown(client, &writer);
@@ -104,7 +104,7 @@ void read_xattrs(struct replica *replica, struct client *client, const Wire__Req
     if (err == ERR_OK) {
         attr_to_wire(&attr, &wire_attr);
         answer.attr = &wire_attr;
-        if (!answer.past) { /* Quotas and locks have no past. */
+        if (!answer.past) { /* A history keeps no quotas or locks. */
             read_quota(replica, attr.ino, &quota, &answer);
             answer.fence = tree_lock_fence(replica->tree, attr.ino);
         }

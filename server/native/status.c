@@ -209,8 +209,9 @@ void status_sessions_answer(struct replica *replica, struct client *client,
     free(page);
 }
 
-/* The session's client notices at once, because it loses its connection. An unreachable client believes in its locks
- * until its lease ends, although others already hold them. A fence (the zxid of a lock) tells the two holders apart. */
+/* The session's client notices at once, because it loses its connection. An unreachable client assumes that it holds
+ * its locks until its lease ends, although others already hold them. A fence (the zxid of a lock) tells the two holders
+ * apart. */
 void session_kill(struct replica *replica, struct client *client, const Wire__Request *request)
 {
     const struct session *session =

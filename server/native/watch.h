@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Promises (callbacks): records which connection has cached which node, and is therefore sent every change of it. A
- * promise on a directory covers its names, missing ones too. Numbered grants make a FORGET that crosses a newer
- * answer harmless (docs/consensus.md, "Promises"). Event loop thread only.
+ * promise on a directory covers its names, including names that do not exist. Grants are numbered, so a FORGET cannot
+ * cancel a promise that was granted again while the FORGET was in flight (docs/consensus.md, "Promises"). Event loop
+ * thread only.
  */
 #ifndef QUORUMFS_SERVER_NATIVE_WATCH_H
 #define QUORUMFS_SERVER_NATIVE_WATCH_H
