@@ -99,7 +99,8 @@ void zk_proposed(struct zk *zk, size_t bytes);
  * or waited for send buffer space. Returns true if more work is ready. */
 bool zk_turn(struct replica *replica);
 
-/* True if no entry may be applied for a few turns: a read of large data would otherwise restart forever. */
+/* True while applying entries must pause, for a few turns. Without the pause, a read of large data that keeps changing
+ * would restart forever. */
 bool zk_blocks_apply(const struct zk *zk);
 
 #endif

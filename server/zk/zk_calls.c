@@ -143,8 +143,8 @@ static bool is_cached(struct replica *replica, int32_t type, const uint8_t *body
     return is_cached;
 }
 
-/* Like is_cached, but checks only the first stalled clients: the store fetches at most ROWS_FETCHED_MAX rows at a
- * time. */
+/* Like is_cached, but returns false without a check once ROWS_FETCHED_MAX stalled clients wait for the disk in this
+ * turn. The store fetches no more rows at a time. */
 static bool is_cached_now(struct replica *replica, int32_t type, const uint8_t *body, size_t len)
 {
     struct zk *zk = replica->zk;
@@ -200,7 +200,7 @@ static void check_read(struct replica *replica, struct client *client, struct zk
     header->quick_bytes = header->is_quick ? bytes : 0;
 }
 
-/* Makes the first call the barrier: it is a read that cannot be answered at once after all. */
+/* Holds back later writes, because the first call is a read that cannot be answered at once after all. */
 static void defer_writes(struct zk_client *zk, struct zk_call *call)
 {
     CHECK_OP(zk->proposed, ==, 0u);
@@ -331,8 +331,9 @@ static enum err propose(struct replica *replica, struct client *client, struct z
     return err;
 }
 
-/* A read that became a barrier because many reads preceded it is checked again once the client has drained enough of
- * its send queue. The first call stays a barrier, because it is not waiting for a command. */
+/* True if the call is still a barrier. A read may have become a barrier only because many reads preceded it. Such a
+ * read is checked again once the client has drained enough of its send queue. The first call stays a barrier, because
+ * it is not waiting for a command. */
 static bool is_barrier_still(struct replica *replica, struct client *client, struct zk_call *call)
 {
     const struct replica_env *env = &replica->env;
@@ -420,7 +421,8 @@ void zk_applied_call(struct replica *replica, struct client *client, uint64_t nu
     struct jute_out out;
 
     (void)tell_me;
-    /* Long data has no call, and commands refused because the session ended may finish in any order. */
+    /* The command may not belong to the first call. Commands that stage long data have no call, and after the session
+     * has ended, refused commands may finish in any order. */
     if (call != NULL && call->state == CALL_PROPOSED && call->number == number) {
         if (result->err == ERR_ACCESS) {
             zk_log_refusal(replica, client);

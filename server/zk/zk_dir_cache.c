@@ -77,7 +77,7 @@ static bool read_name(void *arg, struct node_name name, uint64_t cookie)
     struct page *page = arg;
     struct zk_cached_dir *cached = page->cached;
 
-    /* Names with the same cookie are read in the same page. */
+    /* Names with the same cookie must be read in the same page. */
     if (page->left == 0 && cookie != cached->cookie) {
         return false;
     }

@@ -20,8 +20,8 @@ static bool is_end(const struct tree_change *change, uint64_t ino)
 }
 
 /* Finds the change that removed a node; NULL: none. An entry may remove thousands of directories, level by level from
- * the deepest. So the search runs both from the previous hit, which is near the next node, and from the end, which is
- * near the ancestors. */
+ * the deepest. So the search starts at two places. The next node is near the previous hit, and the ancestors are near
+ * the end of the changes. */
 static const struct tree_change *find_end(const struct zk_event_node *subject, uint64_t ino)
 {
     const struct tree_change *changes = subject->result->changes;

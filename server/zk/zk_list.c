@@ -13,15 +13,15 @@
  *
  * A multiRead answer is "gathered" (built whole in memory), because its length is not known earlier. Each part shows
  * its own state, never older than that of the previous part. A multiRead may name one node any number of times. So its
- * answer has a maximum size, only one answer is gathered at a time, and none starts while LARGE_ANSWERS_BYTES_MAX are
- * unsent.
+ * answer has a maximum size, only one answer is gathered at a time, and none starts while LARGE_ANSWERS_BYTES_MAX bytes
+ * are unsent.
  *
  * Answers to getEphemerals and to getData of a large node are gathered too. Gathered answers are sent in pages, because
  * copying a million paths takes more than a turn. A read of large data restarts if the node changes. After repeated
  * restarts, no entry is applied until the read ends (zk_blocks_apply).
  *
- * Invariant: from the moment whose state a paged answer shows until the end of that answer, the client is sent nothing
- * else. Other packets for it are held, and are lost with the rest of the answer if the connection ends.
+ * Invariant: a paged answer shows the state of one moment. From that moment until the answer ends, the client is sent
+ * nothing else. Other packets for the client are held, and are lost with the rest of the answer if the connection ends.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -101,7 +101,7 @@ static size_t stat_bytes(const struct zk_listing *listing)
     return listing->call->type == ZK_GET_CHILDREN2 ? STAT_BYTES : 0;
 }
 
-/* Fixes the answer at the current state: builds the bytes before and after the names, and sets the watch. */
+/* Makes the answer show the current state. Builds the bytes before and after the names, and sets the watch. */
 static enum err begin_answer(struct replica *replica, struct zk_listing *listing,
                              const struct node_attr *dir, const struct jute_bytes *watched)
 {
@@ -158,7 +158,8 @@ static enum err find_names(struct replica *replica, struct zk_listing *listing,
     enum err err = ERR_OK;
 
     if (!listing->counts) {
-        /* Do not load twice: an awaited list that has vanished was too large or ran out of memory. */
+        /* Start loading a directory only once. If its list has left the cache while this listing waited, the list was
+         * too large or memory ran out. */
         cached = zk_dir_cache_find(replica, dir, /* may_begin */ listing->awaited != dir->ino);
         listing->counts = cached == NULL;
         listing->awaited = dir->ino;

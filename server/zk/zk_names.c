@@ -5,8 +5,8 @@
  * The read proceeds in cookie order, so each change is either behind the cursor or ahead of it.
  *   - Counting: a change behind the cursor adjusts the count at once, and the read will find a change ahead of it. The
  *     count is correct for the moment when the read ends.
- *   - Taking the names of a past moment: a name added later is recognised by its row and skipped. A name of that moment
- *     that is removed ahead of the cursor is written at once, because the read would miss it.
+ *   - Taking (writing the names that existed at a past moment): a name added later is recognised by its row and
+ *     skipped. If an older name is removed ahead of the cursor, it is written at once, because the read would miss it.
  *
  * Invariant: when taking ends, exactly the names of that moment have been written.
  */

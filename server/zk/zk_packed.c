@@ -4,8 +4,8 @@
  * costs only the memory of the parts that have changed since.
  *
  * Invariants:
- *   1. A part holds, in any order, the names with cookies from its slot's `first` up to the next slot's. The first part
- *      also holds all lower cookies.
+ *   1. A part holds, in any order, the names with cookies from `first` of its slot up to `first` of the next slot. The
+ *      first part also holds all lower cookies.
  *   2. A part with more than one user is never modified; a writer copies it first.
  */
 #include "server/zk/zk_packed.h"

@@ -2,7 +2,8 @@
  *
  * Stages the long data of large requests. The network layer cuts the data out and delivers it before the rest of the
  * request (server/net/large_request.h). Each piece is proposed at once as a part of a stage, and the request's command
- * later refers to that stage. A stage is invisible to clients, so the rest of each request determines the order.
+ * later refers to that stage. A stage is invisible to clients, so a request takes its place in the order only when its
+ * remaining fields arrive.
  *
  * Invariant: the stage numbers of a connection are the numbers of its long data, from 1 without gaps. Stages up to
  * zk->pieces.named belong to requests that have arrived; higher ones belong to the request that is arriving.
@@ -61,7 +62,7 @@ void zk_pieces_name(struct zk_client *zk, struct zk_call *call)
     zk->pieces.bytes = 0;
 }
 
-/* A refused command has not consumed its stages. */
+/* A refused command has not consumed its stages, so they must be dropped explicitly. */
 void zk_pieces_drop(struct replica *replica, struct client *client, const struct zk_call *call)
 {
     for (uint32_t data = call->data_from + 1; data <= call->data_to; data++) {

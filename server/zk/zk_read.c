@@ -506,7 +506,8 @@ static enum err set_watches(struct reading *reading, size_t lists)
             err = set_watch(reading, &path, (enum watch_list)list, zxid);
         }
     }
-    /* Close the connection at the limit: clients ignore an error in this answer and would miss events. */
+    /* Close the connection if the watch limit is reached. Clients ignore an error in this answer and would miss
+     * events. */
     return err == ERR_LIMIT ? ERR_TOO_BIG : err;
 }
 

@@ -10,9 +10,9 @@
  *     +--(refused, or timeout)--> answered
  *
  * The changes are the difference between the request and this replica's text. They apply only if the leader has the
- * same text, so they are atomic. The request waits out transient obstacles: a previous change that is just ending, or a
- * leader that hands over because it is to be removed. A new server joins as a learner (an observer, in ZooKeeper's
- * terms). The ensemble promotes it to participant when it has caught up.
+ * same text, so they are atomic. The request is retried while a previous change is still ending, or while a leader that
+ * is to be removed transfers its leadership. A new server joins as a learner (an observer, in ZooKeeper's terms). The
+ * ensemble promotes it to participant when it has caught up.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -196,7 +196,7 @@ static void plan_server(struct plan *plan, const struct quorum_server *known,
     if (wanted->voter && known != NULL && !known->voter) {
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_PROMOTE, wanted);
     }
-    if (!wanted->voter) { /* Also for a learner, so that it stays one. */
+    if (!wanted->voter) { /* Demote a learner too, so that it is not promoted later. */
         plan_add(plan, WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE, wanted);
     }
 }

@@ -76,8 +76,8 @@ struct zk_watch_sums zk_watches_sums(const struct zk_watches *watches);
  * client has reached ZK_WATCHES_BYTES_MAX, or all clients together ZK_WATCHES_ALL_BYTES_MAX. */
 enum err zk_watch_add(struct zk_watches *watches, struct zk_watcher *watcher, const uint8_t *bytes,
                       size_t len, unsigned bits);
-/* Like zk_watch_add, for a watch that the client had before it reconnected, perhaps at another replica. The client must
- * get it back, so the limit for all clients is doubled; ERR_LIMIT beyond that. */
+/* Like zk_watch_add, for a watch that the client had before it reconnected, perhaps at another replica. Such a watch
+ * must not be lost, so the limit for all clients together is doubled here; ERR_LIMIT beyond that. */
 enum err zk_watch_restore(struct zk_watches *watches, struct zk_watcher *watcher,
                           const uint8_t *bytes, size_t len, unsigned bits);
 /* Clears `bits` in the client's watch on the path. Returns the subset that was set. */

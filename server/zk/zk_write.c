@@ -3,8 +3,8 @@
  * Turns the write requests of ZooKeeper clients into log commands (see the table in zk.h), and their results into
  * answers.
  *
- * An error found before the tree is consulted becomes a RefusedOp, also as a part of a multi. So errors come in
- * ZooKeeper's order, and every write request has a log entry.
+ * An error found before the tree is consulted becomes a RefusedOp, also as a part of a multi. So errors are reported in
+ * the same order as by ZooKeeper, and every write request has a log entry.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -432,7 +432,7 @@ static enum err write_one(struct replica *replica, struct client *client, int32_
     multi.n_parts = 1;
     if (type == ZK_RECONFIG) {
         err = zk_reconfig_check(replica);
-        /* Reconfig became possible after the request arrived. */
+        /* If the check passes, reconfig became possible only after the request arrived. Refuse it as busy. */
         refuse(&part, err != ERR_OK ? err : ERR_MEMBERS_BUSY);
     } else {
         take_part(in, type, zk_of(client), &part);

@@ -28,7 +28,7 @@ enum err zk_write_part(struct replica *replica, struct client *client, const uin
                        size_t len);
 /* True if building the answer needs the body of the request. */
 bool zk_write_needs_body(int32_t type);
-/* An upper bound for the size in a listing of the names that the request creates. */
+/* An upper bound on the bytes that the request's new names add to a directory listing. */
 size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len);
 /* Builds the answer in zk->out. */
 struct jute_out zk_write_answer(struct replica *replica, const struct zk_call *call,
