@@ -6,8 +6,8 @@
  *   1. conn->client is not NULL from the accept until client_closed, which is called once, and never from within a
  *      call into the replica.
  *   2. Only the last event of its stream frees the struct.
- *   3. A connection that has sent no message yet never keeps another one out, because its protocol and limits are
- *      unknown. At the connection limit, the oldest such connection is closed.
+ *   3. A connection that has sent no message yet never causes a new one to be refused, because its protocol and limits
+ *      are unknown. At the connection limit, the oldest such connection is closed.
  */
 #include "server/net/client_conn.h"
 
@@ -113,7 +113,7 @@ static void refuse_too_large(struct client_conn *conn)
 {
     unsigned max = zk_packet_bytes_max(conn->conns->replica);
 
-    /* A packet within `max` was refused because it is too large even without its long data. */
+    /* If the packet is within `max`, it was refused for exceeding ZK_PACKET_BYTES_MAX even without its long data. */
     refusal_log("net", "client_refused", "client", conn->origin.address, "a packet is too large",
                 "bytes=%u bytes_max=%u action=closed", (unsigned)conn->too_large,
                 conn->too_large > max ? max : ZK_PACKET_BYTES_MAX);
@@ -570,7 +570,7 @@ void client_conns_sweep(struct client_conns *conns, uint64_t now_ms)
             conn->moved_ms = now_ms;
         }
         if (is_slow && conn->client != NULL) {
-            /* The client's pings are stuck behind the replies it is reading. */
+            /* Keep the session alive. The client is still reading earlier replies, which delay its pings. */
             client_touch(conns->replica, conn->client);
         }
         if ((conn->limit_ms == 0 || now_ms < conn->limit_ms) &&

@@ -174,7 +174,8 @@ static enum err is_proof(const struct handshake *handshake, const struct handsha
     return err;
 }
 
-/* Finds the dialer's newest key that both sides know. Both sides search in the dialer's order, so they agree. */
+/* Chooses among the keys that both sides know the one that is newest for the dialer. Both sides search in the dialer's
+ * order, so they agree. */
 static enum err take_proofs(struct handshake *handshake, const struct handshake_self *self,
                             const Wire__PeerProof *proof)
 {

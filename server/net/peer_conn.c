@@ -6,7 +6,7 @@
  *   1. No message reaches the replica before the peer has proved the key and the replica has accepted its hello.
  *   2. Each peer has at most one dialed connection and at most one authenticated accepted connection.
  *   3. Only the last event of its stream frees the struct.
- *   4. A bulk connection carries only snapshots. Snapshots use the regular connections only for offers and ends.
+ *   4. A bulk connection carries only snapshots. Their offer and end messages use the regular connections.
  */
 #include "server/net/peer_conn.h"
 
@@ -222,7 +222,7 @@ static void replace_older(struct peer_conn *conn)
     }
 }
 
-/* Refuses a peer. The replica has logged the reason here, once; a peer that dialed is sent it for its own log. */
+/* Refuses a peer. If the peer dialed us, sends it the reason for its log. This replica has already logged it once. */
 static void refuse_peer(struct peer_conn *conn, const char *why)
 {
     Wire__PeerRefused refused = WIRE__PEER_REFUSED__INIT;

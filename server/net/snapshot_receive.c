@@ -5,8 +5,8 @@
  * Invariants:
  *   1. At most one chunk is in flight: requested, or being written. Everything before (file, offset) is written.
  *   2. is_busy is true exactly while a thread pool request is in progress; nothing is freed then.
- *   3. `snapshot` is set from the offer until its files are removed or the process restarts. The log after it is
- *      kept for as long (snapshot_receiver_index).
+ *   3. `snapshot` is set from the offer until its files are removed or the process restarts. During that time the log
+ *      entries after the snapshot are kept (snapshot_receiver_index).
  */
 #include "server/net/snapshot_receive.h"
 
@@ -116,7 +116,7 @@ static void on_removed(uv_work_t *work, int status)
 }
 
 /* Removes the files on the thread pool, because that is slow. Also removes the marker that a failed sync may have
- * left; otherwise a later start would install a snapshot that the log no longer reaches back to. */
+ * left; otherwise a later start would install the snapshot although the log has dropped the entries that follow it. */
 static void discard(struct snapshot_receiver *receiver)
 {
     close_conn(receiver);
@@ -366,7 +366,7 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
     err = receiver->bytes != NULL ? snapshot_receive_begin(receiver->data) : ERR_MEMORY;
     if (err != ERR_OK) {
         give_up(receiver, "preparing the folder", err);
-        return ERR_OK; /* the offer was good */
+        return ERR_OK; /* the failure is local; the offer was valid */
     }
     log_info("snapshot", "taking", "peer=%" PRIu64 " index=%" PRIu64 " files=%zu", from,
              receiver->snapshot.index, receiver->snapshot.file_count);

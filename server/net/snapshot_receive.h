@@ -29,7 +29,8 @@ struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_con
 enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t from,
                                  const Wire__SnapshotOffer *offer, uint64_t applied);
 
-/* Call once per turn. Reconnects when due. Abandons a snapshot that the log has overtaken through another leader. */
+/* Call once per turn. Reconnects when due. Abandons the snapshot if this replica has meanwhile caught up from another
+ * leader's log. */
 void snapshot_receiver_turn(struct snapshot_receiver *receiver, uint64_t applied, uint64_t now_ms);
 
 /* The last entry of the snapshot that is being fetched or is ready to install; UINT64_MAX: none. Entries above it

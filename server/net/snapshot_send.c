@@ -26,7 +26,7 @@
 #include "server/store/snapshot.h"
 
 #define RECEIVER_SILENT_MS 30000u /* timeout for a receiver that does not read */
-/* offer again after this: the offer was lost, or the receiver was not ready */
+/* Delay before an offer is repeated. The offer may have been lost, or the receiver was not ready. */
 #define OFFER_AGAIN_MS 500u
 #define PATH_BYTES     700u
 #define READS_MAX      4u /* queued reads per connection */
