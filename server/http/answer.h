@@ -52,8 +52,8 @@ json_t *json_of_name(const void *bytes, size_t len);
 struct tree_identity anonymous(void);
 /* The path of a node; json_null if an anonymous client cannot reach it, or it is gone. */
 json_t *json_of_path(struct replica *replica, uint64_t ino);
-/* Appends a metric with the label `path`, and `state` unless it is NULL. A path that is no JSON string is hidden, and
- * gets the label "(other)". ERR_MEMORY. */
+/* Appends a metric with the label `path`, and `state` unless it is NULL. If `path` is not a JSON string, the path is
+ * hidden and its label is "(other)". ERR_MEMORY. */
 enum err metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
                         uint64_t value);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The directories with a history: /histories?after=COOKIE lists them with their last changes, and the metrics have
- * their sizes. A change is shown if an anonymous client could list its directory then, and is not refused today.
+ * their sizes. A change is shown only if an anonymous client could list its directory at the time of the change, and is
+ * not denied access to that directory now.
  */
 #include "server/http/histories.h"
 

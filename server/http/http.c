@@ -23,7 +23,7 @@
 #define CONNECTIONS_LEAVING  64u /* evicted connections, which the next run of the library closes */
 #define CONNECTION_SECONDS   10u /* idle timeout */
 #define CONNECTION_BYTES     32768u
-#define RUN_NS               UINT64_C(10000000) /* this far into a run, slow pages are refused */
+#define RUN_NS               UINT64_C(10000000) /* a longer run refuses slow pages */
 
 struct visitor {
     int fd;          /* -1: unused, or evicted */

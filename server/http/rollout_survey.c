@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Adds up the pages of tree_rollout.h, as an anonymous client sees them. Hosts choose their paths and output, so every
- * list has a limit.
+ * Reads the rollout state (tree_rollout.h) page by page with the rights of an anonymous client, and adds it up. Hosts
+ * choose their paths and output, so every list has a limit.
  */
 #include "server/http/rollout_survey.h"
 

@@ -96,7 +96,7 @@ static json_t *time_series_json(const struct time_series *series)
 
 /* ---- sessions and their locks ---- */
 
-/* Without the prefix, quorumctl would take the digits for the decimal id of another session. */
+/* Without the prefix 0x, quorumctl would parse the digits as the decimal id of another session. */
 static json_t *session_id_json(uint64_t id)
 {
     return json_sprintf("0x%" PRIx64, id);
