@@ -64,7 +64,8 @@ void config_default(struct config *config)
 
 /* ---- lines ---- */
 
-/* Older releases took the whole value, with quotes and comment, as the path. If that path exists, it still wins. */
+/* Older releases took the whole value, with quotes and comment, as the path. If that path exists, it is still used
+ * instead of the parsed value. */
 static const char *value_meant(const struct ini_line *line, const struct config_key *key)
 {
     bool is_old = key->is_literal && line->literal[0] != '\0' &&

@@ -90,8 +90,8 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
 }
 
 /* Resets the log to start after a snapshot. Its old entries are in the snapshot, or conflict with it and were never
- * committed. A log that starts later than that is not discarded: it has acknowledged entries that the snapshot
- * lacks. snapshots_compactable prevents this case. */
+ * committed. Returns ERR_CORRUPT if the log starts after the snapshot's last entry, because such a log has acknowledged
+ * entries that the snapshot lacks. snapshots_compactable prevents this case. */
 static enum err restart_log(struct data *data, uint64_t index, uint64_t term)
 {
     struct log_state *state = &data->log_state;
@@ -107,8 +107,8 @@ static enum err restart_log(struct data *data, uint64_t index, uint64_t term)
     return err;
 }
 
-/* Keeps the log if it holds the last entry of the installed snapshot; otherwise resets it to start there. {term,
- * vote} stay in any case. An unreadable log is left as it is. */
+/* Keeps the log if it holds the last entry of the installed snapshot; otherwise resets it to start there. The term and
+ * the vote are always kept. An unreadable log is left as it is. */
 enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct buffer *error)
 {
     uint64_t term_in_log = 0;

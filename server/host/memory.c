@@ -2,8 +2,8 @@
  *
  * Finds the memory limit of this process.
  *
- * A cgroup is bound by its own limits and by those of all its ancestors. In a container the cgroup's path may be the
- * host's, of which only the last steps of the walk to the root exist.
+ * A cgroup is bound by its own limits and by those of all its ancestors. In a container, the cgroup's path may be the
+ * one that the host sees. Then only the ancestors nearest to the root exist in the container.
  */
 #include "server/host/memory.h"
 

@@ -53,7 +53,8 @@ static int give(const char *path, const struct stat *found, int kind, struct FTW
     if (place->level == 0) {
         walk.device = found->st_dev;
     }
-    /* FTW_MOUNT would skip too much: on overlayfs a file has another device than its folder. */
+    /* Skip other filesystems, but compare folders only. FTW_MOUNT would skip too much, because on overlayfs a file has
+     * another device than its folder. */
     if (kind == FTW_D && found->st_dev != walk.device) {
         return FTW_SKIP_SUBTREE;
     }
@@ -143,8 +144,8 @@ static enum err refuse_running(const struct config *config)
     return ERR_BUSY;
 }
 
-/* A missing folder may be on a disk that is not mounted. A replica would take a new folder for a lost disk, or found an
- * empty ensemble in it. */
+/* A missing folder may be on a disk that is not mounted. With a new folder in its place, the replica would assume that
+ * it has lost its disk, or would form an empty ensemble. */
 static enum err refuse_missing(const char *data)
 {
     char parent[PATH_MAX];

@@ -19,10 +19,10 @@ struct owner_file {
 
 /* Lists the key and certificate files that the configuration names. Returns the count. */
 size_t owner_list_files(const struct config *config, struct owner_file out[OWNER_FILES]);
-/* True for a regular file beside the configuration, or further below if that folder is named quorumfs. Other files may
- * belong to other services. */
+/* True for a regular file in the folder of the configuration. If that folder is named quorumfs, files in its subfolders
+ * count too. Other files may belong to other services. */
 bool owner_gives_file(const char *path, const char *config_path);
-/* False for a folder that holds files but no replica: `data = /` by mistake must change nothing. */
+/* False for a folder that holds files but no replica, so that a mistake such as `data = /` changes nothing. */
 bool owner_gives_folder(const char *data);
 /* True for the data folder that the packages configure. Any other folder may be missing because its disk is not
  * mounted. */

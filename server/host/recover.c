@@ -107,8 +107,8 @@ static enum err open_log_files(struct survivor *survivor, bool give_up_damaged,
     return log_open(&options, &survivor->log, &survivor->state, error);
 }
 
-/* Opens a damaged log read-only, as it will be after the cut, so that the checks come first
- * (invariant 1). */
+/* Opens a damaged log read-only, as it will be after the cut, so that nothing is changed before all checks have
+ * passed. */
 static enum err open_log(struct survivor *survivor, bool yes, struct buffer *error)
 {
     enum err err = open_log_files(survivor, /* give_up_damaged */ false, error);
@@ -160,7 +160,7 @@ static enum err fit_cut_log(struct survivor *survivor)
     return log_reset(survivor->log, applied, term);
 }
 
-/* Refuses a log that does not match the tree, as a start would: it could not serve an ensemble of one either. */
+/* Refuses a log that does not match the tree, as a start would. Even an ensemble of one could not run on such a log. */
 static enum err check_fit(struct survivor *survivor, struct buffer *error)
 {
     const struct log_state *state = &survivor->state;
@@ -381,8 +381,8 @@ out:
     return err;
 }
 
-/* Saves the new ensemble id before it truncates a damaged log: a log that has lost entries must not
- * continue under the id of an ensemble that relies on them. */
+/* Saves the new ensemble id and then truncates the damaged log. The old ensemble relies on the lost entries, so the
+ * truncated log must never be used under its id. */
 static enum err cut_log(struct survivor *survivor, struct buffer *error)
 {
     enum err err = new_ensemble(survivor, error);

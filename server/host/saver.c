@@ -23,7 +23,7 @@
 #include "server/store/snapshot.h"
 
 #define ALONE_MS 30000u /* a client that has not polled for this long is gone */
-/* replaces ALONE_MS if another client waits; clients poll ten times a second */
+/* The timeout instead of ALONE_MS while another client waits. Clients poll ten times a second. */
 #define SILENT_MS 1000u
 
 enum saver_state {
@@ -174,7 +174,7 @@ static enum err begin(struct saver *saver, const Wire__Save *wanted)
         atomic_store(&saver->stop, true);
         saver->again = true;
     } else {
-        forget(saver); /* A client that is copying the file has it open. */
+        forget(saver); /* Safe during a copy: the copying client has the file open. */
         err = start(saver);
     }
     if (err == ERR_OK) {

@@ -34,7 +34,7 @@ void snapshots_wanted(struct snapshots *snapshots, uint64_t replica);
 enum err snapshots_save(struct snapshots *snapshots, const Wire__Save *wanted,
                         struct save_state *out);
 
-/* Lowers `index`, the limit for log compaction, so that the entries that a snapshot in transfer needs stay. */
+/* Lowers `index`, the limit for log compaction, so that the log keeps the entries after any snapshot in transfer. */
 uint64_t snapshots_compactable(const struct snapshots *snapshots, uint64_t index);
 
 /* Call when consensus has started. Offers are accepted from then on. */
