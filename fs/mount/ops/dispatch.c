@@ -8,8 +8,8 @@
  *   ops_unnamed      requests about a file that has no name yet (ops_unnamed.c)
  *   ops_tree         all other requests
  *
- * The first matching table that implements the operation gets the request. The exception is an operation on a node
- * of the view or of the mount's own files: it is refused if their table lacks it. So no handler has to check who a
+ * The first matching table that implements the operation gets the request. Nodes of the view and the mount's own files
+ * are an exception: if their table lacks the operation, the request is refused. So no handler has to check who a
  * request is for, or whether the mount is read-only.
  */
 #include "fs/mount/ops/dispatch.h"
@@ -32,7 +32,8 @@
 static void on_init(void *userdata, struct fuse_conn_info *conn)
 {
     const struct mount *mount = userdata;
-    /* With ACLs the kernel always checks modes, and it must not check the modes that show_mode substitutes. */
+    /* FUSE_CAP_POSIX_ACL makes the kernel always check modes. So it stays off with show_mode, whose substitute modes
+     * must not be checked. */
     const bool has_acls = mount->options->default_permissions && !mount->options->show_mode;
     const unsigned wanted =
         FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_CACHE_SYMLINKS |
@@ -40,8 +41,8 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
         FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_READDIRPLUS_AUTO |
         FUSE_CAP_ASYNC_READ | FUSE_CAP_EXPORT_SUPPORT | FUSE_CAP_DONT_MASK |
         (has_acls ? FUSE_CAP_POSIX_ACL : 0u);
-    /* Not HANDLE_KILLPRIV: device.c asks for its second version. No writeback cache: the mount must see every write
-     * at once. */
+    /* HANDLE_KILLPRIV is left out because device.c requests HANDLE_KILLPRIV_V2. The writeback cache is left out because
+     * the mount must see every write at once. */
     conn->want = wanted & conn->capable;
     conn->max_write = MIB;
     conn->max_background = BACKGROUND_MAX;
@@ -77,7 +78,8 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
      : ops_unnamed.op != NULL && is_unnamed(req, nodeid) ? ops_unnamed.op     \
                                                          : ops_tree.op)
 
-/* An operation on a name in `parent`. Workers use names in the folder of our own files, too. */
+/* An operation on a name in `parent`. Replay workers are checked before the mount's own files, because workers also use
+ * names in that folder. */
 #define BY_NAME(op)                              \
     (view_has(parent)       ? view_operations.op \
      : IS_FOR_WORKER(op)    ? ops_replayer.op    \

@@ -173,7 +173,8 @@ static void reply_no_entry(struct named_task *named)
 {
     struct task *task = &named->task;
     const struct fuse_entry_param entry = {.entry_timeout = learn_name(named)};
-    (void)retry_take(task->mount, fuse_req_ctx(task->req)->pid); /* A second try ends here. */
+    /* If this request was a retry after ESTALE, the retry is over. */
+    (void)retry_take(task->mount, fuse_req_ctx(task->req)->pid);
     if (entry.entry_timeout <= 0.0) {
         task_fail(task, ERR_NO_NODE);
         return;

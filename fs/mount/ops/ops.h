@@ -19,7 +19,8 @@
 #include "fs/mount/replay/replayer.h"
 #include "fs/mount/tasks/task.h"
 
-/* The targets of dispatch.c. All but `ops_tree` have only the operations that differ. */
+/* The tables that dispatch.c chooses from. `ops_tree` is the default; the other two contain only the operations that
+ * they override. */
 extern const struct fuse_lowlevel_ops ops_tree;
 extern const struct fuse_lowlevel_ops ops_unnamed;
 extern const struct fuse_lowlevel_ops ops_replayer;
@@ -101,9 +102,9 @@ void ops_readlink(fuse_req_t req, fuse_ino_t nodeid);
 
 /* ops_moved.c: as ops_reply_entry, for LOOKUP. */
 void ops_reply_found(struct task *task);
-/* Keeps replay workers and invalidations from taking kernel locks during the caller's second try, in which the
- * kernel may hold the lock of `dir` (or NULL). Returns true if a worker or an invalidation already has a lock; the
- * task must then wait. */
+/* Call before the kernel retries the caller's system call after ESTALE. Stops replay workers and invalidations from
+ * taking kernel locks during the retry. `dir` is a directory whose lock the caller may hold, or NULL. Returns true if a
+ * worker or an invalidation already holds a lock, in which case the task must wait. */
 bool ops_pause_for_retry(const struct task *task, const struct inode *dir);
 
 /* ops_make.c */
@@ -122,7 +123,8 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
 /* ops_link.c */
 void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *name);
 
-/* ops_unnamed.c: O_TMPFILE; and LINK of such a file, which is task.inode. */
+/* ops_unnamed.c: ops_tmpfile creates a file with O_TMPFILE. ops_unnamed_link handles LINK of such a file
+ * (task.inode). */
 void ops_tmpfile(fuse_req_t req, fuse_ino_t parent, mode_t mode, struct fuse_file_info *fi);
 void ops_unnamed_link(struct named_task *named);
 

@@ -37,7 +37,8 @@ static enum err write_zeros(const struct allocate_task *allocate, uint64_t lengt
     return err;
 }
 
-/* Runs before the change itself, so that close also publishes a change that failed halfway. */
+/* Marks the handle as written. Call it before changing the data, so that close also publishes a change that failed
+ * halfway. */
 static void note_change(const struct task *task)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(task->req);
@@ -73,7 +74,8 @@ static enum err change(const struct allocate_task *allocate)
 
 static void allocate_now(struct task *task);
 
-/* Retries after fetching the base content, which is needed to merge a patch of too many pieces. */
+/* Retries after the committed content has been fetched. A patch with too many ranges needs that content to merge
+ * them. */
 static void allocate_again(struct task *task, enum err err)
 {
     if (err == ERR_OK) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * GETATTR and SETATTR. Promised attributes are answered from memory, so `ls` of cached nodes never waits for a
- * replica.
+ * GETATTR and SETATTR. Attributes are answered from memory if the replica has promised to report their changes. So `ls`
+ * of cached nodes never waits for a replica.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -35,8 +35,8 @@ struct attr_task {
 
 /* ---- getattr ---- */
 
-/* A process that changes a file on condition of its version sees the length after its own changes. The match is by
- * process, because the kernel does not say which open file an fstat(2) uses. */
+/* Shows a process the length after its own conditional changes (user.znode.if-version), which other processes do not
+ * see yet. The match is by process, because the kernel does not say which open file an fstat(2) uses. */
 static void show_length(const struct inode *inode, pid_t tid, struct stat *stat)
 {
     const struct handle *handle = publish_conditional_writer(inode);
@@ -170,7 +170,8 @@ static void setattr_size_asked(struct task *task)
     }
 }
 
-/* Sets the length. With a descriptor the change joins the patch; without one it is published at once. */
+/* Sets the length. For ftruncate(2) the change is added to the pending patch. For truncate(2) it is published at
+ * once. */
 static void setattr_size(struct task *task)
 {
     struct attr_task *set = (void *)task;
@@ -309,7 +310,8 @@ static void chown_mode(const struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Sends deferred rights (rights.h) ahead of this change, in the same entry. The content must no longer carry them. */
+/* Sends deferred rights (rights.h) ahead of this change, in the same entry. They are then not sent again with the
+ * content. */
 static void call_behind_rights(struct task *task, Wire__SetattrOp *setattr)
 {
     struct rights_op rights;
@@ -345,7 +347,8 @@ static void setattr_call(struct task *task, enum err published)
 {
     struct attr_task *set = (void *)task;
     (void)published;
-    task->publish.ignores_error = false; /* A change of length may follow, whose error counts. */
+    /* A change of length may follow, and its error must be reported. */
+    task->publish.ignores_error = false;
     if (is_lock_lost(task)) {
         task_fail_in_order(task, ERR_LOCK_LOST);
         return;

@@ -19,8 +19,8 @@ static void barrier_passed(struct task *task)
     task_reply(task, task_reply_ok);
 }
 
-/* Takes the error of earlier changes through this open file, to report it to the thread. An exiting thread would not
- * see the error, so it stays for other processes that may have a copy of the descriptor. */
+/* Returns and clears the error of earlier changes through this open file. An exiting thread would not see the error, so
+ * in that case the error is kept for other processes that share the descriptor. */
 static enum err take_error(struct handle *handle, pid_t tid)
 {
     bool reports_errors =
@@ -59,7 +59,8 @@ static void locks_released(struct task *task, enum err err)
 static void flushed(struct task *task, enum err err)
 {
     task->err = task->err == ERR_OK && !task->publish.ignores_error ? err : task->err;
-    /* Without a leader nobody can get the locks, and a killed process may have many files to close. */
+    /* Do not wait for the unlock if there is no leader. Nobody can get the locks then, and a killed process may have
+     * many files to close. */
     bool is_outage = mount_is_without_leader(task->mount);
     if (is_outage || !owner_has_locks(task->inode, task->fi.lock_owner)) {
         release_locks(task);
@@ -118,7 +119,8 @@ void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     struct task *task = task_new_for_file(req, fi, sizeof *task);
     if (task != NULL) {
-        task->err = err; /* from an earlier publish; still publish and unlock */
+        /* An error of an earlier publish does not prevent this publish or the unlock. */
+        task->err = err;
         flush_start(task, publishes, sent);
     }
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * COPY_FILE_RANGE: the ensemble copies a whole file into a new one, as cp(1) asks, with one log entry that carries
- * no data. All other copies get EOPNOTSUPP. The kernel then reads and writes the data itself, so the result of
- * several calls is also published as one change.
+ * COPY_FILE_RANGE: if a whole file is copied into a new one, as by cp(1), the ensemble makes the copy with one log
+ * entry that carries no data. All other copies get EOPNOTSUPP. The kernel then reads and writes the data itself, so the
+ * result of several calls is also published as one change.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -33,7 +33,7 @@ static bool is_whole_copy(const struct handle *from, off_t offset_from, const st
            to->lost == ERR_OK && to->locks == NULL;
 }
 
-/* The kernel checks this only within one kinode. */
+/* True if the two ranges overlap in the same file. The kernel checks this only if both use the same kinode. */
 static bool overlaps(const struct handle *from, off_t offset_from, const struct handle *to,
                      off_t offset_to, size_t len)
 {

@@ -2,7 +2,7 @@
  *
  * A node that is shown as a directory has its data in the file DATA_NAME inside it (docs/filesystem.md, "Nodes").
  * That file is the file face of the same inode, so ops_file.c handles its reads and writes. This module handles only
- * the name, which exists exactly when the data, as this host sees it, is not empty.
+ * the name, which exists exactly when this host sees non-empty data.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -44,8 +44,7 @@ static void attr_ask(struct task *task)
     task_look_up(task, task->inode->ino, "", 0, attr_answered);
 }
 
-/* Begins a request about the data of a directory; calls `known` when the directory's attributes are as new as this
- * mount promises. */
+/* Begins a request about the data of a directory; calls `known` once the directory's cached attributes are current. */
 static void data_start(fuse_req_t req, fuse_ino_t parent, const struct fuse_file_info *fi,
                        void (*known)(struct named_task *named))
 {
@@ -143,7 +142,7 @@ void ops_data_unlink(fuse_req_t req, fuse_ino_t parent)
     data_start(req, parent, NULL, unlink_known);
 }
 
-/* ---- renames within the directory, by which editors replace a file or make a backup of it ----
+/* ---- renames within the directory (editors use them to replace or back up a file) ----
  *
  * The data is part of the directory, so one transaction copies it and removes the source. */
 
@@ -231,7 +230,8 @@ static bool is_being_written(const struct inode *inode)
     return handle != NULL || inode->publish != NULL;
 }
 
-/* The kernel checks only the directory, but the copy has other rights than its source. */
+/* True if the caller may copy the source's data. The copy gets different permissions than the source, and for a rename
+ * the kernel checks only the directory's permissions. */
 static bool may_reveal(const struct task *task, const struct inode *source)
 {
     uid_t uid = fuse_req_ctx(task->req)->uid;
@@ -240,7 +240,8 @@ static bool may_reveal(const struct task *task, const struct inode *source)
                                     false /* writes */);
 }
 
-/* A copy can stand in for a rename only for a regular file that no descriptor will write to afterwards. */
+/* True if the rename can be done by copying. The source must be a regular file that no open descriptor can still write
+ * to. */
 static bool can_move(struct rename_task *rename)
 {
     const struct named_task *from = &rename->from;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * READ and WRITE. Writes go into the inode's patch, its unpublished changes (publish.c). Programs that follow the
- * file instead of keeping a version read its committed content (content.c), with the patch applied if there is one.
+ * READ and WRITE. Writes go into the inode's patch, its unpublished changes (publish.c). A reader either keeps one
+ * version of the file (ops_version.c) or follows the file, which means that it sees every change. A following reader
+ * gets the committed content (content.c) with the patch applied.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -17,7 +18,7 @@
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/tasks/quota.h"
 
-/* READ and WRITE that wait. */
+/* A READ or WRITE request that has to wait. */
 struct io_task {
     struct task task;
     uint64_t offset;
@@ -198,7 +199,7 @@ static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bo
 }
 
 /* True if the quota may be too small for this write. A synchronous write needs no check, because it is published at
- * once. A page from a mapping gets none, because no program would see the error. */
+ * once. A page written back from a mapping is not checked either, because no program would see the error. */
 static bool may_exceed_quota(struct mount *mount, const struct inode *inode, size_t size,
                              uint64_t offset, const struct fuse_file_info *fi)
 {
@@ -231,7 +232,8 @@ static enum err write_of_task(const struct io_task *io)
     return write_to_patch(io->task.req, io->bytes, io->size, io->offset, &io->task.fi);
 }
 
-/* Retries after fetching the base content, which is needed to merge a patch of too many pieces. */
+/* Retries after the committed content has been fetched. A patch with too many ranges needs that content to merge
+ * them. */
 static void write_again(struct task *task, enum err err)
 {
     write_end(task, err == ERR_OK ? write_of_task((void *)task) : err);

@@ -195,7 +195,7 @@ void ops_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     (void)nodeid;
     (void)fi;
-    /* The kernel never asks again, and caches listings of all directories. */
+    /* After ENOSYS the kernel sends no more OPENDIR requests, and it caches listings of all directories. */
     (void)fuse_reply_err(req, ENOSYS);
 }
 
@@ -280,7 +280,8 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
         fill_add(fill, child->name, &entry, cookie);
         return;
     }
-    /* Check for room first: an inode that is created but never referenced would give up its promise. */
+    /* Check for room first. If the inode were created but never referenced, freeing it would release the replica's
+     * promise to report its changes. */
     struct inode *inode = fill_has_room(fill, child->name)
                               ? inode_take(mount, &child->attr, listing->grant, true /* make */)
                               : NULL;
@@ -301,10 +302,10 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
     }
 }
 
-/* Takes back the lookups of a reply that did not reach the kernel. */
+/* Undoes the lookup counts of a reply that did not reach the kernel. */
 static void undo_lookups(struct mount *mount, struct inode *parent, size_t from, size_t to)
 {
-    /* Detach the page: freeing a child would drop it. */
+    /* Detach the page from its directory, because freeing a child would otherwise free the page. */
     struct listing *listing = parent->listing;
     parent->listing = NULL;
     for (size_t i = from; i < to; i++) {

@@ -22,9 +22,10 @@ struct make_task {
     struct named_task at;
     mode_t mode; /* includes the file type */
     dev_t rdev;
-    char *target;        /* target of a symlink, or NULL */
-    struct owned *owned; /* ties the node to its owner, until the node is created; or NULL */
-    bool opens;          /* the request is a CREATE */
+    char *target; /* target of a symlink, or NULL */
+    /* the record that will tie the new node to its owner, kept here until the node exists; or NULL */
+    struct owned *owned;
+    bool opens; /* the request is a CREATE */
     unsigned tries;
 };
 
@@ -65,7 +66,7 @@ static void fill_create(const struct make_task *make, Wire__CreateOp *create)
     create->kind = kind_of(make->mode);
     create->mode = make->mode & 07777u;
     if (create->kind != WIRE__KIND__KIND_SYMLINK) {
-        /* The kernel leaves the umask to the mount, because it does not know whether there is a default ACL. */
+        /* The mount applies the umask, because the kernel does not know whether the directory has a default ACL. */
         create->mode &= ~caller->umask;
         create->umasked = parent->has_xattrs ? make->mode & caller->umask & 0777u : 0;
     }
@@ -199,7 +200,7 @@ void ops_create_open(struct task *task)
 
 #define CREATE_TRIES_MAX 20u
 
-/* The kernel checks no permissions on a file that CREATE returns. So an existing file is opened instead only if the
+/* The kernel checks no permissions on a file that CREATE returns. So CREATE may return an existing file only if the
  * caller owns it and its mode allows the access. */
 static bool may_open(const struct task *task, const struct inode *inode)
 {
@@ -328,7 +329,8 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
     if (make != NULL) {
         make->at.task.fi = *fi;
         make->opens = true;
-        (void)retry_take(make->at.task.mount, fuse_req_ctx(req)->pid); /* A second try ends here. */
+        /* If this request was a retry after ESTALE, the retry is over. */
+        (void)retry_take(make->at.task.mount, fuse_req_ctx(req)->pid);
         make_node(make);
     }
 }

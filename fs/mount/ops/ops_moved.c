@@ -5,9 +5,9 @@
  * The kernel keeps one dentry per directory, and moves it when a lookup finds the directory elsewhere. The move
  * needs the filesystem's rename lock and the lock of the old parent. If either is taken, the kernel gives up with
  * ESTALE and walks the path once more. Replay workers and invalidations of names take those locks and may in turn be
- * waiting for the program, so the first try can fail. The second try must not fail. The thread's next lookups
- * therefore wait until workers and invalidations have released the locks, and neither takes a lock (a "hold") until
- * the thread has entered the directory.
+ * waiting for the program, so the first try can fail. The second try must not fail. The thread's next lookups therefore
+ * wait until workers and invalidations have released the locks. Workers and invalidations stay paused until the
+ * thread has entered the directory.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -21,8 +21,8 @@
 /* Bounds the wait: the lock's holder may be waiting for the program in a way that the mount cannot see. */
 #define PAUSES_MAX 100u
 
-/* RETRY_PAUSE_MS is enough for a thread's next step. Many threads together extend a hold only for RETRY_PAUSE_MS_MAX;
- * workers and invalidations then get GAP_MS. */
+/* A pause of RETRY_PAUSE_MS is enough for a thread's next lookup. Threads can extend the pause to about
+ * RETRY_PAUSE_MS_MAX in total. Workers and invalidations then run for GAP_MS before the next pause. */
 #define RETRY_PAUSE_MS     20u
 #define RETRY_PAUSE_MS_MAX 200u
 #define GAP_MS             2u

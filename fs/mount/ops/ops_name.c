@@ -92,7 +92,7 @@ static void rename_ended(struct task *task)
     ops_name_ended(task);
 }
 
-/* Updates the second node of an exchange from its lookup. */
+/* Handles the lookup after RENAME_EXCHANGE, and updates the second of the two nodes. */
 static void exchanged(struct task *task, enum err err, const Wire__Answer *answer)
 {
     const struct named_task *from = (void *)task;
@@ -106,7 +106,7 @@ static void exchanged(struct task *task, enum err err, const Wire__Answer *answe
     task_reply(task, task_reply_ok);
 }
 
-/* The node that had the new name has lost it, and is removed if it has no other one. */
+/* Records that the rename has replaced the node at the target name. That node is removed unless it has another name. */
 static void note_replaced(const struct rename_task *rename, const Wire__Answer *answer)
 {
     struct mount *mount = rename->from.task.mount;
@@ -225,7 +225,7 @@ static void first_published(struct task *task, enum err err)
 }
 
 /* A program may rename a file over another before it closes the file. Publish its writes first: otherwise other
- * hosts see the new file empty, and the old content is lost if there is no room for the new. */
+ * hosts see the new file empty, and the old content is lost if there is no room for the new content. */
 static void rename_start(struct task *task)
 {
     const struct named_task *from = (void *)task;

@@ -5,8 +5,8 @@
  * 1. The kernel opens the file that it has cached for a name, which another host may just have removed or renamed.
  *    Data written to that file would be lost, and a lock on it would exclude nobody. So opening a file for writing
  *    is a read barrier, and so is opening an empty file, which may be a lock file. If the name has changed, the
- *    kernel tries again (retry.h). If the second file is gone too, it was removed during the call, and is opened as
- *    it was (removed.h).
+ *    kernel tries again (retry.h). If the second file is gone too, it was removed during the call, and is opened with
+ *    its last content (removed.h).
  * 2. A reader waits a moment for content that is just being written.
  * 3. The content is fetched.
  * 4. If the kinode does not suit the program, the kernel tries again and gets another one. This fails for a path
@@ -48,9 +48,9 @@ struct open_task {
 
 /* ---- the open file ---- */
 
-/* Writers bypass the page cache, unless they may map the file and the kernel cannot map direct I/O files (before
- * Linux 6.6). A change on condition of a version bypasses it too: other programs must not see the change before it
- * is committed. */
+/* True if the open file bypasses the page cache. Writers do so, except O_RDWR opens before Linux 6.6, which could then
+ * not map the file. Those bypass the cache too during a conditional change, which other programs must not see
+ * before it is committed. */
 static bool is_direct(const struct mount *mount, const struct inode *inode, int flags)
 {
     if (lease_forbids_page_cache(inode) || (flags & O_ACCMODE) == O_WRONLY) {
@@ -272,7 +272,7 @@ static bool has_lost_path(const struct open_task *open)
 static bool look_up_again(struct open_task *open)
 {
     struct task *task = &open->task;
-    /* The kernel has no third try, so wait until workers and invalidations cannot disturb the second. */
+    /* The kernel retries only once, so wait until replay workers and invalidations cannot make the retry fail. */
     if (moved_lately(task->mount, inode_parent(task->mount, task->inode)) &&
         ops_pause_for_retry(task, NULL) && may_wait(open)) {
         task_pause(task, open_start);

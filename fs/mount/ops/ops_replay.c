@@ -32,7 +32,7 @@ static bool is_place(const struct replay_place *place, fuse_ino_t nodeid, const 
     return place->nodeid == nodeid && strcmp(place->name, name) == 0;
 }
 
-/* The attributes of a node that may be gone, as if it were there. */
+/* Fills in the attributes. A removed node is shown as if it still existed. */
 static void fill_stat(struct mount *mount, struct inode *inode, uint64_t nodeid, struct stat *out)
 {
     (void)shown_attr(mount, inode, nodeid, out);

@@ -105,7 +105,7 @@ bool ops_has_level(struct mount *mount, uint32_t level)
     return false;
 }
 
-/* Older replicas could not give the file a name. */
+/* Refuses O_TMPFILE below FEATURE_POSIX, because older replicas cannot link such a file. */
 static void level_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     take_level(task->mount, err, answer);
@@ -128,8 +128,8 @@ void ops_tmpfile(fuse_req_t req, fuse_ino_t parent_nodeid, mode_t mode, struct f
         return;
     }
     /* overlayfs probes O_TMPFILE in its work directory at mount time, with mode 0 on both file and directory. If the
-     * probe succeeded, it would copy up through such files and keep their first dentries, which lead nowhere. After
-     * a refusal it copies up by rename. */
+     * probe succeeded, it would copy up through such files and keep using their original dentries, which have no name
+     * in the tree. After a refusal it copies up by rename. */
     if ((mode & 07777u) == 0 && parent->attr.mode == 0) {
         (void)fuse_reply_err(req, EOPNOTSUPP);
         return;

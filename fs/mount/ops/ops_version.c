@@ -55,8 +55,8 @@ static void replace(struct task *task, enum err err)
     task_reply(task, reply_attr);
 }
 
-/* Moves `tail -f` on to the newest content: it has read all of its version and would wait for ever. The version
- * stays as long as other programs read it. */
+/* Switches `tail -f` to the newest content once it has read its whole version, because it would otherwise wait for
+ * ever. Other programs that read the version keep it. */
 static void follow_for_tail(struct task *task)
 {
     const struct kinode *kinode = kinode_of(task);
@@ -91,8 +91,8 @@ static void check(struct task *task, enum err err)
     }
 }
 
-/* True if the caller has asked for a lock through this kinode. fstat(2) names no open file, so any thread that is
- * not known as a reader counts as a locker. */
+/* True if the caller has asked for a lock through this kinode. For fstat(2) the kernel does not say which open file is
+ * used. So if any open file has asked for a lock, every thread that is not a known reader counts as having asked. */
 static bool is_asked_by_locker(struct task *task, const struct kinode *kinode)
 {
     const struct handle *handle = NULL;
@@ -126,9 +126,9 @@ static bool is_asked_by_nfs(struct task *task, struct kinode *kinode)
     return false;
 }
 
-/* A program that has asked for a lock must see the newest content, and so must an NFS server, which keeps a file
- * open for clients that come and go. Readers that share their kinode get a moment to finish, and then lose their
- * version. */
+/* A program that has asked for a lock must see the newest content. So must an NFS server, which keeps one open file for
+ * many successive clients. Other readers of the same kinode get a moment to finish, and are then switched to the newest
+ * content too. */
 static void getattr_start(struct task *task)
 {
     struct kinode *kinode = kinode_of(task);
@@ -169,8 +169,8 @@ static void reply_bytes(fuse_req_t req, const struct content *content, uint64_t 
     (void)fuse_reply_buf(req, (const char *)content->data + from, rest < size ? rest : size);
 }
 
-/* The version was inherited from an earlier mount process, without content. It is lost unless it is still a prefix
- * of the file. */
+/* The version was inherited from an earlier mount process, without content. The content can be recovered only if the
+ * file still begins with it. */
 static void read_recovered(struct task *task, enum err err)
 {
     const struct version_task *read = (void *)task;

@@ -123,7 +123,7 @@ static void virtual_answered(struct task *task, enum err err, const Wire__Answer
     }
 }
 
-/* ---- stored attributes: inode->xattrs has be32 length and bytes of each name and value ---- */
+/* ---- stored attributes: inode->xattrs holds names and values, each prefixed by its be32 length ---- */
 
 static bool are_known(const struct inode *inode)
 {
@@ -325,8 +325,8 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     task_reply(task, task_reply_ok);
 }
 
-/* Before a write the kernel looks for capabilities and removes them. A writer on another host may remove them in
- * between. Ignore that error, or write(2) would fail with it. */
+/* Before a write the kernel looks for capabilities and removes them. A writer on another host may remove them between
+ * the two steps. Ignore the resulting ERR_XATTR_NONE, which would make write(2) fail. */
 static void removed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_XATTR_NONE && is_capability(task) && task->inode->showed_capability) {
@@ -355,7 +355,8 @@ static enum err parse_number(const struct new_value *value, uint64_t max, uint64
     return parse_u64(text, 0, max, out);
 }
 
-/* Sets the condition for this program's next change: the data must have this version both now and then. */
+/* Sets the condition for this program's next change: the data must have this version both now and when the change is
+ * committed. */
 static void set_if_version(struct task *task, const struct new_value *value)
 {
     struct inode *inode = task->inode;
@@ -379,7 +380,7 @@ static void set_if_version(struct task *task, const struct new_value *value)
     task_fail(task, err);
 }
 
-/* True if the caller is root or, as for chmod(2), the owner that stat shows. */
+/* True if the caller is root or the owner that stat(2) shows. chmod(2) has the same rule. */
 static bool is_owner(struct task *task)
 {
     struct stat shown;
@@ -608,7 +609,8 @@ static bool is_behind_rights(struct task *task)
            (strcmp(name, ACL_OF_USERS) == 0 || strcmp(name, VIRTUAL_ACL) == 0);
 }
 
-/* cp(1) and install(1) set the mode of a new file with an ACL that is equivalent to a mode. */
+/* Tries to defer an ACL that is equivalent to a mode, like a chmod(2) (rights.h). cp(1) and install(1) set the mode of
+ * a new file in this way. */
 static bool waits_as_mode(struct task *task, const struct new_value *value)
 {
     struct rights rights = rights_of(task->inode);
