@@ -17,10 +17,10 @@
 #include "fs/mount/base/process.h"
 
 #define CONDITIONS_MAX 4096u
-#define LINEAGE_MAX    4u  /* processes recorded: enough for setfattr, two of sudo, and the shell */
+#define LINEAGE_MAX    4u  /* processes recorded: setfattr, two sudo processes and the shell */
 #define ABOVE_MAX      32u /* ancestors of a writer that are checked */
 
-/* How long a condition still applies to its own thread after another has consumed it. */
+/* How long a condition still applies to the thread that set it after another thread has consumed it. */
 #define CONSUMED_MS 10000u
 
 struct process_id {
@@ -100,7 +100,7 @@ static bool is_below(pid_t tgid, pid_t above)
     return false;
 }
 
-/* How closely a condition is related to the writing thread; the highest wins. */
+/* How closely a condition is related to the writing thread; the closest (highest) match is used. */
 enum match {
     MATCH_NONE,
     MATCH_CONSUMED, /* set by this thread, but consumed by another */
@@ -139,8 +139,8 @@ static bool is_about(const struct condition *condition, const struct inode *inod
 
 /* ---- use ---- */
 
-/* True if `condition` replaces `old`: the same thread set both, or the setter of `old` has exited and its present
- * owner is the new thread's process or an ancestor of it. */
+/* True if `condition` replaces `old`. That is the case if the same thread set both. It is also the case if the process
+ * that set `old` has exited, and `old` has passed to the new thread's process or one of its ancestors. */
 static bool replaces(const struct condition *condition, const struct condition *old)
 {
     const struct process_id *owner = owner_of(old);

@@ -8,8 +8,8 @@
  * - setfattr(1) has exited by the time the shell writes. The condition then passes to the nearest living ancestor
  *   (sudo(8) has exited too) and also applies to that ancestor's descendants.
  *
- * One change consumes a condition. If another thread or a child consumed it, it still applies to its own thread for
- * a while, because the other change may have been unrelated.
+ * One change consumes a condition. If another thread or a child consumed it, the condition still applies for a while to
+ * the thread that set it, because the other change may have been unrelated.
  */
 #ifndef QUORUMFS_CONDITION_H
 #define QUORUMFS_CONDITION_H
@@ -31,8 +31,8 @@ enum condition_found {
  * ERR_MEMORY. */
 enum err condition_set(struct mount *mount, const struct inode *inode, pid_t tid, uint32_t version);
 
-/* Consumes the condition that applies to a change by thread `tid`. `only_own`: the change already has a condition,
- * which only a newer one of the same thread replaces. */
+/* Consumes the condition that applies to a change by thread `tid`. Set `only_own` if the change already has a
+ * condition. Only a condition that `tid` itself has set is then consumed. */
 enum condition_found condition_take(struct mount *mount, const struct inode *inode, pid_t tid,
                                     bool only_own, uint32_t *out_version);
 

@@ -31,7 +31,8 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
     handle->opened_ms = uv_now(mount->loop);
     handle->opened_mark = mount->change_count;
     handle->opened_mzxid = inode->attr.mzxid;
-    /* Most readers need no FLUSH. Byte-range locks do: the first close(2) of their process releases them. */
+    /* Most readers need no FLUSH. Readers of a file with byte-range locks do, because a process releases such locks at
+     * its first close(2). */
     handle->flushes = handle_may_change(flags) || inode->has_range_locks;
     handle->opener_tid = tid;
     handle->opener.pidfd = -1;
@@ -210,8 +211,9 @@ static bool has_copy(const struct mount *mount, const struct handle *handle, pid
     return process_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE)) > others;
 }
 
-/* True if no process that could have inherited the descriptor still has it open. Checks the opener and its children;
- * if the flusher is another process, also the flusher, its children, its parent and its siblings. */
+/* True if no process that could have inherited the descriptor still has it open. Checks the opener and its children. If
+ * another process causes the FLUSH (the "flusher"), also checks the flusher, its children, its parent and its
+ * siblings. */
 static bool is_closed_for_good(const struct mount *mount, const struct handle *handle,
                                pid_t flusher)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Open files: the processes that opened them and wrote through them.
+ * The state of open files, including the processes that opened them and wrote through them.
  */
 #ifndef QUORUMFS_HANDLE_H
 #define QUORUMFS_HANDLE_H
@@ -46,8 +46,8 @@ struct handle {
     bool written;         /* unpublished writes came through this handle */
     bool truncated;       /* this handle's O_TRUNC is not yet published */
     bool sent;            /* this handle's changes are being published */
-    /* Not ERR_OK: the new content written through this handle is lost. Later writes fail with this error until the
-     * program truncates the file to 0 again, because they would end up in the old content. */
+    /* If not ERR_OK, the new content written through this handle is lost. Later writes would end up in the old content,
+     * so they fail with this error until the program truncates the file to 0 again. */
     enum err lost;
     enum err failed;     /* error of a failed publish, not yet reported to the program */
     bool is_conditional; /* writer.h: the next publish requires version_wanted */
@@ -97,7 +97,7 @@ void handle_note_page(struct inode *inode);
 struct publish_question handle_question(const struct mount *mount, struct handle *handle,
                                         pid_t tid);
 
-/* Call when a local operation has removed or replaced the node that the tables still show under this name. Marks the
+/* Call when a local operation has removed or replaced a node, while the cached inode still has this name. Marks the
  * node as gone if it is open; programs can keep using it. */
 void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len);
 
@@ -116,14 +116,15 @@ enum err handle_resize(struct handle *handle, off_t length);
  * - sent: the changes are in flight.
  * - failed: the publish failed. Returns false if all handles that made the changes are closed.
  * - lost: the changes were a new content, which is lost with this error.
- * - dropped: the changes were discarded before being sent. `lost` is as the field; ERR_OK for changes in place. */
+ * - dropped: the changes were discarded before being sent. `lost` is stored in handle->lost; pass ERR_OK if the changes
+ *   only modified the existing content. */
 void handle_changes_sent(struct inode *inode);
 bool handle_changes_failed(struct inode *inode, enum err err);
 void handle_changes_lost(struct inode *inode, enum err lost);
 void handle_changes_dropped(struct inode *inode, enum err err, enum err lost);
 
-/* Returns the error to report to the program now. A failure is reported once, a lost content until the file is
- * truncated to 0. */
+/* Returns the error to report to the program now. A failed publish is reported once. A lost content is reported until
+ * the file is truncated to 0. */
 enum err handle_take_error(struct handle *handle);
 
 #endif

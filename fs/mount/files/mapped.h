@@ -25,8 +25,8 @@ void mapped_read(struct inode *inode, uint64_t offset, const void *bytes, size_t
 /* Records the bytes of a write(2) that also went into the page cache. */
 void mapped_written(struct inode *inode, uint64_t offset, const void *bytes, size_t len);
 
-/* Handles the writeback of a dirty page: the bytes that differ from those given to the kernel join the next publish.
- * Errors as publish_write. */
+/* Handles the writeback of a dirty page. Only the bytes that changed since the kernel got the page are added to the
+ * next publish. Errors as publish_write. */
 enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset, const void *bytes,
                       size_t len);
 
@@ -35,8 +35,8 @@ bool mapped_is_written(const struct inode *inode);
 void mapped_is_published(struct inode *inode);
 
 /* These make the kernel write back and drop cached pages; answers and the waiters of order.h wait for that. False:
- * there are no such pages and no invalidation is in flight. mapped_forget acts on any file, mapped_write_back_of
- * only on one that may have a writable mapping, mapped_write_back on all files that may have one. */
+ * there are no such pages and no invalidation is in flight. mapped_forget acts on any file. mapped_write_back_of acts
+ * only if the file may have a writable mapping. mapped_write_back acts on all such files. */
 bool mapped_forget(struct mount *mount, struct inode *inode);
 bool mapped_write_back_of(struct mount *mount, struct inode *inode);
 void mapped_write_back(struct mount *mount);

@@ -2,7 +2,7 @@
  *
  * Keeps copies of cached pages and compares written-back pages with them.
  *
- * All pages lie in one block as long as the file. Only pages that were touched use physical memory.
+ * All pages are stored in one allocation of the file's size. Only pages that were touched use physical memory.
  */
 #include "fs/mount/files/pages.h"
 

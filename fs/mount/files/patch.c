@@ -2,7 +2,7 @@
  *
  * Merges local writes to a file into one patch, which is published as one WriteOp.
  *
- * Invariant 1 (see patch.h) makes the order of the ranges irrelevant and their number small.
+ * Invariant 1 (patch.h): the ranges are sorted and do not touch. So they are few and can be applied in any order.
  * Invariant 2: appended bytes are the newest change. A later write or truncate first turns them into a range at the
  * currently known end of the data.
  */
@@ -115,7 +115,7 @@ static enum err range_insert(struct patch *patch, size_t at, uint64_t offset, co
     return ERR_OK;
 }
 
-/* The write begins in or at the end of the range and touches no other: the usual case. */
+/* Handles the usual case, in which the write begins inside the range or at its end, and touches no other range. */
 static enum err range_extend(struct patch_range *range, uint64_t offset, const void *bytes,
                              size_t len)
 {
@@ -225,7 +225,8 @@ enum err patch_truncate(struct patch *patch, struct patch_place place, uint64_t 
         patch->truncate_bytes = bytes;
     }
     if (bytes > patch_length(patch, place.base_bytes)) {
-        /* The file grows past an earlier truncation: a zero as its last byte records that. */
+        /* The file grows again after an earlier truncation. Record the new length by writing a zero as the last
+         * byte. */
         static const uint8_t zero = 0;
         err = range_write(patch, bytes - 1, &zero, 1);
         if (err != ERR_OK) {

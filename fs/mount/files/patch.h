@@ -4,7 +4,7 @@
  *
  * The parts are applied in that order to the data that is current at the publish. The patch is kept in a form that
  * gives the same result as the original sequence of calls. `base_bytes` is always the currently known length of the
- * data under the patch.
+ * data that the patch applies to (the "base").
  *
  * A zeroed struct patch is empty. Not thread safe.
  */
@@ -44,10 +44,11 @@ void patch_done(struct patch *patch);
 
 bool patch_is_empty(const struct patch *patch);
 
-/* True if the patch only appends. Such a patch may be published early, as it never shows half a content. */
+/* True if the patch only appends. Such a patch may be published early, because readers never see a half-replaced
+ * file. */
 bool patch_is_append_only(const struct patch *patch);
 
-/* True if the result depends on the data under the patch. */
+/* True if the result depends on the base data. */
 bool patch_needs_base(const struct patch *patch);
 
 /* Length of the data with the patch. */
@@ -56,9 +57,9 @@ uint64_t patch_length(const struct patch *patch, uint64_t base_bytes);
 /* The memory that the patch uses, in bytes. */
 uint64_t patch_bytes(const struct patch *patch);
 
-/* The three functions below clear a set mtime, so only a time set after the last write counts. Errors have no
- * visible effect: ERR_FILE_TOO_BIG (length above bytes_max), ERR_LIMIT (too many ranges: see patch_collapse),
- * ERR_MEMORY. */
+/* The three functions below clear `set_mtime`, so an explicit mtime is kept only if it is set after the last write.
+ * After an error the patch gives the same data as before. Errors: ERR_FILE_TOO_BIG (length above bytes_max), ERR_LIMIT
+ * (too many ranges: see patch_collapse), ERR_MEMORY. */
 struct patch_place {
     uint64_t base_bytes;
     uint64_t bytes_max;
@@ -68,7 +69,7 @@ enum err patch_write(struct patch *patch, struct patch_place place, uint64_t off
                      const void *bytes, size_t len);
 enum err patch_append(struct patch *patch, struct patch_place place, const void *bytes, size_t len);
 
-/* Replaces *out by the base data with the patch. ERR_MEMORY. */
+/* Applies the patch to the base data and stores the result in *out. ERR_MEMORY. */
 enum err patch_apply(const struct patch *patch, const void *base, size_t base_bytes,
                      struct buffer *out);
 

@@ -373,10 +373,11 @@ void publish_closed(const struct handle *handle)
 
 /* ---- changes under a lock ----
  *
- * A session loses its locks only when it ends, and changes sent with it are then refused. But a change that still
- * waits here would go out with the next session. Its fence shows the ensemble that it is too old. */
+ * A session loses its locks only when it ends, and changes sent with it are then refused. But a change that is still
+ * pending here would be sent in the next session. It carries the fence of its lock, so the ensemble can see that the
+ * lock is gone. */
 
-/* A patch is published as a whole: the oldest lock decides. */
+/* A patch is published as a whole, so it keeps the fence of the oldest lock. */
 void publish_guard(struct inode *inode, uint64_t fence)
 {
     if (fence != 0 && publish_is_pending(inode)) {
@@ -401,7 +402,7 @@ bool publish_is_guarded(const struct inode *inode)
     return inode->publish != NULL && inode->publish->pending.fence != 0;
 }
 
-/* A session's id is the zxid of its first entry, so its fences are greater. */
+/* Clears only fences of this session. They are greater than the session's id, which is the zxid of its first entry. */
 void publish_unguard(struct inode *inode, uint64_t session)
 {
     struct publish *publish = inode->publish;

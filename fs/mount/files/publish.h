@@ -56,15 +56,15 @@ void publish_keep_suid_sgid(struct inode *inode); /* The mode was set after the 
  * the lock is gone by then, since the holder's session may have ended unnoticed. */
 void publish_guard(struct inode *inode, uint64_t fence);
 
-/* Records the user and thread (0: unknown) that made the last change. Concurrent changes of several users are
- * published with the identity of the first, as each of them may write to the file. The last is reported as the
- * author. */
+/* Records the user and thread (0: unknown) that made the last change. If several users have pending changes, the patch
+ * is published with the first user's identity; each of them has write permission anyway. The last user is reported as
+ * the author. */
 void publish_made_by(struct inode *inode, struct caller *caller, pid_t tid, uint32_t uid);
 
 bool publish_is_guarded(
     const struct inode *inode); /* True if a pending change was made under a lock. */
 
-/* Call at a regular unlock of the inode by this session: unsent changes no longer depend on a lock. */
+/* Call when this session releases its lock on the inode normally. Unsent changes then no longer depend on a lock. */
 void publish_unguard(struct inode *inode, uint64_t session);
 
 /* Records that a write through this handle (for an append: at the end) or a new length was refused with `err`. The
@@ -100,9 +100,9 @@ void publish_closed(const struct handle *handle);
 struct inode *publish_find(const struct mount *mount, uint64_t parent, const char *name,
                            size_t name_len);
 
-/* True if there are changes that are not in flight yet. New times may join them. */
+/* True if there are changes that are not in flight yet. New timestamps can be added to these changes. */
 bool publish_is_pending(const struct inode *inode);
-/* True if a patch was sent and is not answered yet. The second also requires that it may have come through this
+/* True if a patch was sent and is not answered yet. publish_is_in_flight_for ignores a conditional patch of another
  * handle. */
 bool publish_is_in_flight(const struct inode *inode);
 bool publish_is_in_flight_for(const struct inode *inode, const struct handle *handle);
@@ -113,8 +113,8 @@ void publish_set_atime(struct inode *inode, int64_t atime_ns);
 /* True if the view needs the committed data (call content_fetch first). */
 bool publish_needs_base_for(const struct inode *inode, const struct handle *viewer);
 
-/* The view as a content, with a reference; needs inode->content if publish_needs_base_for. NULL: no
- * memory. */
+/* Returns the file's data as `viewer` sees it, with one reference. Requires inode->content if publish_needs_base_for.
+ * NULL: no memory. */
 struct content *publish_content_for(struct inode *inode, const struct handle *viewer);
 
 /* Reads part of the view into *out (replaced); short at the end of the file. Requires inode->publish, and
@@ -122,7 +122,8 @@ struct content *publish_content_for(struct inode *inode, const struct handle *vi
 enum err publish_read(const struct inode *inode, const struct handle *viewer, uint64_t offset,
                       size_t size, struct buffer *out);
 
-/* When a program began to replace the content, if that change is pending and visible (CLOCK_MONOTONIC); else 0. */
+/* Returns the time (CLOCK_MONOTONIC) at which a program began to replace the content, or 0 if no such change is pending
+ * and visible. */
 uint64_t publish_replaces_since_ns(const struct inode *inode);
 /* True if the replacement began a moment ago, so the program will probably finish soon. */
 bool publish_is_being_replaced(const struct inode *inode);
@@ -131,7 +132,7 @@ bool publish_is_only_emptied(const struct inode *inode);
 /* The content before the replacement, as publish_content_for; needs inode->content. */
 struct content *publish_replaced_content(struct inode *inode);
 
-/* The handle that made conditional changes and alone sees them; NULL: none. */
+/* The handle with uncommitted conditional changes, or NULL. No other handle sees these changes. */
 const struct handle *publish_conditional_writer(const struct inode *inode);
 
 /* Shorthands for viewer NULL. */
@@ -158,8 +159,8 @@ static inline struct content *publish_content(struct inode *inode)
 /* Loop time of the last progress of the publish in flight; 0: there is none. */
 uint64_t publish_progress_ms(const struct inode *inode);
 
-/* Allows the conditional changes of this handle to be published. Only their writer may decide that, because they may
- * be half a content. */
+/* Allows the conditional changes of this handle to be published. Only their writer may decide that, because the new
+ * content may still be incomplete. */
 void publish_is_whole(const struct handle *handle);
 
 /* True if publish_now has changes to publish. */

@@ -26,10 +26,11 @@ struct change {
     uint64_t replaces_ns; /* CLOCK_MONOTONIC when the change emptied a non-empty file; else 0 */
     struct precondition precondition;
     struct rights rights;
-    struct refused refused; /* a missing part blocks sending; the writer has had the error */
-    uint64_t fence;         /* oldest lock under which a part was written; 0: none */
-    struct caller *caller;  /* the first writer; one reference, or NULL */
-    struct author author;   /* the last writer */
+    /* while a refused write is missing, the change is not sent; the writer already got the error */
+    struct refused refused;
+    uint64_t fence;        /* oldest lock under which a part was written; 0: none */
+    struct caller *caller; /* the first writer; one reference, or NULL */
+    struct author author;  /* the last writer */
     struct publish_waiter *waiters;
 };
 
@@ -56,8 +57,8 @@ struct publish {
     uint32_t view_of;       /* inode->content_number that `view` was built on */
 };
 
-/* The length and the data (replaces *out; ERR_MEMORY) under the pending patch, assuming that the patch in flight
- * succeeds. */
+/* These return the length and the data that the pending patch applies to, assuming that the patch in flight succeeds.
+ * publish_data_below replaces *out and may fail with ERR_MEMORY. */
 uint64_t publish_length_below(const struct inode *inode);
 enum err publish_data_below(const struct publish *publish, struct buffer *out);
 

@@ -17,8 +17,8 @@
 #include "fs/mount/files/send.h"
 #include "fs/mount/nodes/stale.h"
 
-/* Maximum of bytes in flight. More would not fit into the client's queue, and a patch that waits here does not use
- * up its timeout. */
+/* Maximum of bytes in flight. More would not fit into the client's queue. Further patches wait in publishes->queued,
+ * where their timeout does not run yet. */
 #define SENT_BYTES_MAX (16u * MIB)
 
 static void publish_start(struct publish *publish);
@@ -32,7 +32,7 @@ static void change_done(struct mount *mount, struct change *change)
     *change = (struct change){0};
 }
 
-/* Keeps invariant 1 of publish.c. */
+/* inode->publish must exist only while a change is pending or in flight (invariant 1 of publish.c). */
 void publish_free_if_done(struct publish *publish)
 {
     if (publish->in_flight || !patch_is_empty(&publish->pending.patch)) {
@@ -146,8 +146,8 @@ static struct publish_waiter *drop_pending(struct publish *publish, enum err err
     return waiters;
 }
 
-/* The first bytes of an empty file are lost, so the pending data would follow a hole. Marks those bytes as missing
- * until they are written again. */
+/* The publish of the first bytes of an empty file has failed, so the pending data would follow a hole. Marks those
+ * bytes as missing until they are written again. */
 static void note_missing(struct change *pending, const struct patch *lost, enum err err)
 {
     if (lost->range_count == 0 || pending->patch.range_count == 0) {
@@ -184,7 +184,7 @@ static void take_failure(struct publish *publish, enum err err)
 {
     struct mount *mount = publish->mount;
     struct inode *inode = publish->inode;
-    bool is_known = publish->sent.refused.err != ERR_OK; /* The writer has had the error. */
+    bool is_known = publish->sent.refused.err != ERR_OK; /* The writer already got the error. */
     bool is_noticed = is_known || handle_changes_failed(inode, err);
     if (!is_known && !is_reported(publish->sent.waiters)) {
         mount->publishes->lost_closes += is_noticed ? 0 : 1;
@@ -317,7 +317,7 @@ static void leave_queue(struct publish *publish)
     }
 }
 
-/* Sends queued patches in the order in which they were started, because an unlock may follow the last. */
+/* Sends queued patches in the order in which they were started, because an unlock may follow the last patch. */
 static void send_queued(struct mount *mount)
 {
     struct publishes *publishes = mount->publishes;

@@ -3,8 +3,8 @@
  * Builds the local view of a file with unpublished changes: the committed data, then the patch in flight, then the
  * pending patch.
  *
- * A conditional change may still lose against a faster writer. So until it is committed, only the open file that
- * made it shows it.
+ * A conditional change may still fail, if another writer commits first. So until the change is committed, it is visible
+ * only through the open file that made it.
  */
 #include <string.h>
 

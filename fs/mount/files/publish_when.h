@@ -5,7 +5,8 @@
  * The kernel sends a FLUSH for each close of each copy of a descriptor. Shells close a copy before anything is
  * written, and `{ cat a; cat b; } > f` closes one after each cat, so publishing every time would show half files. A
  * file is complete when its opener closes it and no other writer of the descriptor still runs. A program that passes
- * the file to a child as output may close it first; then it is complete when the last copy is closed.
+ * the file to a child as output may close it before the child writes. The file is then complete when the last copy is
+ * closed.
  */
 #ifndef QUORUMFS_PUBLISH_WHEN_H
 #define QUORUMFS_PUBLISH_WHEN_H

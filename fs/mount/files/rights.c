@@ -39,7 +39,7 @@ static bool are_waiting(const struct rights *rights, const Wire__Attr *attr)
     return merged.mode != attr->mode || merged.uid != attr->uid || merged.gid != attr->gid;
 }
 
-/* The newest deferred rights; NULL if the node's own apply. */
+/* The newest deferred rights; NULL if the node's committed rights apply. */
 static struct rights *find(const struct inode *inode)
 {
     struct publish *publish = inode->publish;
@@ -151,7 +151,7 @@ static bool removes_no_permission(const struct rights *rights, const Wire__Attr 
 {
     bool is_private = (attr->mode & (S_IRWXG | S_IRWXO)) == 0;
     if (is_private && attr->uid == 0) {
-        return true; /* Modes do not bind root. */
+        return true; /* Root has access whatever the mode is. */
     }
     return rights->uid == attr->uid && (attr->mode & ~rights->mode) == 0 &&
            (rights->gid == attr->gid || is_private);

@@ -27,12 +27,13 @@ struct rights {
     uint32_t mode; /* 07777 */
     uint32_t uid;
     uint32_t gid;
+    /* the node's rights when the change was made; fields that others change later are not overwritten */
     struct {
         uint32_t mode;
         uint32_t uid;
         uint32_t gid;
         bool none_set; /* as in wire.proto */
-    } known;           /* the node's rights when the change was made; later changes by others win */
+    } known;
 };
 
 /* The operation that sets the rights, except for fields that others have set meanwhile. */
@@ -49,20 +50,20 @@ struct rights rights_of(const struct inode *inode);
 /* Sets the mode from an access ACL (acl(5)), as setxattr(2) does. False: a mode cannot express the ACL. */
 bool rights_take_acl(struct rights *rights, const void *acl, size_t len);
 
-/* Tries to defer a change of rights by this thread, which the kernel has permitted. True: it goes with the next
- * publish. False: it may not wait. */
+/* Tries to defer a change of rights by this thread, which the kernel has permitted. Returns true if the change will be
+ * sent with the next publish, and false if it must be sent now. */
 bool rights_wait(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted);
 
 /* True if deferred rights are not committed yet. Any other change of owner, mode or ACL must come after them. */
 bool rights_are_waiting(const struct inode *inode);
 
-/* Builds the operation that sends the deferred rights before the content, which then goes without them. */
+/* Builds the operation that sends the deferred rights before the content. The content is then sent without them. */
 void rights_send_first(struct inode *inode, Wire__Address *at, struct rights_op *out);
 
 /* Undoes rights_send_first after the operation failed. */
 void rights_undo_send_first(struct inode *inode);
 
-/* `out` points into itself, and to the address. */
+/* Builds the operation that sets the rights. `out` contains pointers to itself and to `at`, so it must not be moved. */
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out);
 
 /* Call before sending. Clears `are_set` of the change in flight if its rights are outdated. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends patches. A large patch goes as parts, several in flight at once, then as one entry that names their stage. A
- * failed stage is dropped by one more entry, or at the end of the session.
+ * Sends patches. A large patch is sent in parts, several at a time. A final entry then refers to these parts by the id
+ * of their stage. A failed stage is dropped by one more entry, or at the end of the session.
  */
 #include "fs/mount/files/send.h"
 #include "fs/mount/base/process.h"

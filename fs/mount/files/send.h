@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends a patch to the log. Up to FILE_BYTES_MAX bytes go as one entry. A larger patch goes as invisible parts (a
- * "stage") and a final entry that makes them the content (wire.proto, StageOp).
+ * Sends a patch to the log. Up to FILE_BYTES_MAX bytes are sent as one entry. A larger patch is sent as invisible parts
+ * (a "stage"), followed by an entry that applies them to the file (wire.proto, StageOp).
  */
 #ifndef QUORUMFS_SEND_H
 #define QUORUMFS_SEND_H

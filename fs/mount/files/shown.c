@@ -10,8 +10,9 @@
 
 #define NS_PER_S 1000000000
 
-/* st_blksize. gdbm uses it as its page size, and the four pages of an empty database must fit into a file of 1 MiB.
- * A smaller value costs requests, because Python writes text in pieces of this size. cp(1) uses at least 128 KiB. */
+/* The value of st_blksize. gdbm uses it as its page size, and the four pages of an empty database must fit into a file
+ * of 1 MiB. A smaller value costs requests, because Python writes text in pieces of this size. cp(1) uses at least 128
+ * KiB. */
 #define BLOCK_BYTES (16 * 1024)
 
 static struct timespec timespec_of(int64_t ns)

@@ -16,8 +16,8 @@
 /* After this time the creating host is taken to be dead or cut off. Allows for clock skew. */
 #define ABANDONED_NS INT64_C(10000000000)
 
-/* Programs create related files in quick succession, such as a certificate and its key. On a local disk readers do
- * not get in between. */
+/* Programs create related files in quick succession, such as a certificate and its key. On a local disk a reader hardly
+ * ever sees only the first, so readers wait this long after a new file is written. */
 #define RELATED_FILES_NS INT64_C(30000000)
 
 static void finished(void *arg, enum err err, const Wire__Answer *answer)

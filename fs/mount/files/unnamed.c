@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps the state of an O_TMPFILE file with the inode's unpublished changes (publish_internal.h). Those begin with a
- * truncation, so they exist as long as the file has no name.
+ * Keeps the state of an O_TMPFILE file with the inode's unpublished changes (publish_internal.h). These changes begin
+ * with a truncation, so they are never empty and inode->publish exists as long as the file has no name.
  */
 #include "fs/mount/files/unnamed.h"
 
@@ -75,7 +75,7 @@ static size_t place_of(const struct unnamed *unnamed, const char *name)
     return at;
 }
 
-/* The operation has a field of its own for the ACL. */
+/* Moves the ACL out of the list of attributes, because CreateOp has a separate field for it. */
 static void move_acl_to_field(struct unnamed *unnamed)
 {
     size_t at = place_of(unnamed, ACL_OF_USERS);

@@ -49,8 +49,8 @@ enum err unnamed_set_xattr(const struct inode *inode, const char *name, const vo
 /* The operation that creates the node, without its data; NULL if the file is not being named. Valid until the
  * answer. */
 const Wire__CreateOp *unnamed_create(const struct unnamed *unnamed);
-/* Turns the file into the node that was created. ERR_TIMEOUT: the mount already knows the node, because a lookup
- * overtook the answer after a reconnect; the file then stays unnamed. */
+/* Turns the file into the node that was created. ERR_TIMEOUT: the mount already knows the node, because after a
+ * reconnect a lookup was answered before the creation. The file then stays unnamed. */
 enum err unnamed_became(struct publish *publish, const Wire__Answer *answer);
 /* Call when the creation failed. The sent changes become pending again. */
 void unnamed_refused(struct publish *publish);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fixes, extends and ends the versions of kinodes.
+ * Creates, extends and ends the versions of kinodes.
  *
  * Invariant 1: a kinode has a version exactly while it has readers, and then it has no writers.
  * Invariant 2: the handover has the length and hash of each version, so that the next mount process can tell whether
  * the file still begins with it.
- * Invariant 3: the kernel may cache the attributes of a version only once it surely has the version's length. It
- * ignores attributes that an invalidation overtakes, and then reads with its old length. Uncached attributes need no
- * invalidation. The kernel has the length once a reader has asked for it and then asks again or closes the file.
+ * Invariant 3: the kernel may cache the attributes of a version only once it surely has the version's length. The
+ * kernel ignores a reply with attributes if an invalidation arrives first, and then reads with its old length. Uncached
+ * attributes need no invalidation. The kernel has the length once a reader has asked for it and then asks again or
+ * closes the file.
  */
 #include "fs/mount/files/version.h"
 

@@ -2,12 +2,12 @@
  *
  * The versions that readers keep (docs/filesystem.md, "Reading").
  *
- * The first reader of a kinode fixes its content, which stays until the last reader has left. A version can only
- * grow, and does so when the file gets longer with the same beginning. So `tail -f` goes on, and no reader sees a
- * mixture.
+ * A version is the content that a kinode had when its first reader opened it. It is kept until the last reader closes
+ * the file. A version changes only if the file grows and still begins with it. So `tail -f` keeps working, and no
+ * reader sees a mixture of two contents.
  *
- * Open files that write or have requested a lock follow the file instead: they see every change. So does `tail -f`
- * once it has read all of a version that has ended.
+ * Open files that write or have requested a lock follow the file instead: they see every change. `tail -f` also follows
+ * the file once it has read its whole version and the file has been replaced.
  */
 #ifndef QUORUMFS_FILES_VERSION_H
 #define QUORUMFS_FILES_VERSION_H
@@ -18,9 +18,10 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/kinode.h"
 
-/* Registers a new open file with its kinode. A reader joins the kinode's version or begins one, which needs the
- * committed content to be loaded. It sees neither a new content begun after `began_ns` (CLOCK_MONOTONIC) nor a file
- * that was only emptied. A reader follows the file if a writer has the kinode open. ERR_MEMORY. */
+/* Registers a new open file with its kinode. A reader uses the kinode's version, or creates one; the committed content
+ * must be loaded for that. The reader gets the previous content if a writer began to replace the file after `began_ns`
+ * (CLOCK_MONOTONIC), or has only emptied it so far. A reader follows the file if a writer has the kinode open.
+ * ERR_MEMORY. */
 enum err version_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
                       uint64_t began_ns);
 /* Like version_open, for an open file inherited from the previous mount process. Its version has no content until
@@ -33,14 +34,16 @@ void version_leave(struct mount *mount, struct handle *handle);
 /* All readers of the kinode follow the file from now on. */
 void version_end(struct mount *mount, struct inode *inode, struct kinode *kinode);
 
-/* True if the content of the file could continue the version, so that version_check is worth fetching it. */
+/* True if the content of the file could be an extension of the version. It is then worth fetching the content for
+ * version_check. */
 bool version_may_grow(const struct inode *inode, const struct kinode *kinode);
 /* Compares an unchecked version with the file, whose committed content must be loaded. If the version grows, the
  * kernel is told to drop its pages. */
 void version_check(struct mount *mount, struct inode *inode, struct kinode *kinode);
 /* Replaces the version by the current content of the file. The committed content must be loaded. */
 void version_replace(struct mount *mount, struct inode *inode, struct kinode *kinode);
-/* True while the version has more bytes than it may show, as the kernel has not dropped its pages yet. */
+/* True if the version has grown but must still show its old length, because the kernel has not dropped its pages
+ * yet. */
 bool version_is_growing(const struct mount *mount, struct kinode *kinode);
 
 /* Records a GETATTR of the kinode by this thread, through `handle` or without one (NULL). */

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides whether a program may change the data of a file now, and on condition of which version.
+ * Decides whether a program may change the data of a file now, and which version the change requires, if any.
  *
  * Without conditions all programs of a host may write to a file at the same time, as on a local disk, and their
  * changes are published together. A conditional change is never mixed with others:
  * - It is refused (ERR_BAD_VERSION) while changes of others are pending, because the version will change.
  * - It is dropped, and refused from then on, when another writer makes an unconditional change.
- * - Until it is committed, only its own open file shows it (publish_view.c).
+ * - Until it is committed, it is visible only through the open file that made it (publish_view.c).
  */
 #ifndef QUORUMFS_WRITER_H
 #define QUORUMFS_WRITER_H
