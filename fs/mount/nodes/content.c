@@ -198,8 +198,8 @@ static enum err fetch_take(struct fetch *fetch, const Wire__Answer *answer, bool
 
 static enum err fetch_ask(struct fetch *fetch);
 
-/* Fails the waiters of the caller that was denied access, and retries as the next waiter's caller. ERR_OK: the fetch
- * continues. */
+/* Handles denied access. Fails all waiters with the denied identity, and retries with the identity of the next waiter.
+ * ERR_OK: the fetch continues. */
 static enum err fetch_for_others(struct fetch *fetch)
 {
     struct caller *refused = fetch->caller;

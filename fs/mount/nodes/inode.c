@@ -3,7 +3,8 @@
  * The table of known nodes.
  *
  * Invariant 1: an inode that is neither referenced by the kernel nor in use is not in the table; its promise has been
- * given back. Invariant 2: attributes never go back in time (azxid grows with every change of the row).
+ * released.
+ * Invariant 2: attributes are never replaced by older ones (azxid grows with every change of the row).
  */
 #include "fs/mount/nodes/inode.h"
 
@@ -154,7 +155,7 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
             }
         }
         if (inode->attr.azxid < attr->azxid) {
-            /* The node left the directory that the key is limited to, and came back. */
+            /* The node may have been moved out of the scope of this host's key and back in. */
             inode->gone = false;
         }
         bool missed = mount->events_missing && inode->attr.azxid != attr->azxid;

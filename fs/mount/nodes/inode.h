@@ -3,9 +3,8 @@
  * The nodes that this mount knows: those that the kernel references, and those in use here.
  *
  * A node has two faces: it can appear as a file and as a directory. The kernel sees each face as a separate inode:
- * nodeid = ino << 1
- *
- * face. The root of the mount is nodeid 1, whatever its ino. The file face may have further nodeids (kinode.h).
+ * nodeid = (ino << 1) + face. The root of the mount is nodeid 1, whatever its ino. The file face may have further
+ * nodeids (kinode.h).
  */
 #ifndef QUORUMFS_INODE_H
 #define QUORUMFS_INODE_H
@@ -76,15 +75,16 @@ struct inode {
     struct mapped *mapped;     /* the pages of those files, or NULL (mapped.c) */
     struct owned *owned;       /* set if the node's lifetime is tied to an owner (lifetime.c) */
     uint64_t moved_from;       /* replay_resync.c: ino of the directory that it has left; 0: none */
-    uint64_t
-        quota_length; /* quota.c: a length of the pending patch that is known to fit the quota above */
+    /* quota.c: the file may grow to this length without exceeding the quota of its directories */
+    uint64_t quota_length;
     struct buffer xattrs;    /* ops_xattr.c: cache of the stored attributes */
     uint64_t xattrs_azxid;   /* attr.azxid of `xattrs`; 0: not cached */
     bool showed_capability;  /* the kernel was shown a capability and has not removed it */
     struct listing *listing; /* a page of the children, or NULL (listing.c) */
     uint32_t listings;       /* listings that the kernel has in progress (listing.c) */
     uint32_t listing_ends;   /* replies with the last entry of a listing (listing_cookie) */
-    uint64_t listings_ms;    /* until then the kernel may cache parts of stale listings; 0: never */
+    /* until this time the kernel may cache parts of stale listings; 0: never */
+    uint64_t listings_ms;
 };
 
 /* The name under which a directory's own data appears as a file in that directory. */
@@ -117,11 +117,11 @@ struct inode *inode_parent(struct mount *mount, const struct inode *inode);
 
 /* Updates the inode from the attributes of an answer or event; attributes older than the known ones are ignored.
  * Returns the inode, or NULL if it is unknown and `make` is not set, or without memory. A nonzero `grant` means that
- * the answer's promise covers the node; if no inode is kept, the promise is given back. */
+ * the answer's promise covers the node; if no inode is kept, the promise is released. */
 struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t grant, bool make);
 
-/* Creates the inode for a node that the kernel references from the previous process. Its attributes are not known yet.
- * NULL: no memory. */
+/* Creates the inode for a node that the kernel looked up through the previous mount process. Its attributes are not
+ * known yet. NULL: no memory. */
 struct inode *inode_adopt(struct mount *mount, struct handover_node *record);
 
 /* Turns a file that only this mount knew into the tree node `attr`. The kernel keeps using the old nodeid. False: that
@@ -153,7 +153,7 @@ bool inode_is_data(const struct inode *inode, enum face face);
 /* S_IFDIR, S_IFREG, ... */
 mode_t inode_type(const Wire__Attr *attr, enum face face);
 
-/* How long the kernel may cache the attributes. It may not while there are unpublished changes. */
+/* How long the kernel may cache the attributes. The result is 0 while there are unpublished changes. */
 double inode_attr_timeout(const struct mount *mount, const struct inode *inode);
 
 /* Frees all inodes at exit. No file may be open any more. */

@@ -32,7 +32,7 @@ enum {
     RECORD_INO
 };
 
-/* Maps a temporary nodeid to the ino that its file got along with a name. */
+/* Maps a temporary nodeid to the ino that the file received when it was linked. */
 struct renumbered {
     UT_hash_handle hh;
     uint64_t nodeid;
@@ -214,7 +214,8 @@ struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purp
     return kinode;
 }
 
-/* True if a poller reads an old version. The mount must see that program's lookups (version_note_lookup). */
+/* True if a reader with O_NONBLOCK (a "poller") reads an old version. The mount must see that program's lookups
+ * (version_note_lookup). */
 static bool is_old_version_polled(const struct inode *inode)
 {
     const struct kinode *kinode = &inode->kinode;
@@ -333,7 +334,8 @@ void kinodes_outdate(struct mount *mount, struct inode *inode)
 
 void kinodes_note_write(struct mount *mount, struct inode *inode)
 {
-    /* The kernel knows of a write through the only kinode. It drops the pages of others when it sees the new mtime. */
+    /* If the file has only one kinode, the kernel has seen the write. Other kinodes need only their attributes
+     * invalidated, because the kernel drops their pages when it sees the new mtime. */
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
         bool is_updated_by_reply =
             inode->kinode.next == NULL && kinode->version.state == VERSION_NONE;

@@ -6,13 +6,14 @@
  * of a file use different kinodes, which all show the same st_ino. A kinode keeps one version while programs read it
  * (files/version.h). Any other kinode shows the file as it is now, and changes in place.
  *
- * The nodeid of a kinode is made by arithmetic, so every host and every later mount process understands it:
+ * The nodeid of a kinode is computed from the fields below, so every host and every later mount process understands it:
  *
  *     bit 63         62            61 .. 46   45 .. 1   0
  *     OWN_NODEID     temporary     slot       ino       face
  *
- * Most files only ever use slot 0. A file without a name has a temporary nodeid, which it keeps as a further kinode
- * when it gets a name. Temporary nodeids with the face of a directory belong to the view of the past (view/view.h).
+ * Most files only ever use slot 0; the others are called "further" kinodes. A file without a name has a temporary
+ * nodeid, which it keeps as a further kinode when it gets a name. Temporary nodeids with the face of a directory belong
+ * to the view of the past (view/view.h).
  */
 #ifndef QUORUMFS_KINODE_H
 #define QUORUMFS_KINODE_H
@@ -50,7 +51,7 @@ enum version_state {
 struct version {
     enum version_state state;
     struct content *content; /* one reference; NULL: lost with the previous process */
-    /* length shown; less than the content's while the kernel caches the old last page */
+    /* the length that stat shows; less than content->len while the kernel caches the old last page */
     uint64_t bytes;
     int64_t mtime_ns;
     int64_t ctime_ns;
@@ -93,9 +94,9 @@ struct kinode *kinode_add(struct mount *mount, struct inode *inode, uint64_t nod
 bool kinode_suits(const struct mount *mount, const struct kinode *kinode, enum purpose purpose);
 /* Returns a kinode that suits the purpose, a new one if necessary. Falls back to slot 0 without memory. */
 struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purpose purpose);
-/* A name is about to lead to this kinode. False: the kernel must not cache that name. */
+/* Call before answering a lookup with this kinode. False: the kernel must not cache that name. */
 bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode);
-/* Makes the kernel look up the names of the file again, unless they lead to this kinode (or NULL). */
+/* Makes the kernel look up the names of the file again, unless they lead to `kinode`, which may be NULL. */
 void kinode_drop_other_names(struct mount *mount, struct inode *inode, const struct kinode *kinode);
 
 /* Raise the kernel's lookup count by one, or lower it by `count`. kinode_forget may free the kinode. */
@@ -110,12 +111,13 @@ bool kinode_is_current(const struct kinode *kinode);
 
 /* ---- changes ---- */
 
-/* The data of the file has changed. Versions stay, but names do not lead to them any more. */
+/* The data of the file has changed. Readers keep their versions, but new lookups get another kinode. */
 void kinodes_outdate(struct mount *mount, struct inode *inode);
 /* Like kinodes_outdate, for an unpublished write of this host. All kinodes show the write when this returns. */
 void kinodes_note_write(struct mount *mount, struct inode *inode);
 
-/* Invalidates the attributes of all kinodes, or attributes and pages of those without a version. */
+/* The first invalidates the attributes of all kinodes. The second invalidates the attributes and pages of kinodes
+ * without a version. */
 void kinodes_invalidate_attr(struct mount *mount, struct inode *inode);
 void kinodes_invalidate_pages(struct mount *mount, struct inode *inode);
 /* True if an invalidation of any kinode of the file is pending. */

@@ -62,7 +62,7 @@ enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
             (struct listing_entry){.cookie = entry->cookie, .attr = *entry->attr, .name = name};
         name += entry->name.len + 1;
         listing->has_links = listing->has_links || entry->attr->links > 1;
-        /* Known nodes take over these attributes. */
+        /* Update the inode if the child is already cached. */
         if (inode_find(mount, entry->attr->ino) != NULL) {
             (void)inode_take(mount, entry->attr, answer->grant, false /* make */);
         }

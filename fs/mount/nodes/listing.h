@@ -3,8 +3,9 @@
  * A page of a directory's children, as the replica sent it. The kernel asks for a few entries at a time, so the inode
  * keeps the page until it has been consumed or an entry changes.
  *
- * Invariant: the promises that came with a page are kept as long as the page, so a change of a child drops it
- * (changes.c). Dropping a page gives back the promises on children that have not been looked up.
+ * Invariant: the promises that came with a page are kept as long as the page. So the mount learns of each change of a
+ * child, and drops the page (changes.c). Dropping a page releases the promises on children that have not been looked
+ * up.
  */
 #ifndef QUORUMFS_LISTING_H
 #define QUORUMFS_LISTING_H
@@ -44,16 +45,16 @@ enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
                       const Wire__Answer *answer);
 void listing_drop(struct mount *mount, struct inode *inode);
 
-/* Drops the parent's page if it lists this node. Call when the promise on the node is given back. */
+/* Drops the parent's page if it lists this node. Call when the promise on the node is released. */
 void listing_of_child_drop(struct mount *mount, const struct inode *child);
 
 /* Drops all pages that list the file by any name. Call when its link count changes. */
 void listings_of_file_drop(struct mount *mount, uint64_t ino);
 
 /* Returns the kernel's cookie for the position after this entry. The last entry gets a different cookie in each reply.
- * Kernel threads list a directory concurrently and assemble one cached listing from replies of any age. If one thread's
- * end matched the position of another thread's last entry, the kernel would accept a stale listing as complete because
- * a newer listing had ended. */
+ * Kernel threads list a directory concurrently and assemble one cached listing from replies of any age. With equal
+ * cookies, the end of a newer listing could follow the last entry of an older one, and the kernel would accept the
+ * stale listing as complete. */
 uint64_t listing_cookie(struct inode *inode, size_t index);
 
 /* Finds the index of the first entry after `cookie`; it equals `count` only if `end` is set. False: the position is not
@@ -71,7 +72,7 @@ void listing_outdated(struct inode *inode);
 bool listing_ended(struct inode *inode);
 
 /* True if names have recently changed during a listing, and may do so again. Entries are then sent without attributes,
- * because the kernel takes those to be fresh as of the moment when the receiving thread runs. */
+ * because the kernel would treat the attributes as fresh even if the receiving thread runs much later. */
 bool listing_is_changing(const struct inode *inode);
 
 #endif

@@ -14,7 +14,7 @@
  * excludes programs that open it by its new name. */
 #define LATE_NEWS_MS 10000u
 
-/* Known parents can form a cycle while only some directory renames are known. */
+/* Bounds the walk to the root. Cached parents can form a cycle while the mount has seen only some directory renames. */
 #define STEPS_MAX (PATH_BYTES_MAX / 2u)
 
 void moved_note(const struct mount *mount, struct inode *inode)

@@ -8,7 +8,7 @@
 
 #include "fs/mount/nodes/inode.h"
 
-/* Another host has renamed or removed the node, or taken one of its names. */
+/* Another host has renamed or removed the node, or removed one of its hard links. */
 void moved_note(const struct mount *mount, struct inode *inode);
 
 /* True if the file may just have been looked up through a name or directory that it has lost. */
@@ -19,8 +19,8 @@ bool moved_itself_lately(const struct mount *mount, const struct inode *inode);
 
 /* True if a directory above the node was recently moved twice in quick succession. */
 bool moved_often_above(struct mount *mount, struct inode *inode);
-/* Like moved_lately, in hindsight, for a file opened at `opened_mark` (mount->change_count) and `opened_ms` (loop
- * time). */
+/* True if the mount learned after an open that the file or a directory above it had moved, possibly before the open.
+ * The open happened at `opened_mark` (mount->change_count) and `opened_ms` (loop time). */
 bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened_mark,
                        uint64_t opened_ms);
 

@@ -109,7 +109,8 @@ bool names_know(const struct mount *mount, const struct inode *dir, const void *
     return is_known;
 }
 
-/* The kernel looks a name up before it changes it. So a directory keeps all its names while only this host changes it. */
+/* The kernel looks a name up before it changes it. So the name is already cached, and has_all_names stays true while
+ * only this host changes the directory. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);

@@ -10,7 +10,7 @@
 #include "common/logging.h"
 #include "fs/mount/kernel/order.h"
 
-/* Known parents can form a cycle while only some directory renames are known. */
+/* Bounds the walk to the root. Cached parents can form a cycle while the mount has seen only some directory renames. */
 #define STEPS_MAX (PATH_BYTES_MAX / 2u)
 
 void overlay_add_layer(struct mount *mount, struct inode *dir)

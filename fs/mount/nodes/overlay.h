@@ -3,7 +3,8 @@
  * Directories of the tree that are layers of an overlay filesystem.
  *
  * An overlay never drops the names that it has looked up, and returns ESTALE for ever if one becomes invalid or leads
- * to another kinode. So a mount with a layer sends no epoch, and each file below a layer has only one kinode.
+ * to another kinode. So a mount with a layer never invalidates all names at once (an "epoch"), and each file below a
+ * layer has only one kinode.
  */
 #ifndef QUORUMFS_MOUNT_OVERLAY_H
 #define QUORUMFS_MOUNT_OVERLAY_H
@@ -15,7 +16,7 @@
 /* An overlay is being mounted with this directory as a layer. */
 void overlay_add_layer(struct mount *mount, struct inode *dir);
 
-/* True if the node lies in a layer. */
+/* True if the node is a layer or is below one. */
 bool overlay_has(struct mount *mount, const struct inode *inode);
 
 #endif

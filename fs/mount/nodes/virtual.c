@@ -139,8 +139,8 @@ static enum err value_quota(const Wire__Attr *attr, const Wire__Answer *asked, s
     return err != ERR_OK ? err : write_usage("bytes", quota->bytes, quota->bytes_max, out);
 }
 
-/* The fence of the current lock. A directory, which may serve as a lock, and a node with an owner count as held since
- * their creation. */
+/* The fence of the current lock. A directory or an ephemeral node can itself serve as a lock, so without a lock its
+ * fence is the zxid of its creation. */
 static enum err value_fence(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
 {
     if (asked->fence != 0) {
