@@ -2,8 +2,8 @@
  *
  * Checks the quota before a file grows.
  *
- * Invariant: events and answers arrive in one order. So the usage that a replica reports counts the file with the
- * length that inode->attr has when the answer is handled.
+ * Invariant: events and answers arrive in one order. So when an answer is handled, the usage in it includes this file
+ * with the length in inode->attr.
  */
 #include "fs/mount/tasks/quota.h"
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks that a quota has room for unpublished writes, so that write(2) fails with EDQUOT and not only close(2),
- * whose error shells ignore. Nothing is reserved: other writers may use the room first.
+ * Checks that a quota has room for unpublished writes, so that write(2) already fails with EDQUOT. Otherwise only
+ * close(2) would fail, and shells ignore its errors. Nothing is reserved: other writers may use the room first.
  *
- * Only a replica knows the usage. The mount asks at the first change of a patch that makes the file longer, and
- * again before it refuses a write. It never asks in a tree without quotas.
+ * Only a replica knows the usage. The mount asks when a patch first makes the file longer, and again before it refuses
+ * a write. It never asks in a tree without quotas.
  */
 #ifndef QUORUMFS_MOUNT_QUOTA_H
 #define QUORUMFS_MOUNT_QUOTA_H

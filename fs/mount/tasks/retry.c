@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of threads that the kernel lets try once more, oldest first.
+ * The table of threads whose system call the kernel may retry after ESTALE, oldest first.
  */
 #include "fs/mount/tasks/retry.h"
 
 #include <stdlib.h>
 
-/* A second try comes at once, but the machine may be busy. It never comes if the path has become unusable. */
+/* How long the mount expects a retry. The kernel retries at once, but the machine may be busy. No retry arrives if the
+ * path no longer resolves. */
 #define RETRY_MS 10000u
-/* A second try that the mount did not ask for probably never comes. */
+/* How long the mount expects a retry that it did not request. Such a retry is unlikely. */
 #define UNASKED_MS 500u
 
 struct retry {

@@ -198,7 +198,7 @@ void task_lose(struct task *task)
     content_fetch_cancel(&task->fetch);
     publish_cancel(&task->publish);
     if (task->call != NULL) {
-        /* A call that asks about a ticket, or cancels it, must run to completion. */
+        /* A call that queries or cancels a waiting lock request (a "ticket") must run to completion. */
         if (!gave_up && task->hooks.give_up == NULL) {
             client_cancel(task->mount->client, task->call);
         }
@@ -276,7 +276,7 @@ static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct task *task = arg;
     task->mark = task->mount->change_count;
-    if (task->call_ms == 0) { /* A short timeout proves no outage. */
+    if (task->call_ms == 0) { /* A call with a short timeout is no evidence of an outage. */
         mount_note_outage(task->mount, err);
     }
     if (is_dead(task)) {
@@ -292,9 +292,9 @@ static bool changes_data(const Wire__Op *op)
            (op->body_case == WIRE__OP__BODY_CREATE && op->create->kind == WIRE__KIND__KIND_FILE);
 }
 
-/* Names the program and user of a change, for user.znode.writer and for histories. The mount learns of a new history
- * only from an answer, so it names them always. Where the name is unlikely to be stored, the name from the thread's
- * previous change will do, which saves reading /proc. */
+/* Adds the program and user of a change to the request, for user.znode.writer and for histories. Every change gets
+ * them, because the mount learns of a new history only from an answer. If the replica is unlikely to store them, the
+ * values from the thread's previous change are reused, which saves reading /proc. */
 static void name_author(const struct task *task, Wire__Request *request)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(task->req);
@@ -328,7 +328,8 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     return err;
 }
 
-/* The error for a call that would only time out as earlier calls did; ERR_OK if there is no known outage. */
+/* During a known outage, returns the error with which the call fails at once instead of timing out. Otherwise returns
+ * ERR_OK. */
 static enum err outage_error(struct mount *mount, const Wire__Request *request)
 {
     if (request->body_case == WIRE__REQUEST__BODY_OP) {

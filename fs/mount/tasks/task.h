@@ -42,7 +42,8 @@ struct task {
     fuse_req_t req;           /* NULL: the task is lost */
     struct fuse_file_info fi; /* if the request has one */
     bool kills_privilege;     /* the kernel asks to clear suid and sgid */
-    bool holds_pages; /* the kernel blocks writeback until the answer: do not wait for pages */
+    /* the kernel blocks writeback until it has the answer, so the answer must not wait for page invalidations */
+    bool holds_pages;
 
     /* The subject of the request. */
     struct inode *inode;   /* one reference, or NULL */
@@ -165,10 +166,10 @@ void task_publish(struct task *task, void (*done)(struct task *task, enum err er
 /* Waits for the publish that is in flight now. */
 void task_await_publish(struct task *task, void (*done)(struct task *task, enum err err));
 
-/* Gives a wait without a call the deadline of a write. */
+/* Sets a deadline for a task that waits for something other than a call. The deadline is the same as for a write. */
 void task_limit_wait(struct task *task);
 
-/* The errno for an answer to the kernel about nodes that it holds. */
+/* Converts an error to the errno for a reply to the kernel. */
 int task_errno(enum err err);
 
 /* Updates known inodes from all attributes in an answer. With `make`, creates the inode of the main node if needed.
