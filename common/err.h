@@ -2,8 +2,8 @@
  *
  * One list of all errors of quorumfs: number, name, errno and text.
  *
- * The numbers cross the wire and lie in stored answers: they never change and are never used
- * again. ERR_OK is zero. The precise cause travels inside; errno appears only in replies to FUSE.
+ * The numbers are sent over the wire and stored in saved answers, so they never change and are never reused. ERR_OK is
+ * zero. Our programs pass the precise error among themselves; errno appears only in replies to FUSE.
  */
 #ifndef QUORUMFS_COMMON_ERR_H
 #define QUORUMFS_COMMON_ERR_H

@@ -9,7 +9,7 @@
  *           16  be64     XXH3-64 over the first 16 bytes, the message and the raw bytes
  *           24           message, raw bytes
  *
- * No first byte of ZooKeeper's protocol (00), of a four-letter word (a-z) or of TLS (16) is D1.
+ * The first byte, D1, distinguishes a frame from ZooKeeper's protocol (00), a four-letter word (a-z) and TLS (16).
  */
 #ifndef QUORUMFS_COMMON_FRAME_H
 #define QUORUMFS_COMMON_FRAME_H

@@ -38,8 +38,8 @@ bool jute_bool(struct jute_in *in);
 int32_t jute_int(struct jute_in *in);
 int64_t jute_long(struct jute_in *in);
 struct jute_bytes jute_bytes(struct jute_in *in);
-/* The count of a vector each of whose elements takes at least `least` (> 0) bytes; null is 0. A count
- * that the packet has no room for is bad, so a loop over it is bounded by the packet. */
+/* Reads the count of a vector; null is 0. Each element must take at least `least` (> 0) bytes. A count that cannot fit
+ * into the packet sets `bad`, so the packet's size bounds a loop over the elements. */
 size_t jute_count(struct jute_in *in, size_t least);
 
 /* ---- writing ----

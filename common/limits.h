@@ -24,7 +24,7 @@
 #define FILE_NAMES_MAX          1000u        /* hard links of a file: each gets change events */
 #define XATTRS_BYTES_MAX        (64u * KIB) /* names and values of the stored attributes of a node */
 #define POSIX_ACL_BYTES_MAX     4096u       /* one POSIX ACL: Linux reads this much at once */
-#define DATA_INLINE_BYTES_MAX   1024u       /* data up to this size lies in the node's row */
+#define DATA_INLINE_BYTES_MAX   1024u       /* data up to this size is stored in the node's row */
 #define HOLDER_BYTES_MAX        255u        /* holder of a node, in its row */
 #define WRITER_BYTES_MAX        160u        /* identity of a node's last writer, in its row */
 #define ACL_BYTES_MAX           (16u * KIB) /* a node's ACL, or a ZooKeeper client's ids */
@@ -79,9 +79,9 @@
 /* waiting writes of one connection; above: reading stops */
 #define WRITES_WAITING_BYTES_MAX (16u * MIB)
 #define PROPOSALS_MAX            65536u /* writes that wait in a replica */
-/* bytes of these writes; above: writers are not read */
+/* bytes of these writes; above this, connections that write are not read */
 #define PROPOSALS_BYTES_MAX (96u * MIB)
-/* unsent bytes to the leader; above: no more is forwarded */
+/* unsent bytes to the leader; above this, no more commands are forwarded */
 #define FORWARD_UNSENT_BYTES_MAX (4u * MIB)
 #define SEND_QUEUE_BYTES_MAX     (16u * MIB) /* unsent bytes of one connection; above: closed */
 /* unsent large answers of all connections; above: no new one starts */
@@ -176,7 +176,7 @@
 
 /* Mount. */
 #define NAMES_KNOWN_MAX         100000u     /* cached name lookups (fs/mount/nodes/names.h) */
-#define VIEW_NODES_BYTES_MAX    (16u * MIB) /* known nodes of the past, about 50,000 */
+#define VIEW_NODES_BYTES_MAX    (16u * MIB) /* nodes in the view of the past, about 50,000 */
 #define CONTENT_CACHE_BYTES_MAX (64u * MIB) /* contents of closed files, unless cache= says more */
 
 #endif

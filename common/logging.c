@@ -4,8 +4,8 @@
  *
  * Invariants:
  *   1. One event is one line and one write(2): lines of several threads do not mix.
- *   2. A line has no control character but its closing newline, whatever the values hold: nobody
- *      outside can forge a line.
+ *   2. A line has no control character but its closing newline, whatever the values contain. So outside input cannot
+ *      forge a line.
  *   3. errno is preserved.
  */
 #include "common/logging.h"
@@ -64,8 +64,8 @@ static size_t format_head(char *line, size_t line_bytes, enum log_level level, c
     return (size_t)len < line_bytes ? (size_t)len : line_bytes - 1;
 }
 
-/* Ends the line of `len` characters, of which the buffer holds as many as fit; returns the bytes
- * to write. */
+/* Terminates the line. `len` is its full length; a line that exceeds the buffer is cut. Returns the number of bytes to
+ * write. */
 static size_t close_line(char *line, size_t line_bytes, size_t len)
 {
     if (len >= line_bytes) {

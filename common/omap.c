@@ -2,11 +2,12 @@
  *
  * An ordered map in memory: the overlay of the store, and the whole store of the simulator.
  *
- * Small entries lie in chunks, which are freed with the map: the loop fills one map after the other, and the store
- * thread frees them. The place of a small entry that was removed, or has outgrown its room, is not used again.
+ * Small entries are allocated from chunks, which are freed with the map. This suits the overlay: the loop fills one map
+ * after another, and the store thread frees them. The space of a small entry is not reused after the entry was removed
+ * or reallocated.
  *
  * Invariants:
- *   1. Links, key and room for the value of an entry lie in one piece.
+ *   1. An entry's links, key and room for the value are one allocation.
  *   2. entry.deleted exactly while entry.value is NULL.
  *   3. map->bytes is what was allocated for entries, including removed entries in chunks.
  *   4. map->apart is the number of nodes that are not in a chunk.
@@ -318,7 +319,7 @@ static void take_chunks(struct omap *map, struct omap *from)
     from->bytes = 0;
 }
 
-/* Moves the entries of `from`. Where both maps have a key, the entry of `from` wins if is_newer. */
+/* Moves the entries of `from`. Where both maps have a key, the entry of `from` is kept only if is_newer. */
 static void move_all(struct omap *map, struct omap *from, bool is_newer)
 {
     struct node *node = NULL;

@@ -191,7 +191,7 @@ bool parse_is_key_name(const void *text, size_t len)
     return len != 0 && len <= KEY_NAME_BYTES_MAX;
 }
 
-/* The subtree of a source without a key. */
+/* Returns the subtree of a mount source that has no key=FILE. */
 static const char *find_subtree(const char *source, size_t *out_servers_len)
 {
     const char *comma = strstr(source, ",/"); /* No address begins with a slash. */

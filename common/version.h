@@ -11,7 +11,7 @@
 extern const char version_text[];
 
 /* Feature levels: the formats that replicas support (docs/consensus.md, "Feature levels"): commands, rows, the
- * digest. The level of an ensemble lies in its tree and rises when all members know a higher one; it never falls.
+ * digest. The level of an ensemble is stored in its tree and rises when all members know a higher one; it never falls.
  * Code tests for a level by its name below, never by its number. */
 #define FEATURE_BASE      1u  /* an empty tree */
 #define FEATURE_FILES     3u  /* stored attributes, large files, transactions, locks */
@@ -25,7 +25,7 @@ extern const char version_text[];
 #define FEATURE_WRITERS   8u  /* last writer of a file, directory restore from snapshots */
 #define FEATURE_LARGE     8u  /* transactions larger than an entry, many attributes at once */
 #define FEATURE_CLIENTS   8u  /* names of clients, times of locks */
-#define FEATURE_RIGHTS    9u  /* mode and owner of a new file yield to newer ones */
+#define FEATURE_RIGHTS    9u  /* a new file's mode and owner do not undo later changes */
 #define FEATURE_CANCELS   10u /* a canceled create keeps other clients' writes */
 #define FEATURE_INHERIT   11u /* an application owns files that replace its node */
 #define FEATURE_ROOT_ACL  11u /* ZooKeeper clients may set the ACL of the root */

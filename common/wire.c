@@ -2,11 +2,12 @@
  *
  * Packs and unpacks the messages of wire.proto.
  *
- * protobuf-c unpacks into an arena: few calls of malloc a message, one call to free it, and a maximum on what a
- * hostile message can make us allocate.
+ * protobuf-c unpacks into an arena. So a message needs few calls of malloc and one call to free it, and a hostile
+ * message can allocate only a limited amount.
  *
  * Invariants:
- *   1. The message lies right after its arena, at the start of the first chunk: wire_free finds the arena by it.
+ *   1. The first chunk begins with the arena, directly followed by the message. So wire_free can find the arena from
+ *      the message's address.
  *   2. A message that is given out has a body in each oneof and known numbers in each enum field,
  *      at every depth.
  */
@@ -21,8 +22,8 @@
 
 #define ALIGNMENT 16u
 
-/* A message takes more memory than bytes: an element of 6 bytes becomes a struct of 48, a pointer
- * and some bookkeeping. A message that needs more than this is hostile. */
+/* A message is larger unpacked than packed: an element of 6 bytes becomes a struct of 48, a pointer and some
+ * bookkeeping. A message that needs more than this is hostile. */
 #define ARENA_BYTES_MIN      ((size_t)256 * KIB)
 #define ARENA_BYTES_PER_BYTE 32u
 
@@ -33,7 +34,7 @@ struct chunk {
     _Alignas(ALIGNMENT) uint8_t bytes[];
 };
 
-/* Lies at the start of its own first chunk. */
+/* Stored at the start of its own first chunk. */
 struct arena {
     struct chunk *newest;
     size_t bytes; /* total size of all chunks */
@@ -128,7 +129,7 @@ static void arena_give_back(void *arg, void *pointer)
     (void)pointer;
 }
 
-/* The arena that a message came from: invariant 1. */
+/* Returns the message's arena, which is stored right before the message (invariant 1). */
 static struct arena *arena_of(ProtobufCMessage *message)
 {
     return (struct arena *)(void *)((uint8_t *)message - aligned(sizeof(struct arena)));
@@ -178,8 +179,8 @@ static bool submessages_are_valid(const ProtobufCFieldDescriptor *field, const u
     return true;
 }
 
-/* Checks invariant 2 and, with `strict`, that no field is unknown. The types do not contain themselves, so the depth is
- * bounded. */
+/* Checks that each oneof is set and each enum number is known (invariant 2). With `strict`, also checks that no field
+ * is unknown. The types do not contain themselves, so the depth is bounded. */
 static bool message_is_valid(const ProtobufCMessage *message, bool strict)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;

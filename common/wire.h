@@ -3,7 +3,7 @@
  * Converts between bytes and the messages of wire.proto. This is the only file that includes the generated header.
  * The generated structs are used directly, because our own would only duplicate them.
  *
- * Everything an unpack function returns lies in one block; free it with wire_free. Any thread.
+ * One call of wire_free frees everything that an unpack function returns. Any thread.
  */
 #ifndef QUORUMFS_COMMON_WIRE_H
 #define QUORUMFS_COMMON_WIRE_H

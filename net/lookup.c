@@ -38,7 +38,7 @@ struct lookup {
     char host[];
 };
 
-#define UNUSED_ANSWER_MS 30000u /* how long invariant 3 keeps addresses */
+#define UNUSED_ANSWER_MS 30000u /* how long unused addresses are kept for the next attempt */
 
 static void lookup_free(struct lookup *lookup)
 {
@@ -140,7 +140,7 @@ static struct lookup *lookup_new(const char *host, uint16_t port)
     return lookup;
 }
 
-/* True if the lookup has nothing to offer to a new attempt. */
+/* True if a new attempt cannot use the lookup: it has failed, or its answer is used or too old. */
 static bool is_spent(struct lookup *lookup)
 {
     bool result = false;

@@ -39,8 +39,8 @@ struct stream_hub {
     bool is_busy;               /* something happened since the last stream_hub_flush began */
     bool is_suspended;          /* set by the owner: only urgent streams deliver frames */
     uint64_t turn;              /* the number of the turn */
-    uint64_t turn_ns;     /* time budget of each part of a turn (invariant 6): STREAM_TURN_NS */
-    uint64_t turn_end_ns; /* end of the current part; 0: it has not begun */
+    uint64_t turn_ns;           /* time budget of each part of a turn: STREAM_TURN_NS */
+    uint64_t turn_end_ns;       /* end of the current part; 0: it has not begun */
 };
 
 #define STREAM_TURN_NS 3000000u
@@ -56,7 +56,7 @@ enum stream_break {
 };
 
 struct stream_events {
-    /* The stream never waits for the next turn of the loop, because other replicas treat silence as failure. */
+    /* The stream's work is never postponed to a later turn, because other replicas treat silence as failure. */
     bool is_urgent;
     /* This side sends requests and receives answers. Answers are delivered however much output is unsent; the owner
      * limits the output. */
@@ -138,7 +138,7 @@ size_t stream_unsent_bytes(const struct stream *stream);
 /* True if so much output is unsent that no frames are delivered. */
 bool stream_is_backlogged(const struct stream *stream);
 /* True if the kernel accepted output since the last call, or none is pending. *out_is_slow: the kernel accepted
- * some, but the stream is still choked. */
+ * some, but the stream is still backlogged. */
 bool stream_moves(struct stream *stream, bool *out_is_slow);
 
 /* Delivers no frame after the current one. stream_resume restarts delivery in the next turn. */

@@ -15,13 +15,13 @@
  *   1. At most one write request is under way; later output gathers in `out`.
  *   2. The struct is freed when its socket and `resolve.answered` are closed, nowhere else.
  *   3. After `broken`, stream_end or stream_close no frame is handed over.
- *   4. A partial frame lies in `in`, decrypted; a stream without one needs no buffer of its own.
- *   5. While more than BACKLOG_BYTES are unsent no further frame is handed over: a peer that does not read its
- *      answers has to wait, so only unsolicited messages can fill the queue.
+ *   4. A partial frame is stored in `in`, decrypted; a stream without one needs no buffer of its own.
+ *   5. While more than BACKLOG_BYTES are unsent no further frame is handed over. A peer that does not read its answers
+ *      has to wait, so only unsolicited messages can fill the queue.
  *   6. Under any load, each of the three parts of a turn (resumed input, output, new input) ends after
  *      hub->turn_ns. The remaining work waits for the next turn, oldest first.
- *   7. With TLS the bytes go from `out` to `sealed` to the kernel, and nothing of `out` before both sides
- *      have proved the key. */
+ *   7. With TLS, output is encrypted from `out` into `sealed` and then written. Nothing from `out` is sent before both
+ *      sides have proved the key. */
 struct stream {
     struct stream_hub *hub;
     const struct stream_events *events;
@@ -66,7 +66,7 @@ struct stream {
     bool is_resumed;    /* in hub->resumed */
     bool is_late;       /* the read was skipped because the turn ran out of time */
     bool is_paused;     /* the owner has called stream_pause */
-    bool is_backlogged; /* invariant 5 */
+    bool is_backlogged; /* too much output is unsent: no frames are delivered (invariant 5) */
     bool no_memory;     /* no memory for output: breaks at the next flush */
     bool is_full;       /* output exceeds SEND_QUEUE_BYTES_MAX: breaks at the next flush */
     bool ending;
@@ -104,7 +104,7 @@ void stream_stop_resolving(struct stream *stream);
 
 /* ---- stream_write.c ---- */
 
-/* Writes pending output, then breaks, closes or unchokes the stream as needed. */
+/* Writes pending output, then breaks or closes the stream, or resumes its input, as needed. */
 void stream_flush(struct stream *stream);
 
 /* Stops counting the bytes of stream_send_large separately. */

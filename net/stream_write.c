@@ -156,7 +156,7 @@ static void on_written(uv_write_t *request, int status)
     }
 }
 
-/* Hands the bytes that the kernel did not take to a write request. Swaps buffers, because a copy could be long. */
+/* Hands the bytes that the kernel did not take to a write request. Swaps buffers to avoid a large copy. */
 static void write_rest(struct stream *stream, struct buffer *bytes, size_t written)
 {
     struct buffer empty = stream->writing;

@@ -3,7 +3,7 @@
  * TLS with OpenSSL, through a BIO that reads and writes the buffers of the current call.
  *
  * Invariants:
- *   1. OpenSSL takes all bytes of a call before the call returns: half a record waits in OpenSSL.
+ *   1. OpenSSL takes all bytes of a call before the call returns. It buffers a partial record itself.
  *   2. The dialing side is secured only by a key that both sides have proved; it accepts no certificate.
  */
 #include <ctype.h>
@@ -342,7 +342,8 @@ static void run_handshake(struct tls *tls)
 
     if (result != 1) {
         handle_result(tls, result);
-    } else if (tls->server == NULL && SSL_session_reused(tls->ssl) != 1) { /* invariant 2 */
+        /* the server did not prove the key (invariant 2) */
+    } else if (tls->server == NULL && SSL_session_reused(tls->ssl) != 1) {
         fail(tls, "it does not know the key", true);
     } else {
         tls->state = TLS_SECURED;

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The turn of a replica: events of the environment go to the consensus core, its effects to log and network, and
- * committed entries to the tree; then each module has its turn. The modules communicate through this file.
+ * The turn of a replica. It passes events of the environment to the consensus core, the core's effects to the log and
+ * the network, and committed entries to the tree. Then each module has its turn. The modules communicate through this
+ * file.
  *
  * Invariants:
  *   1. Entries are applied in order, each once: applied_index + 1 is always the next.
  *   2. An entry is applied only when it is durable in the local log (the core's apply_index).
- *   3. Events of an entry go out before its answer and before anything of a later entry.
+ *   3. The watch events of an entry are sent before its answer, and before the events and answers of later entries.
  */
 #include "server/replica.h"
 
@@ -484,7 +485,7 @@ static uint64_t run_steps(struct replica *replica)
     (void)replica_step(replica, &tick);
     replica->loop->work_left = TURN_WORK_MAX;
 
-    /* These steps make work for each other, so they repeat until the core has no more effects. */
+    /* These steps create work for each other, so they repeat until the core has no more effects. */
     for (size_t i = 0; more && i < TURN_STEPS_MAX; i++) {
         replica_follow_role(replica);
         members_turn(replica);

@@ -3,9 +3,9 @@
  * A replica without its process. It opens no socket and no file and reads no clock: the environment (server/host
  * and server/net; in tests the simulator) hands events in and gives it functions (replica_env).
  *
- * The environment calls any of the event functions below, then once per turn of its loop replica_turn(),
- * which carries out all effects: entries are saved and sent, then applied, then answers and events go out. All
- * functions are called by the thread of the loop.
+ * In each turn of its loop, the environment calls any of the event functions below and then replica_turn(). That call
+ * carries out all effects: it saves and sends entries, applies them, and then sends answers and events. All functions
+ * are called by the thread of the loop.
  */
 #ifndef QUORUMFS_REPLICA_H
 #define QUORUMFS_REPLICA_H
@@ -22,9 +22,9 @@ struct replica *replica_new(const struct replica_options *options, const struct 
                             const struct kv *kv, uint64_t now_ms);
 void replica_free(struct replica *replica);
 
-/* Starts consensus: identity.formed and the log holds at least entry 1. `state` is what log_open
- * (and the append of entry 1) left. ERR_CORRUPT: log and tree do not fit (hole between them).
- * ERR_UNSUPPORTED: the tree has a feature level that this program does not know. */
+/* Starts consensus. Requires identity.formed, and at least entry 1 in the log. `state` describes the log after log_open
+ * (and the append of entry 1). ERR_CORRUPT: the log and the tree do not match, for example because of a gap between
+ * them. ERR_UNSUPPORTED: the tree has a feature level that this program does not know. */
 enum err replica_start(struct replica *replica, const struct log_state *state, uint64_t now_ms);
 
 /* Advances the monotonic time to `now_ms`. Call it before handing in events, which use this time. */
@@ -79,7 +79,7 @@ uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
 /* True while the notifications of an entry span several turns. No client request may be handed in meanwhile. */
 bool replica_is_notifying(const struct replica *replica);
 
-/* True once this replica serves clients: caught up with a commit index that the current leader
+/* True once this replica serves clients. It does so when it has applied a commit index that the current leader
  * confirmed (docs/consensus.md, "Reads"). */
 bool replica_is_serving(const struct replica *replica);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Private to the files of this folder, which join the modules of a replica: replica_life.c (new, start, free),
+ * Private to the files of this folder, which connect the modules of a replica: replica_life.c (new, start, free),
  * replica_peer.c (messages of other replicas), replica.c (the turn), notify.c and losses.c (lost log data).
  */
 #ifndef QUORUMFS_SERVER_REPLICA_INTERNAL_H
@@ -54,8 +54,8 @@ enum err losses_check(const struct replica *replica, const struct log_state *sta
                       const struct newest_members *newest, struct raft_start *start);
 /* Logs a loss of entries that the leader has reported. */
 void losses_log_reported(const struct replica *replica, const struct raft_effects *effects);
-/* Ends this replica for good if it acts as the only voter although a peer of its ensemble has
- * newer members: it may have written entries that no other replica has. True: it has ended. */
+/* Stops this replica permanently if it acts as the only voter although a peer of its ensemble has newer members. Such a
+ * replica may have written entries that no other replica has. Returns true if it was stopped. */
 bool losses_end_older_copy(const struct replica *replica, const struct replica_hello *hello);
 
 /* ---- notify.c ---- */

@@ -70,8 +70,8 @@ static enum err refuse(struct peer *peer, uint64_t id, const char *why, const ch
     return ERR_STRANGER;
 }
 
-/* True if another incarnation of this id is still connected. A replica with an empty folder may replace a member
- * that lost its data, but not a live one: a copied configuration would otherwise push that member out. */
+/* True if another incarnation of this id is still connected. A replica with an empty folder may replace a member that
+ * lost its data, but not a running member. Otherwise a replica with a copied configuration would replace it. */
 static bool is_second(const struct replica *replica, const struct peer *peer,
                       const struct replica_hello *hello)
 {

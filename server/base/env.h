@@ -107,7 +107,8 @@ struct replica_env {
     /* Like client_send, for a ZooKeeper client: sends the bytes unchanged. */
     void (*client_send_bytes)(void *context, struct client_conn *conn, const void *bytes,
                               size_t len);
-    /* True if few bytes to the client are unsent and, with `for_large`, few bytes of large answers to all clients. */
+    /* True if few bytes to the client are unsent. With `for_large`, the unsent large answers of all clients must also
+     * be few. */
     bool (*client_has_room)(void *context, struct client_conn *conn, bool for_large);
     /* Closes the connection after sending the queued data. `reason` goes into the log line. */
     void (*client_close)(void *context, struct client_conn *conn, const char *reason);
@@ -175,7 +176,7 @@ struct zk_options {
 
 struct replica_options {
     struct replica_identity identity;
-    /* The initial members of the configuration (incarnations 0), to form an ensemble with. */
+    /* The members in the configuration file (incarnations 0). A new ensemble is formed from them. */
     struct raft_members configured;
     uint32_t heartbeat_ms;
     uint32_t election_min_ms;
@@ -184,7 +185,7 @@ struct replica_options {
     uint32_t feature_level;  /* the highest level that this replica advertises */
     uint64_t file_bytes_max; /* the largest file that its clients may write; 0: FILE_BYTES_MAX */
     uint32_t reap_ms;        /* interval of the leader's search for expired nodes; 0: never */
-    bool join;               /* never found an ensemble: wait for one */
+    bool join;               /* wait to join an ensemble; do not create one */
     /* The advertised host:port for clients; "": no TCP. */
     char clients_at[ADDRESS_BYTES_MAX + 1];
     struct zk_options zookeeper;

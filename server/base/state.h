@@ -103,7 +103,7 @@ void replica_read_ends(struct replica *replica, unsigned kind, uint64_t begin_us
 
 /* ---- access to the consensus core ---- */
 
-/* An entry may move time back only if it is dated at least this much before the previous one (raft_event). */
+/* An entry keeps a time before the previous entry's only if it is at least this much earlier (raft_event). */
 #define TIME_BACK_NS INT64_C(1000000000)
 
 /* The purpose of a read index request, stored in the top byte of its context. */
@@ -122,7 +122,8 @@ enum err replica_step(const struct replica *replica, struct raft_event *event);
 enum err replica_pack(const Wire__Command *command, struct raft_entry **out);
 /* Appends a packed command to the log if this is the leader. */
 enum err replica_propose(const struct replica *replica, const void *bytes, size_t len);
-/* Like replica_propose, for an entry of replica_pack, which may be proposed many times. Only repeats are copied. */
+/* Like replica_propose, for an entry made by replica_pack. The entry may be proposed many times; it is copied only if
+ * it was appended before. */
 enum err replica_propose_entry(const struct replica *replica, struct raft_entry *entry);
 /* Like replica_propose, for an operation of the ensemble itself, which has no session. */
 enum err replica_propose_op(const struct replica *replica, Wire__Op *op);

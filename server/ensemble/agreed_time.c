@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See agreed_time.h. Each clock is kept as an offset from the monotonic clock of this replica, so a recent reading
- * still gives the current time.
+ * Derives the time for log entries from the voters' clocks. Each clock is kept as an offset from the monotonic clock of
+ * this replica, so a recent reading still gives the current time.
  */
 #include "server/ensemble/agreed_time.h"
 
@@ -96,8 +96,8 @@ static const struct clock_report *agreed(const struct agreed_time *time,
     return found;
 }
 
-/* Guesses the time without a majority. A clock before the last entry is wrong. The earliest other clock is the best
- * guess, because wrong clocks are mostly ahead. */
+/* Guesses the time without a majority. A clock that shows a time before the last entry's is wrong. Of the remaining
+ * clocks the earliest is the best guess, because wrong clocks are usually ahead. */
 static int64_t guess(const struct agreed_time *time, uint64_t now_ms, int64_t last_ns)
 {
     int64_t last_offset_ns = last_ns - (int64_t)now_ms * NS_PER_MS;

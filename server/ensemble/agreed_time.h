@@ -37,9 +37,9 @@ void agreed_time_free(struct agreed_time *time);
 /* Records that the clock of a replica, which may be this one, shows `clock_ns` at monotonic time `now_ms`. */
 void agreed_time_heard(struct agreed_time *time, uint64_t id, int64_t clock_ns, uint64_t now_ms);
 
-/* Returns the agreed time: the local clock if a majority of the voters is near it, else another clock that a
- * majority is near. Without a majority, the last agreed time advances by the monotonic clock. If no majority has
- * agreed since the start, it is the earliest clock not before `last_ns`, the time of the last entry. A leader logs
+/* Returns the agreed time. That is the local clock if a majority of the voters' clocks is close to it, or else another
+ * clock with such a majority. Without a majority, the last agreed time advances by the monotonic clock. If no majority
+ * has agreed since the start, it is the earliest clock not before `last_ns`, the time of the last entry. A leader logs
  * which clocks are wrong. */
 int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *members, uint64_t self,
                         uint64_t now_ms, int64_t last_ns, bool leads);

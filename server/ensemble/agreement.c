@@ -12,7 +12,7 @@
  *
  * Levels. Each replica announces its highest level in its hello. When all members have announced a higher one than
  * the tree has, the leader raises it by a log entry. A replica that finds a level above its own in its tree stops:
- * it would apply what it does not understand.
+ * it could not interpret the following entries.
  */
 #include "server/ensemble/agreement.h"
 
@@ -94,7 +94,7 @@ static void compare_digest(const struct replica *replica, struct peer *peer, uin
         replica->env.fail(replica->env.context, ERR_CORRUPT, "state differs from the majority's");
         return;
     }
-    /* The first alarm may come before all have sent their digests; a graver one may follow. */
+    /* The first alarm may be logged before all voters have sent their digests. A more severe alarm may follow. */
     enum peer_alarm alarm =
         supporters(replica, index, own->digest) >= majority ? PEER_DIVERGED : PEER_DIFFERS;
     if (peer->alarm >= alarm) {

@@ -2,8 +2,8 @@
  *
  * Founds an ensemble, and lets an empty replica join one (docs/consensus.md, "Forming an ensemble").
  *
- * Invariant: an ensemble is founded only by the configured replica with the lowest id, only while every
- * configured replica has said that its folder is empty.
+ * Invariant: an ensemble is founded only by the configured replica with the lowest id, and only while every configured
+ * replica has said that its folder is empty.
  */
 #include "server/ensemble/forming.h"
 

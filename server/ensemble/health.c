@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Judges the health: first the figures and risks of each member, then the sentences. Changes nothing.
+ * Evaluates the ensemble's health. Collects the figures and risks of each member, then writes the texts for users.
+ * Changes nothing.
  */
 #include "server/ensemble/health.h"
 

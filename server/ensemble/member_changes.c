@@ -9,8 +9,8 @@
  *                               v
  *     added: learner, incarnation not known --(its hello)--> learner, joining --(caught up)--> voter
  *
- * Each arrow is one change, made by the leader of that moment. For the first one the old incarnation must be
- * silent: if both run, an operator has given one id to two processes.
+ * Each arrow is one change, made by the leader of that moment. The demotion happens only if the old incarnation is
+ * silent. If both incarnations run, an operator has given one id to two processes.
  *
  * Invariant: a new id must be higher than all earlier ones, so no id is used twice.
  */
@@ -157,7 +157,7 @@ static bool would_hand_over_again(const struct replica *replica, uint64_t id)
             handover_successor(replica, members_now(replica), /* has_space */ true) != 0);
 }
 
-/* Refuses a transfer that cannot succeed, because changes wait during a transfer. */
+/* Starts a leadership transfer. Refuses one that cannot succeed, because it would only delay writes. */
 static enum err transfer(const struct replica *replica, uint64_t id)
 {
     const struct raft_members *members = members_now(replica);
@@ -253,7 +253,7 @@ static enum err execute_parts(const struct replica *replica, Wire__MembersChange
 {
     enum err err = try_parts(replica, parts, count);
 
-    /* Do not log early requests: clients repeat them, which would flood the log. */
+    /* Do not log requests that are refused as too early. Clients repeat them, which would flood the log. */
     for (size_t i = 0; i < count && err != ERR_MEMBERS_BUSY && err != ERR_NO_QUORUM; i++) {
         log_info("replica", "members_change", "action=%d id=%" PRIu64 " address=\"%.*s\" err=%s",
                  (int)parts[i]->action, parts[i]->id, (int)parts[i]->address.len,
@@ -323,7 +323,8 @@ static bool step(const struct replica *replica, const struct raft_status *status
 {
     const struct peer *peer = peers_find(replica->peers, member->id);
     const struct raft_peer_status *known = status_of(status, member->id);
-    /* This applies even if the peer is no longer empty: a leader may have failed before its change was committed. */
+    /* The peer's folder need not be empty any more: an earlier leader may have failed before its change of the members
+     * was committed. */
     bool is_other = peer != NULL && peer->known && peer->incarnation != member->incarnation &&
                     replica->env.peer_is_connected(replica->env.context, member->id);
 

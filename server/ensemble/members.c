@@ -4,11 +4,11 @@
  * "Members"). member_changes.c changes the members.
  *
  * Invariants:
- *   1. A vote or an acknowledgement counts only for the incarnation listed in the members: answers of another one
- *      never reach the core. Requests of a leader or candidate always do, because a lagging replica does not know
- *      the current members and would never catch up if it refused them.
- *   2. A removed replica keeps voting, and leads if it must, until it knows that its removal is committed: until
- *      then the others may need its vote. It usually learns this from a hello, because no replica sends it anything
+ *   1. A vote or an acknowledgement counts only for the incarnation listed in the members. Answers from another
+ *      incarnation never reach the core. Requests from a leader or candidate always do, because a lagging replica does
+ *      not know the current members and would never catch up if it refused such requests.
+ *   2. A removed replica keeps voting, and leads if it must, until it knows that its removal is committed. Until then
+ *      the others may need its vote. It usually learns of the commit from a hello, because no replica sends it anything
  *      else.
  */
 #include "server/ensemble/members.h"

@@ -22,7 +22,7 @@ enum peer_alarm {
     PEER_DIVERGED, /* differs from ours, which has a majority */
 };
 
-/* An index that the leader had, and that a follower or the commit index should reach soon. */
+/* A recent last index of the leader's log. A follower, or the commit index, should reach it soon. */
 struct goal {
     uint64_t index;
     uint64_t rounds; /* report rounds that have passed without reaching it */

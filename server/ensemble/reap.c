@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leader searches for containers and nodes with a time to live that are due, and proposes their removal. The
+ * The leader searches for empty containers and for nodes whose time to live has ended, and proposes their removal. The
  * tree checks each node again when it applies the operation. The leader also lets the old changes of histories expire.
  */
 #include "server/ensemble/reap.h"
@@ -66,7 +66,8 @@ static int64_t date_now(const struct replica *replica)
     return replica->time_ns > applied_ns ? replica->time_ns : applied_ns;
 }
 
-/* Proposes one ExpireOp at a time: the next when the tree has the age of the last one. */
+/* Proposes one ExpireOp at a time. The next follows after EXPIRE_MS, or as soon as the tree's age shows that the
+ * previous one was applied. */
 static void expire_histories(const struct replica *replica)
 {
     struct reaper *reaper = replica->reaper;

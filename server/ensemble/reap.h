@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leader removes containers and nodes with a time to live that are due.
+ * The leader removes empty containers, and nodes whose time to live has ended.
  */
 #ifndef QUORUMFS_SERVER_ENSEMBLE_REAP_H
 #define QUORUMFS_SERVER_ENSEMBLE_REAP_H

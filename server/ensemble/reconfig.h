@@ -2,11 +2,11 @@
  *
  * The members of the ensemble as shown to ZooKeeper clients in /zookeeper/config.
  *
- * Members live in Raft configuration entries, only commands change the tree, and only a replica itself knows its
- * client address. So the leader writes the text: it compares the expected text (quorum_text.h) with the one in the
- * tree, and proposes a ConfigOp if they differ. This works for any kind of membership change, and a new leader
- * finishes unfinished work. An ensemble that never had more than one member publishes nothing, like a standalone
- * ZooKeeper.
+ * The members are stored in Raft configuration entries, but only commands can change the tree. Those entries also lack
+ * the client addresses, which each replica announces itself. So the leader writes the text. It compares the expected
+ * text (quorum_text.h) with the one in the tree, and proposes a ConfigOp if they differ. This works for any kind of
+ * membership change, and a new leader completes the work of the previous one. An ensemble that never had more than one
+ * member publishes nothing, like a standalone ZooKeeper.
  *
  * Thread of the loop.
  */

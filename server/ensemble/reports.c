@@ -3,7 +3,8 @@
  * Sends and receives the reports of replicas. Older releases read only the two flags about space in a report, and
  * send one only when their disk is low.
  *
- * Invariant: delays are counted in rounds, not in time, so a leader that was paused blames no follower.
+ * Invariant: delays are counted in rounds, not in time, so a leader that was paused does not report its followers as
+ * late.
  */
 #include "server/ensemble/reports.h"
 
@@ -17,7 +18,7 @@
 #include "server/ensemble/upkeep.h"
 
 #define ROUND_MS    1000u
-#define SILENT_MS   3000u /* a peer that should speak is unreachable after this silence */
+#define SILENT_MS   3000u /* a peer that should send messages is unreachable after this silence */
 #define LATE_ROUNDS 5u    /* an entry missing for this many rounds is late */
 
 struct reports {
@@ -88,8 +89,8 @@ static void take_round(const struct replica *replica)
     }
 }
 
-/* Followers of older releases say nothing to each other, nor do replicas before the ensemble has formed. Then the
- * connection is the only sign of life. */
+/* Followers of older releases send each other no messages, nor do replicas before the ensemble has formed. Such a peer
+ * counts as alive while it is connected. */
 static void reset_silence(const struct replica *replica, struct peer *peer)
 {
     bool should_speak = peer->version[0] != '\0' || peer->id == replica->leader ||

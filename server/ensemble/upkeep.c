@@ -102,7 +102,7 @@ static void leave_low_disk(struct replica *replica)
     }
 }
 
-/* True if a full disk has blocked applying for long. Clients would wait for ever for committed entries. */
+/* True if a full disk has kept committed entries from being applied for STUCK_MS. Clients would wait for ever. */
 static bool is_stuck(struct replica *replica)
 {
     struct upkeep *upkeep = &replica->upkeep;
