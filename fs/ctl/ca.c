@@ -58,7 +58,7 @@ static bool complain(const char *file, const char *reason)
 
 /* ---- files ---- */
 
-/* NULL: reported on stderr. */
+/* Returns NULL after reporting an error on stderr. */
 static FILE *open_file(const char *name, int flags)
 {
     bool makes = (flags & O_CREAT) != 0;
@@ -84,8 +84,8 @@ static bool close_written(FILE *file, const char *name, bool is_written)
     return is_written;
 }
 
-/* Creates two files: the key, readable only by its owner, and the certificate, readable by all. False: reported on
- * stderr, and neither is left. */
+/* Creates two files: the key, readable only by its owner, and the certificate, readable by all. After an error it
+ * reports on stderr, removes the files that it created and returns false. */
 static bool write_identity(const char *name, const struct identity *identity)
 {
     const struct file_name files[] = {file_name(name, ".key"), file_name(name, ".pem")};
@@ -143,7 +143,8 @@ static bool extend(X509 *certificate, X509 *issuer, int nid, const char *value)
     return is_there;
 }
 
-/* Makes a key and its certificate. issuer NULL: a self-signed authority; names NULL: a client. */
+/* Makes a key and its certificate. If `issuer` is NULL, the certificate is a self-signed authority. `names` lists a
+ * server's alternative names and is NULL otherwise. */
 static bool make_identity(const char *name, const struct identity *issuer, const char *names,
                           struct identity *out)
 {
@@ -249,7 +250,8 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
     return CTL_OK;
 }
 
-/* The service must be able to read the key of its certificate, in any folder. Root keeps the authority's key. */
+/* If run as root, makes the service's user the owner of a replica's key, which the service must be able to read. Root
+ * keeps the authority's key. */
 static bool give_to_service(const char *name)
 {
     const struct file_name key = file_name(name, ".key");

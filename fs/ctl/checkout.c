@@ -43,7 +43,7 @@ static bool write_file(const char *path, const struct buffer *data)
     return fclose(file) == 0 && is_written;
 }
 
-/* Sets owner, mode and time. The copy stays root's if the owner has no number in this user namespace. */
+/* Sets owner, mode and time. The copy stays root's if the owner is not mapped in this user namespace. */
 static bool set_metadata(const char *path, const Wire__Attr *attr, bool is_dir)
 {
     int64_t time_ns = is_dir ? attr->children_mtime_ns : attr->mtime_ns;
@@ -148,7 +148,7 @@ static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
     return buffer_printf(&checkout->path, "%s/copy", (const char *)checkout->folder.data);
 }
 
-/* Sets the stamp. ERR_TOO_BIG. */
+/* Computes checkout->stamp. Returns ERR_TOO_BIG if the data exceeds checkout->bytes_max. */
 static enum err measure(const struct subtree *subtree, struct checkout *checkout)
 {
     uint64_t bytes = 0;
@@ -162,7 +162,8 @@ static enum err measure(const struct subtree *subtree, struct checkout *checkout
     return checkout->bytes_max != 0 && bytes > checkout->bytes_max ? ERR_TOO_BIG : ERR_OK;
 }
 
-/* Reads all nodes again. If none has changed, each had its copied state at the moment between the two passes. */
+/* Reads all nodes again. If none has changed, the copy is consistent: it shows the subtree at one moment between the
+ * two passes. */
 static enum err verify(const struct subtree *copied)
 {
     struct subtree now = {.ctl = copied->ctl, .top = copied->top, .nodes_max = copied->nodes_max};

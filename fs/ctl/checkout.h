@@ -2,9 +2,10 @@
  *
  * Copies a file or a directory of the tree, as of one moment, into a private local folder.
  *
- * The copy has the data, permission bits and modification times of the nodes, and for root their owners. It has no
- * set-user-ID and set-group-ID bits, extended attributes, devices, FIFOs or sockets. Its owner may read each file and
- * change each directory. Symbolic links are copied and never followed. The data of a directory is a file, as in mounts.
+ * The copy has the data, permission bits and modification times of the nodes, and also their owners if root makes it.
+ * It has no set-user-ID and set-group-ID bits, extended attributes, devices, FIFOs or sockets. Its owner may read each
+ * file and change each directory. Symbolic links are copied and never followed. The data of a directory is a file, as
+ * in mounts.
  */
 #ifndef QUORUMFS_CTL_CHECKOUT_H
 #define QUORUMFS_CTL_CHECKOUT_H
@@ -31,7 +32,7 @@ struct checkout {
 enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
                        struct checkout *out);
 
-/* Removes the folder with everything that it contains by now, and zeroes the struct. */
+/* Removes the folder with all its content, including files added later, and zeroes the struct. */
 void checkout_done(struct checkout *checkout);
 
 #endif

@@ -77,8 +77,8 @@ static enum ctl_exit keep_until_signal(struct ctl *ctl, const char *argument)
 
 /* ---- the command ---- */
 
-/* The kind of the new node. A container is a directory; a node with a time to live is plain, so it may have data
- * too. */
+/* The kind of the new node. A container is a directory; a node with a time to live is a plain node, which may have both
+ * data and children. */
 static Wire__Kind kind_of(const struct ctl *ctl)
 {
     if (ctl->given['l']) {
@@ -182,9 +182,9 @@ const struct command command_create = {
             "                         program see 'quorumctl run'\n"
             "  -s, --sequential       append the next number of the parent to the name\n"
             "  -c, --container        a directory that is removed after its last child\n"
-            "  -t, --ttl MS           removed when it has no children and its data was not\n"
-            "                         changed for this many milliseconds; --plain\n"
-            "                         unless --dir is given\n"
+            "  -t, --ttl MS           remove the node when it has no children and its data\n"
+            "                         has not changed for this many milliseconds; implies\n"
+            "                         --plain unless --dir is given\n"
             "  -p, --parents          also create missing directories above it\n"
             "  -m, --mode MODE        octal (default 666, a directory 777, less umask)\n"
             "      --dir              create a directory\n"

@@ -23,7 +23,7 @@
 #define TIMEOUT_S_DEFAULT 10u
 #define TIMEOUT_S_MAX     86400u
 
-/* Options common to all commands. Their values lie above all letters. */
+/* Options common to all commands. Their values are greater than any option letter. */
 enum global_option {
     OPTION_SERVER = 256,
     OPTION_MOUNT,

@@ -130,12 +130,12 @@ extern const struct command command_slow;
 /* The main function of quorumctl. */
 int ctl_main(int argc, char **argv);
 
-/* One line on stderr and "Try ... --help". Returns CTL_USAGE. */
+/* Prints one line on stderr, followed by "Try ... --help". Returns CTL_USAGE. */
 enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* "quorumctl: create /a: the node exists (EXISTS)", with --json also as an object on stdout.
- * `path` may be NULL. Returns the command's exit code for it. */
+/* Prints an error such as "quorumctl: create /a: the node exists (EXISTS)" on stderr. With --json it also prints an
+ * object on stdout. `path` may be NULL. Returns the command's exit code for it. */
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err);
 
 /* Like ctl_fail, but with --json adds the error to `object`, which is freed. NULL: a new object. */
@@ -169,7 +169,7 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *options, struc
  * stderr. */
 bool ctl_open(struct ctl *ctl, const char *argument, bool session);
 
-/* From now on INT, TERM and HUP set ctl->interrupted instead of ending the program. After ctl_connect. */
+/* From now on INT, TERM and HUP set ctl->interrupted instead of ending the program. Call after ctl_connect. */
 void ctl_catch_signals(struct ctl *ctl);
 
 /* Runs the loop for a moment; the pause between two polls. */
@@ -234,10 +234,10 @@ void ctl_json_print(json_t *value);
 void ctl_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void ctl_progress_end(void);
 
-/* "drwxr-xr-x" into 11 bytes. */
+/* Formats kind and mode as in "drwxr-xr-x". */
 void ctl_mode_text(const Wire__Attr *attr, char out[11]);
 
-/* "2026-01-31 12:00:00.123456789 UTC" into 40 bytes. */
+/* Formats a time as in "2026-01-31 12:00:00.123456789 UTC". */
 void ctl_time_text(int64_t time_ns, char out[40]);
 
 #endif

@@ -349,9 +349,9 @@ const struct command command_diff = {
     .name = "diff",
     .arguments = "--at WHEN PATH",
     .summary = "show what has changed in a file or directory since a moment",
-    .help = "Compare PATH, a file or a directory, as it was at WHEN with today's. Data is\n"
-            "compared by diff -u. A line of its own names each node that was created or\n"
-            "removed, or has another kind, mode, owner, ACL or extended attribute.\n"
+    .help = "Compare PATH, a file or a directory, as it was at WHEN with its current state.\n"
+            "Data is compared by diff -u. A separate line names each node that was created or\n"
+            "removed, or whose kind, mode, owner, ACL or extended attributes differ.\n"
             "Exit status: 0 no difference, 1 differences, 2 trouble.\n"
             "\n" MOMENT_HELP "      --to WHEN          compare with this moment instead of today\n"
             "  -q, --brief            only name the files whose data differs\n",

@@ -32,7 +32,7 @@ static enum err fill_leader(struct electing *electing, uint64_t fence)
                          (long)electing->keeper.launcher.pid, (unsigned long long)fence);
 }
 
-/* ERR_SESSION_EXPIRED: the caller starts over. */
+/* Acquires the lock and creates the node `leader`. After ERR_SESSION_EXPIRED the caller starts over. */
 static enum err campaign(struct electing *electing, struct queue_lock *lock)
 {
     struct keeper *keeper = &electing->keeper;

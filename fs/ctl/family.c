@@ -17,8 +17,8 @@
 #include "common/parse.h"
 #include "fs/ctl/ctl.h"
 
-/* Calls `each` for every child of the main thread, the only thread that forks and adopts. Returns
- * their number; -1: the kernel lacks CONFIG_PROC_CHILDREN. */
+/* Calls `each` for every child of the main thread, which is the only thread that forks or adopts orphans. Returns the
+ * number of children, or -1 if the kernel lacks CONFIG_PROC_CHILDREN. */
 static int each_child(void (*each)(pid_t child))
 {
     char path[64];

@@ -29,7 +29,7 @@ static enum err read_part(struct ctl *ctl, Wire__Address *at, struct buffer *dat
         err = buffer_append(data, answer->data.data, answer->data.len);
     }
     if (err == ERR_OK && answer->data.len == 0 && data->len < answer->attr->data_bytes) {
-        err = ERR_MALFORMED; /* The loop would never end. */
+        err = ERR_MALFORMED; /* Without progress the loop would never end. */
     }
     ctl_free(*attr_answer);
     *attr_answer = answer;

@@ -7,9 +7,9 @@
 
 #include "fs/ctl/ctl.h"
 
-/* The line "health ...". */
+/* Prints the line "health ...". */
 void health_print_summary(const Wire__Health *health);
-/* An empty line and a table, if there are members. */
+/* Prints an empty line and a table of the members, if the report lists any. */
 void health_print_members(const Wire__Health *health);
 /* Sets "health" and "members"; unknown figures are null. */
 void health_put_json(json_t *object, const Wire__Health *health);

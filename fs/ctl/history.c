@@ -11,7 +11,7 @@
 #include "fs/ctl/journal.h"
 #include "fs/ctl/moment.h"
 
-#define SAMPLE_MAX 1000u /* the newest changes, among which the busiest path is found */
+#define SAMPLE_MAX 1000u /* the busiest path is chosen from this many of the newest changes */
 #define SAMPLE_MIN 100u  /* below this many changes, no busiest path is reported */
 
 enum {
@@ -221,15 +221,15 @@ const struct command command_history = {
     .arguments = "PATH",
     .summary = "show or set how long a directory keeps its past",
     .help = "Show the history that applies to PATH: its limits, its size and its beginning.\n"
-            "With an option, root changes the setting of the directory PATH. It holds for all\n"
-            "below, up to a directory with a setting of its own. The oldest changes go first;\n"
-            "a full history refuses no write. See also log, diff and restore.\n"
+            "With an option, root changes the setting of the directory PATH. It applies to\n"
+            "the whole subtree, except directories with their own setting. A full history\n"
+            "drops its oldest changes and refuses no write. See also log, diff and restore.\n"
             "\n"
             "  -k, --keep TIME        keep the past for TIME: 90m, 12h, 30d (the default)\n"
             "  -b, --bytes N          keep at most N bytes (default 1G); N may end in K, M, G\n"
             "      --none             keep no past here, and drop the directory's history\n"
             "      --inherit          remove the directory's setting, and drop its history\n"
-            "      --forget           drop the past up to now, and go on keeping\n",
+            "      --forget           drop the history so far, but keep recording\n",
     .options = {{'k', "keep", true},
                 {'b', "bytes", true},
                 {NONE, "none", false},

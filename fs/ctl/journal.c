@@ -2,15 +2,17 @@
  *
  * Pages through LogRead. See journal.h.
  *
- * A replica lists the changes of one entry oldest first. So they are collected until the entry is whole, and reversed.
- * If the entry renames the scope, its older changes are read again under the old path.
+ * A replica lists the changes of one entry oldest first. They are collected until the entry is complete, and then
+ * reversed. The scope is the path being followed. If an entry renames the scope, the entry's older changes are read
+ * again under the old path.
  */
 #include "fs/ctl/journal.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define RENAMES_MAX 16u /* followed within one entry, which may rename back and forth */
+/* limit of renames followed within one entry, which may rename back and forth */
+#define RENAMES_MAX 16u
 
 static enum err keep(struct buffer *pointers, void *pointer)
 {
@@ -45,8 +47,8 @@ static enum err add(struct journal *journal, const Wire__LoggedChange *logged)
 
 /* ---- renamed directories ---- */
 
-/* True if a rename installs new content for a path that has a past of its own: an exchange, or the last step of
- * restoring a snapshot. */
+/* True if the rename only replaces the content at its target path, so the journal must stay at that path. This applies
+ * to an exchange and to the last step of restoring a snapshot. */
 static bool is_new_content(const Wire__LoggedChange *rename)
 {
     static const char staging[] = "/.quorumctl-restore-";
@@ -57,7 +59,8 @@ static bool is_new_content(const Wire__LoggedChange *rename)
                                                         staging, strlen(staging)) != NULL);
 }
 
-/* Continues under the old path if the change has moved the scope to its path. Then sets journal->rename. */
+/* If the change is a rename that gave the scope its current path, switches the scope to the old path and sets
+ * journal->rename. */
 static enum err follow(struct journal *journal, const Wire__LoggedChange *logged)
 {
     ProtobufCBinaryData scope = wire_bytes(journal->scope, strlen(journal->scope));
@@ -94,7 +97,8 @@ static bool is_same_rename(const Wire__LoggedChange *a, const Wire__LoggedChange
            ctl_is_equal(a->to_path, b->to_path);
 }
 
-/* Counts the pending changes, up to a rename that changes the scope. */
+/* Reverses the pending changes of one entry and adds them to journal->count. Stops after a rename that changes the
+ * scope. */
 static enum err end_entry(struct journal *journal)
 {
     struct journal_change *entry = journal->changes + journal->count;
@@ -184,7 +188,7 @@ enum err journal_read(struct journal *journal, size_t count)
     while (err == ERR_OK && !journal->is_complete && journal->count < count) {
         err = read_page(journal);
     }
-    /* The old path may lie in a directory that is closed or has no history by now. */
+    /* The old path may be in a directory that the user cannot read, or that no longer has a history. */
     if (journal->rename != NULL && (err == ERR_ACCESS || err == ERR_NO_HISTORY)) {
         journal->is_complete = true;
         return ERR_OK;

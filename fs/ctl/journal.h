@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the changes at and below a path from its history, newest first. At the rename of a directory that contains the
- * path, or is the path, it continues under the old path.
+ * Reads the changes at and below a path from its history, newest first. If the path or one of its ancestors was
+ * renamed, the changes before the rename are read under the old path.
  */
 #ifndef QUORUMFS_CTL_JOURNAL_H
 #define QUORUMFS_CTL_JOURNAL_H
@@ -37,7 +37,7 @@ struct journal {
 enum err journal_read(struct journal *journal, size_t count);
 void journal_done(struct journal *journal);
 
-/* True if `path` is the directory `dir` or lies below it. */
+/* True if `path` is the directory `dir` or is below it. */
 bool journal_is_within(ProtobufCBinaryData path, ProtobufCBinaryData dir);
 
 #endif

@@ -34,8 +34,7 @@ static void kill_all(struct keeper *keeper)
     family_kill(&keeper->family);
 }
 
-/* True if a shell can continue the launcher. The kernel ignores ^Z for the first group of a
- * session. */
+/* True if a shell can continue the launcher. The kernel ignores ^Z for the process group of a session leader. */
 static bool is_job(const struct launcher *launcher)
 {
     return getsid(launcher->pid) != launcher->group;
@@ -77,7 +76,7 @@ static void on_child(struct keeper *keeper)
         keeper->ctl->interrupted = true;
     }
     if (family->ended && !keeper->kills && (WIFSIGNALED(family->status) || keeper->asked)) {
-        /* Descendants that the program left may be half done, or may need the lock. */
+        /* Kill the remaining descendants: their work may be half done, or may depend on the lock. */
         kill_all(keeper);
     }
 }

@@ -17,8 +17,8 @@
 #include "common/clock.h"
 #include "fs/ctl/family.h"
 
-#define WAIT_MS_MAX 3600000u /* the wait when nothing is due */
-#define REAP_MS     100u     /* killed processes need much less to end */
+#define WAIT_MS_MAX 3600000u /* longest wait for a signal */
+#define REAP_MS     100u     /* longest wait for SIGCHLD before the family is killed again */
 
 #define END_SESSION_MS 3000u /* time to reach the ensemble and close the session */
 

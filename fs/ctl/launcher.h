@@ -11,10 +11,10 @@
  * If one of the three dies, another cleans up:
  *   1. Launcher killed: the keeper sees EOF on a pipe, kills the program with everything it
  *      started, waits until all are gone, releases locks and nodes, and ends its session.
- *   2. Keeper killed: the kernel kills the program (PR_SET_PDEATHSIG), the launcher the rest. Then the
- *      launcher attaches to the session, whose key it knows, and ends it.
+ *   2. Keeper killed: the kernel kills the program (PR_SET_PDEATHSIG), and the launcher kills the program's
+ *      descendants. Then the launcher attaches to the session, whose key it knows, and ends it.
  *   3. Keeper frozen: it can renew no lease, so the launcher kills it before the ensemble can end the
- *      session, and goes on as in 2.
+ *      session, and continues as in case 2.
  *   4. Program ended or killed: the keeper releases locks and nodes at once.
  * If launcher and keeper are killed together, the program's descendants survive, and locks and nodes
  * are held until the session times out. The keeper has its own process name, so `pkill quorumctl`
@@ -43,8 +43,8 @@
 /* State that the keeper shares with the launcher in memory. The keeper sends SIGCHLD to wake the launcher
  * after a change. */
 struct launcher_shared {
-    /* CLOCK_BOOTTIME: the launcher considers the keeper frozen at this time, unless the keeper has
-     * extended it; UINT64_MAX: never */
+    /* Deadline (CLOCK_BOOTTIME) at which the launcher considers the keeper frozen. The keeper keeps extending it.
+     * UINT64_MAX: no deadline. */
     _Atomic uint64_t kill_at_ms;
     _Atomic pid_t program; /* 0: none */
     struct client_key key; /* the session's key; read when the keeper is gone */

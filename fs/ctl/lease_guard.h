@@ -7,7 +7,7 @@
  *         +----------------------------------+
  *
  * VALID: the lease is valid, so no other session has the lock. ENDED: the lease has ended; the program is
- * asked to end. LOST: the program must not run for another moment: either the ensemble has ended the
+ * asked to end. LOST: the program must be killed at once, because either the ensemble has ended the
  * session, or it soon may. The state never goes back, even if the lease is renewed.
  *
  * After the end of the lease, in fractions of the session's timeout:

@@ -84,7 +84,7 @@ enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list)
             return err;
         }
         if (next_cookie(page) <= cookie) {
-            return ERR_MALFORMED; /* The loop would never end. */
+            return ERR_MALFORMED; /* Without progress the loop would never end. */
         }
         cookie = next_cookie(page);
     }

@@ -151,8 +151,8 @@ const struct command command_locks = {
     .help = "Show a line for each lock on a node, held or waited for, in the order of the\n"
             "queue. KIND is flock (also of 'quorumctl lock'), fcntl (with its bytes) or slot\n"
             "(of a semaphore). PID is the process on HOST; for a ZooKeeper client HOST is its\n"
-            "address. A line 'made' names the process that made the node: it is the holder if\n"
-            "the node is a lock by itself, as made by mkdir.\n",
+            "address. The line 'made' names the process that created the node. That process\n"
+            "is the holder if the node itself serves as a lock, as with mkdir.\n",
     .arguments_min = 1,
     .arguments_max = 1,
     .run = run,

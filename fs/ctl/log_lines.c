@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Joins changes into lines, oldest first. See log_lines.h. Programs save a file in one of these ways:
+ * Merges changes into lines, oldest first. See log_lines.h. Programs save a file in one of these ways:
  *
  *   truncate, write                                  shells, cp, nano
  *   create a temporary file, write, rename it over   sed -i, rsync, Ansible
@@ -9,7 +9,8 @@
  *
  * Invariants:
  *   1. A line has the changes of one writer, and no other writer has changed its path between them.
- *   2. A line has at most one content that is not empty. So each version of a file that stays has a zxid in the log.
+ *   2. A line covers at most one non-empty version of a file. So every version has its own zxid in the log, except the
+ *      versions of temporary files.
  */
 #include "fs/ctl/log_lines.h"
 
@@ -20,8 +21,9 @@
 #include "common/omap.h"
 
 #define PAUSE_MAX_NS 2000000000 /* longest pause between two steps of one save */
-#define NEIGHBOURS   64u        /* lines on each side that may explain a temporary file */
-#define NO_LINE      SIZE_MAX
+/* lines searched in each direction for the action that made a temporary file */
+#define NEIGHBOURS 64u
+#define NO_LINE    SIZE_MAX
 
 struct joining {
     struct log_line *lines; /* has room for one line per change */
@@ -34,7 +36,7 @@ struct joining {
     enum err err;
 };
 
-/* True if changes by this writer may be joined as the steps of one save. That excludes quorumctl, whose runs are
+/* True if changes by this writer may be merged as the steps of one save. That excludes quorumctl, whose runs are
  * separate actions, and hidden writers, which cannot be told apart. */
 static bool may_take_steps(ProtobufCBinaryData writer)
 {
@@ -125,7 +127,7 @@ static void drop_previous(struct joining *joining, struct log_line *line)
 
 /* ---- the kinds of changes ---- */
 
-/* A node gets the path: it is created, or was written under another name. */
+/* Handles a node that appears at the path, either by creation or by a rename from a temporary name. */
 static void arrive(struct joining *joining, ProtobufCBinaryData path, bool replaces)
 {
     struct log_line *line = open_line(joining, path);
@@ -139,7 +141,8 @@ static void arrive(struct joining *joining, ProtobufCBinaryData path, bool repla
     }
     line->has_content = joining->change->data_bytes != 0;
     if (line->other.len != 0 && !journal_is_within(line->other, joining->scope)) {
-        line->other.len = 0; /* The journal would not show the removal of this backup. */
+        /* Omit the backup: it is outside the scope, so its removal would go unnoticed. */
+        line->other.len = 0;
     }
 }
 

@@ -39,8 +39,8 @@ struct log_line {
     bool is_dropped;
 };
 
-/* Makes the lines, oldest first, from changes that are given newest first. Without `joins` each change is a line.
- * Free *out. ERR_MEMORY. */
+/* Makes the lines, oldest first, from changes that are given newest first. If `joins` is false, each change gets its
+ * own line. The caller frees *out. ERR_MEMORY. */
 enum err log_lines_make(const struct journal_change *changes, size_t count, bool joins,
                         struct log_line **out, size_t *out_count);
 

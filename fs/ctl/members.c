@@ -13,7 +13,7 @@
 #define WAIT_S_DEFAULT 60u
 #define WAIT_S_MAX     86400u
 #define OFFLINE_MS     2000u /* a member that has just started is reached within this time */
-#define TRANSFER_MS    3000u /* the leader has given up a transfer by then */
+#define TRANSFER_MS    3000u /* the leader abandons a transfer within this time */
 #define TRANSFERS_MAX  3u
 #define ID_MAX         65535u
 
@@ -319,10 +319,11 @@ const struct command command_members = {
     .name = "members",
     .arguments = "[CHANGE]",
     .summary = "show or change the members of the ensemble",
-    .help = "Without CHANGE, show the members: id, role, whether the replica that answers is\n"
-            "connected to it, up to which entry its log is known to equal the leader's, and\n"
-            "its address. A learner has the tree and serves mounts, but does not vote; a\n"
-            "joining member becomes a voter when it has caught up.\n"
+    .help = "Without CHANGE, show each member's id, role and address. CONNECTED says whether\n"
+            "the replica that answers is connected to the member. MATCH is the last entry up\n"
+            "to which the member's log is known to equal the leader's. A learner has the tree\n"
+            "and serves mounts, but does not vote. A joining member becomes a voter when it\n"
+            "has caught up.\n"
             "\n"
             "CHANGE is one of these. The command ends when it is committed:\n"
             "  add ID HOST:PORT       add a replica, started with --join (quorumd(8));\n"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns the WHEN of an option into the zxid of a moment that a path's history still has.
+ * Converts the WHEN of an option to a zxid, and checks that the path's history still covers that moment.
  */
 #ifndef QUORUMFS_CTL_MOMENT_H
 #define QUORUMFS_CTL_MOMENT_H
@@ -35,7 +35,7 @@ bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argumen
  * CTL_OK, or the exit code after an error that was reported. */
 enum ctl_exit moment_open(struct ctl *ctl, const char *argument, uint64_t *out_zxid);
 
-/* Like ctl_end, for reads at this zxid: says that a missing node was missing then. */
+/* Like ctl_end, for reads at this zxid. The message for a missing node says that it did not exist at that zxid. */
 enum ctl_exit moment_end(const struct ctl *ctl, const char *argument, uint64_t zxid, enum err err);
 
 struct moment_text {

@@ -20,7 +20,7 @@ uint32_t node_mask(void)
 
 #define HOLDER_TEXT_BYTES 160u
 
-/* `host pid command` of this process. */
+/* Formats "host pid command" for this process. */
 static ProtobufCBinaryData holder(char text[HOLDER_TEXT_BYTES])
 {
     char host[65] = "";

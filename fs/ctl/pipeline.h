@@ -16,7 +16,7 @@ struct pipeline {
     enum err err;      /* the first error; ERR_TIMEOUT (unknown outcome) overrides any other */
 };
 
-/* Sends a change, waiting first if too many are in flight. After an error it was not sent. */
+/* Sends a change, waiting first if too many are in flight. If this returns an error, the change was not sent. */
 enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request);
 
 /* Waits for all answers. Returns pipeline->err. */

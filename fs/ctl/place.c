@@ -18,8 +18,8 @@
 
 #define LINKS_MAX 40 /* as in the kernel */
 
-/* True if the path is in a quorumfs mount and no other filesystem is mounted over it. Frees the old
- * content of *out; free the new with mounted_done. */
+/* True if the path is in a quorumfs mount and no other filesystem is mounted over it. Replaces the content of *out,
+ * which the caller frees with mounted_done. */
 static bool find_mount(const struct buffer *path, struct mounted *out)
 {
     mounted_done(out);
@@ -73,8 +73,8 @@ static enum err host_path(const char *path, struct buffer *out)
     return buffer_printf(out, "%s/%s", folder, path);
 }
 
-/* Moves the first name of `rest` to the end of `real`, which has no links. If the name is a
- * link, its target goes to the start of `rest` instead. */
+/* Moves the first name of `rest` to the end of `real`, which has no links. If the name is a link, its target is
+ * prepended to `rest` instead. */
 static enum err enter(struct buffer *real, struct buffer *rest, int *links)
 {
     char target[PATH_BYTES_MAX + 1];

@@ -4,8 +4,8 @@
  *
  * A lock belongs to the node, not to its path. If the node is removed and recreated, two queues
  * could each admit a holder. A new holder therefore checks that the path still names the same node,
- * and otherwise queues at the new node. It releases the old lock only then, so that the other
- * waiters join the new queue in the same order.
+ * and otherwise queues at the new node. It releases the old lock only after it has queued there, so that the other
+ * waiters enter the new queue in the same order.
  */
 #include "fs/ctl/queue.h"
 
@@ -31,7 +31,7 @@ static enum err lock_change(struct ctl *ctl, const struct queue_lock *lock,
         out);
 }
 
-/* Asks whether the ticket still waits: the event may have been missed. */
+/* Asks whether the ticket is still queued, because the grant event may have been lost during a reconnect. */
 static enum err look_again(struct keeper *keeper, const struct queue_lock *lock, uint64_t ticket)
 {
     Wire__Answer *answer = NULL;
@@ -77,8 +77,8 @@ bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock)
     return keeper->losses == lock->losses && keeper_has_lease(keeper);
 }
 
-/* A replica also answers that nothing waits when the session has ended. Only a valid lease
- * proves that the lock is ours. */
+/* Waits for a valid lease, which proves that the lock is ours. That the ticket is no longer queued proves nothing,
+ * because the session may have ended. */
 static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock)
 {
     while (!queue_holds(keeper, lock)) {
@@ -119,8 +119,8 @@ static enum err find_node(struct keeper *keeper, const struct queue_wanted *want
     return err;
 }
 
-/* One attempt. ERR_SESSION_EXPIRED, ERR_STALE: the caller starts over. *old: the lock of the node
- * that was at the path before, which is released here; ino 0: none. */
+/* Makes one attempt to get the lock. After ERR_SESSION_EXPIRED or ERR_STALE the caller starts over. *old is the lock on
+ * the node that previously had the path (ino 0: none); this function releases it. */
 static enum err take_once(struct keeper *keeper, const struct queue_wanted *wanted,
                           struct queue_lock *old, struct queue_lock *lock)
 {

@@ -2,13 +2,13 @@
  *
  * quorumctl watch --exec: runs a command for each new state of a node.
  *
- * This file decides when a round runs (reload_round.c): after changes have paused. A change during a round causes
- * another round.
+ * A round (reload_round.c) reads the node and runs the commands once. This file starts a round when changes have
+ * paused. A change during a round causes another round.
  *
  * Invariants:
  *   1. Commands run one after the other, and none is left running.
- *   2. A round never reads a state older than the newest change that triggered it, unless the host is pinned: a client's
- *      reads wait for the changes that its watch has delivered.
+ *   2. A round never reads a state older than the newest change that triggered it, unless the host is pinned. This
+ *      holds because a client's reads wait for the changes that its watch has delivered.
  *   3. `pending` is cleared only by a state that includes the newest change.
  */
 #include <stdlib.h>
@@ -102,7 +102,8 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
 {
     struct watching *watching = rounds->watching;
     const struct reload_options *options = rounds->options;
-    /* A host that starts needs its configuration now, and a retry has waited already. */
+    /* Skip the --splay delay at startup, when the host needs its configuration at once, and before a retry, which has
+     * already waited. */
     bool splays = watching->once;
 
     for (;;) {

@@ -5,7 +5,7 @@
  * The reporter has a client of its own, because a client that waits for a session cannot read. So the watch continues
  * even if the ensemble refuses the session.
  *
- * Invariant: at most one report is on its way, so an older one never replaces a newer one.
+ * Invariant: at most one report is in flight, so an older one never replaces a newer one.
  */
 #include "fs/ctl/reload_report.h"
 
@@ -27,7 +27,7 @@ static void on_timer(uv_timer_t *timer)
     pump(reporter);
 }
 
-/* Waits between half the time and all of it, so that the hosts do not all report at once. */
+/* Schedules the next report after a random 50 to 100 % of wait_ms, so that the hosts do not all report at once. */
 static void send_later(struct reporter *reporter, uint64_t wait_ms)
 {
     (void)uv_timer_start(&reporter->timer, on_timer, wait_ms - jitter_below(wait_ms / 2),

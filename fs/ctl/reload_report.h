@@ -35,7 +35,7 @@ struct reporter {
  * once a day. It writes one line to stderr when reports begin to fail. */
 void reporter_send(struct reporter *reporter, const struct report *report);
 
-/* Waits a moment for a report that is on its way, then ends the session. */
+/* Waits a moment for a report that is in flight, then ends the session. */
 void reporter_done(struct reporter *reporter);
 
 #endif

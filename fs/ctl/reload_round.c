@@ -3,10 +3,12 @@
  * Decides what a round of watch --exec does with a state. See reload_round.h.
  *
  * Invariants:
- *   1. A host never takes a state newer than its pin: it asks for the pin after it has read today's state.
- *   2. With a history every new state ends in a report, even if no command ran. `rollout wait` waits for that report.
+ *   1. A host never applies a state newer than its pin, because it asks for the pin after it has read the current
+ *      state.
+ *   2. If the path has a history, every new state is reported, even if no command ran. `rollout wait` waits for that
+ *      report.
  *   3. `running_content` is set only while the last command has succeeded. A failed command may have installed half of
- *      its state, so the next state runs even if it equals the last one that worked.
+ *      its state, so the command runs for the next state even if that equals the last state that worked.
  */
 #include "fs/ctl/reload_round.h"
 
@@ -42,7 +44,7 @@ static void report_success(struct rounds *rounds, uint64_t running_zxid)
     rounds->report = (struct report){.running_zxid = running_zxid};
 }
 
-/* Keeps the end of the text, from the start of a line if one fits. */
+/* Records a refusal in the report. Long output is cut to its end, at a line boundary if possible. */
 static void report_refusal(struct rounds *rounds, int status, const uint8_t *text, size_t len)
 {
     struct report *report = &rounds->report;
@@ -110,7 +112,7 @@ static enum err ask_rollout(struct rounds *rounds)
     return err;
 }
 
-/* True if the error would only recur, or if the directory changes too often for a copy. */
+/* True if retrying the copy is pointless: the error is permanent, or the directory changes too often. */
 static bool prevents_copy(enum err err)
 {
     return err == ERR_ACCESS || err == ERR_TOO_BIG || err == ERR_IO || err == ERR_NAME_TOO_LONG ||
@@ -131,7 +133,7 @@ static void print_no_copy(const struct rounds *rounds, enum err err)
     }
 }
 
-/* Many commands need no copy, so they run even if there can be none. */
+/* Adds a copy of the directory to the state. If no copy is possible, the commands still run, because many need none. */
 static enum err add_copy(struct rounds *rounds, struct state *state)
 {
     enum err err = rounds->options->copies
@@ -148,7 +150,8 @@ static enum err add_copy(struct rounds *rounds, struct state *state)
     return ERR_OK;
 }
 
-/* Reads the node in the state that this host may take. With a history, *out_zxid is the moment even after an error. */
+/* Reads the node in its pinned state, or in its current state if the host is not pinned. If the path has a history,
+ * *out_zxid is the zxid of that state even after an error. */
 static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t *out_zxid)
 {
     struct ctl *ctl = rounds->watching->ctl;
@@ -169,7 +172,7 @@ static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t 
 
 /* ---- commands ---- */
 
-/* One line on stderr about this version. */
+/* Prints one line on stderr about this version. */
 static void print_status(const struct rounds *rounds, const struct state *state, const char *what,
                          int status, const char *then)
 {
@@ -196,8 +199,8 @@ static int try_command(struct rounds *rounds, const struct state *state, const c
     return status;
 }
 
-/* Makes sure that rounds->running can be used. The history replaces a state that a restart has lost, or that a command
- * or a cleaner of /tmp has changed. */
+/* Makes sure that rounds->running can be used. The state is read from the history again if a restart has lost it, or if
+ * a command or a cleaner of /tmp has changed its copy. */
 static bool find_running(struct rounds *rounds)
 {
     struct state *running = &rounds->running;
@@ -354,7 +357,8 @@ static enum round round_with(struct rounds *rounds, struct state *state)
     watching->pending = watching->pending && watching->changed_zxid > zxid;
     err = add_copy(rounds, state);
     enum round round = err == ERR_OK ? take_state(rounds, state) : fail(rounds, err);
-    /* The signal may have hit the command too. That must not make `rollout wait --undo` take a good change back. */
+    /* Report no refusal after a signal, which may have killed the command too. Otherwise `rollout wait --undo` would
+     * undo a good change. */
     if (round != ROUND_FAILED && !(watching->stopped && rounds->report.refused)) {
         report_send(rounds, zxid);
     }
@@ -381,7 +385,7 @@ bool rounds_need_polls(const struct rounds *rounds)
 void rounds_poll(struct rounds *rounds)
 {
     struct report *report = &rounds->report;
-    /* No change that concerns the commands lies between the last round and this zxid. */
+    /* Between the last round and this zxid nothing has changed that concerns the commands. */
     uint64_t zxid = client_watch_zxid(rounds->watching->watch);
 
     if (ask_rollout(rounds) != ERR_OK || !rounds->has_history || !rounds->is_waiting ||

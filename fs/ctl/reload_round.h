@@ -35,8 +35,8 @@ struct rounds {
     uint64_t running_content; /* state.content of the state that the host runs; 0: unknown */
     struct state running;     /* with --back: the last state that worked */
     bool is_directory;        /* the last state may have children */
-    enum err idle_reported;   /* the last reason printed for having no state to take */
-    enum err copy_reported;   /* the last reason printed for having no copy */
+    enum err idle_reported;   /* why there was no state to apply, as last printed */
+    enum err copy_reported;   /* why there was no copy, as last printed */
 };
 
 /* The struct must not move. */
@@ -47,8 +47,8 @@ void rounds_done(struct rounds *rounds);
 /* Runs one round. */
 enum round round_run(struct rounds *rounds);
 
-/* True if a report may become due without a change in the watch's stream: the path may get a history, or a directory
- * without -r may change further down. */
+/* True if a report may become due although the watch delivers no change. This happens when the path gets a history, or
+ * when a directory watched without -r changes below its children. */
 bool rounds_need_polls(const struct rounds *rounds);
 
 /* Sends such a report if it is due. Call it only while no change is pending. */

@@ -2,8 +2,8 @@
  *
  * Starts /bin/sh and relays its output. See reload_shell.h.
  *
- * All commands share two pipes that stay open. A command may start a daemon, which inherits them: the round must not
- * wait for the end of a pipe, and the daemon must not get SIGPIPE after the round.
+ * All commands share two pipes that stay open. A command may start a daemon, which inherits them. So the round must not
+ * wait for EOF on a pipe, and must not close a pipe, or the daemon would get SIGPIPE.
  */
 #include "fs/ctl/reload_shell.h"
 

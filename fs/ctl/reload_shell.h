@@ -28,8 +28,8 @@ struct shell {
  * does. With `captures` its output passes through pipes; else it inherits the output streams of quorumctl. */
 int shell_run(struct shell *shell, const char *command, bool captures);
 
-/* Appends the captured end of the last command's standard output, then that of its standard error. Two pipes keep no
- * order between them, and the errors matter most. */
+/* Appends the captured end of the last command's standard output, then that of its standard error. The order between
+ * the two pipes is unknown, so the errors come last, where truncation spares them. */
 void shell_tail(const struct shell *shell, struct buffer *out);
 
 void shell_done(struct shell *shell);

@@ -21,7 +21,8 @@
 #include "fs/ctl/subtree.h"
 
 #define COPY_TRIES 3u
-/* QUORUMFS_DIR if the copy has failed. An empty value would turn "$QUORUMFS_DIR/" into the root of the host. */
+/* The value of QUORUMFS_DIR if the copy has failed. An empty value would turn "$QUORUMFS_DIR/" into the root of the
+ * host. */
 #define NO_COPY "/dev/null/no-copy"
 
 /* ---- hashes ---- */

@@ -15,7 +15,7 @@ struct state {
     struct buffer file;   /* name of the private file with the data; empty: there is none */
     struct checkout copy; /* its path is empty if there is no copy */
     bool copy_failed;
-    /* A hash of all that the commands get. 0: they depend on children that were not copied. */
+    /* A hash of all that the commands get. 0: unknown, because the node's children were not copied. */
     uint64_t content;
     /* Like `content`, but also changes if the same content is written again. */
     uint64_t version;
@@ -25,8 +25,9 @@ struct state {
  * state_done also after an error. Errors of ctl_read_data_at. */
 enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out);
 
-/* Adds a copy of the subtree, if the node is a directory. With `is_past` the history provides the moment state->zxid;
- * else the copy succeeds only if nothing changes meanwhile. Errors of checkout_make; then copy_failed is set. */
+/* Adds a copy of the subtree, if the node is a directory. With `is_past` the copy is read from the history at
+ * state->zxid. Otherwise it succeeds only if nothing changes meanwhile. Returns the errors of checkout_make, and sets
+ * copy_failed after an error. */
 enum err state_copy(struct ctl *ctl, struct state *state, bool is_past);
 
 /* True if the state holds all that the commands need, and nobody has changed its copy. */

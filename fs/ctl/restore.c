@@ -2,7 +2,7 @@
  *
  * quorumctl restore: atomically restores one directory or file of a snapshot into the running ensemble. The copy is
  * built in a staging directory (server/tree/tree_staging.c) and then renamed into place. A replaced node moves to the
- * staging directory, which is removed with the session, however this command ends. With --at see restore_past.h.
+ * staging directory, which is removed with the session, however this command ends. For --at, see restore_past.h.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -145,13 +145,14 @@ static enum err find_border(const struct restore *restore, uint64_t *out)
     }
     err = find_quota(restore->ctl, setting, &quota_of_setting);
     if (err == ERR_OK && quota_of_setting == *out) {
-        *out = setting; /* No quota lies between that directory and the target. */
+        *out = setting; /* There is no quota between that directory and the target. */
     }
     return err;
 }
 
-/* Chooses the parent of the staging directory: the nearest border, because a rename cannot cross one.
- * ZooKeeper's quotas count by path: if there are any, it is the target's parent. */
+/* Chooses the parent of the staging directory. This is the nearest directory with a quota or a history setting, because
+ * a rename cannot cross such a border. If ZooKeeper quotas exist, it is the target's parent, because they count by
+ * path. */
 static enum err choose_directory(const struct restore *restore, uint64_t *out)
 {
     static const char limits[] = "/zookeeper/quota";

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plans the parts of a restore that create one node and give it its past content. See restore_plan.h.
+ * Adds the operations (parts) to a restore's transaction that create one node and restore its content. See
+ * restore_plan.h.
  *
- * The order is data, owner, attributes, mode: a write and a change of owner clear set-user-ID and file capabilities,
- * and an ACL sets the mode. Times are not restored, so that make and rsync notice the change.
+ * The order is data, owner, attributes, mode. It matters because a write or a change of owner clears set-user-ID and
+ * file capabilities, and setting an ACL changes the mode. Times are not restored, so that make and rsync notice the
+ * change.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -117,7 +119,8 @@ void plan_create(struct plan *plan, size_t index)
 
 /* ---- data ---- */
 
-/* Reads both versions only if nothing else tells them apart. A file that the user may not read counts as different. */
+/* True if the node already has its past data. Reads both versions only if size and version do not decide. A file that
+ * the user may not read counts as different. */
 static bool has_past_data(const struct content *content)
 {
     struct plan *plan = content->plan;
@@ -239,8 +242,8 @@ static bool is_cleared(const struct content *content, const Wire__Xattr *xattr)
            begins_with(xattr->name, CAPABILITY);
 }
 
-/* Returns true if an attribute changes. `today` is NULL for a new node. An access ACL may take the user's write
- * permission, so it comes last: the names are sorted, and `system.` precedes `user.`. */
+/* Returns true if an attribute changes. `today` is NULL for a new node. An access ACL may remove the user's write
+ * permission, so it must be set after the `user.` attributes. Therefore the sorted names are processed in reverse. */
 static bool add_xattrs(const struct content *content, const Wire__Answer *past,
                        const Wire__Answer *today)
 {
@@ -324,7 +327,7 @@ static void restore_mode(const struct content *content)
     if (attr->kind == WIRE__KIND__KIND_SYMLINK) {
         return;
     }
-    /* A program must not run as another user or group than it did. */
+    /* Drop the set-ID bits if owner or group could not be restored: the program would run as another user or group. */
     if (!subtree_is_dir(content->past) && (node->uid != attr->uid || node->gid != attr->gid)) {
         mode &= ~SET_ID_BITS;
     }
@@ -338,7 +341,7 @@ static void restore_mode(const struct content *content)
     }
 }
 
-/* A new directory inherits the lifetime of its parent, so it is always set. */
+/* A new directory inherits the lifetime of its parent, so the past lifetime is always set explicitly on it. */
 static void restore_lifetime(const struct content *content)
 {
     Wire__Lifetime lifetime = content->past->attr.lifetime;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Copies a subtree of a snapshot into the ensemble; see restore_copy.h. Nodes are batched into transactions, directory
- * by directory, parents first. A directory's metadata is restored only after all nodes exist: each new child changes
- * it, and a default ACL or a lifetime would affect the children.
+ * by directory, parents first. A directory's metadata is restored only after all nodes exist. Otherwise each new child
+ * would change it, and a default ACL or a lifetime would affect the children.
  *
  * Several transactions are in flight at once. They may be applied in any order, because they are resent after a change
  * of leader. A step that depends on earlier ones therefore waits for all of them (drain).
@@ -443,7 +443,7 @@ struct page {
     enum err err;
 };
 
-/* Children with the same cookie stay in one page. */
+/* Adds a child to the page. Children with the same cookie are never split across pages. */
 static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
                        const struct node_attr *attr)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Matches past names with today's nodes in four passes; see restore_match.h. Directories come first, because the place
- * of a name is its directory's node, not a path. The two tops match only each other: nothing outside them may change.
+ * Matches past names with today's nodes in four passes; see restore_match.h. Directories come first, because a name is
+ * looked up in the node that matches its parent, not by its path. The top nodes of the two subtrees match only each
+ * other, because nothing outside them may change.
  */
 #include "fs/ctl/restore_match.h"
 
@@ -19,7 +20,7 @@ struct matching {
     bool *is_used;          /* for each node of today */
     struct omap *today_ino; /* be64(ino) be64(index) of today's nodes, without the top */
     struct omap *past_ino;  /* like today_ino, for the past nodes */
-    struct omap *firsts;    /* be64(ino) be64(index) of the past names that stand for their nodes */
+    struct omap *firsts;    /* be64(ino) be64(index) of the first matched name of each past node */
 };
 
 /* ---- indexes by inode number ---- */
@@ -63,7 +64,7 @@ static bool may_have_children(const struct subtree_node *node)
     return node->attr.kind == WIRE__KIND__KIND_DIR || node->attr.kind == WIRE__KIND__KIND_PLAIN;
 }
 
-/* Finds an unused name that the past node has today. */
+/* Finds the past node in today's subtree by its inode number, under a name that is not matched yet. */
 static size_t find_moved(const struct matching *matching, size_t index)
 {
     const Wire__Attr *attr = &matching->past->nodes[index].attr;
@@ -76,7 +77,7 @@ static size_t find_moved(const struct matching *matching, size_t index)
     return found;
 }
 
-/* True if today's node can be changed into the past one. A target of a link and a device number cannot be changed. */
+/* True if today's node can be changed into the past one. Symlink targets and device numbers cannot be changed. */
 static bool is_alike(const struct subtree_node *past, const struct subtree_node *today)
 {
     Wire__Kind kind = past->attr.kind;
@@ -107,7 +108,7 @@ static bool has_no_other_names(const struct matching *matching, size_t index,
     return today->links <= 1 || shared == today->links;
 }
 
-/* True if the node in the place of a past name can stand in for its node. */
+/* True if the node that has the past name today can be reused instead of the original node. */
 static bool is_substitute(const struct matching *matching, size_t index)
 {
     const struct restore_user *user = matching->user;

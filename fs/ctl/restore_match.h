@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides for each name of a past subtree which of today's nodes becomes it. A node that still exists is used again,
- * wherever it is now. Else the node that has the name today is used, if it is of the same kind. So a restore keeps
- * watches, locks and open files where it can. Pure.
+ * Matches each name of a past subtree with the node of today that the restore will reuse for it. A node that still
+ * exists is used again, wherever it is now. Else the node that has the name today is used, if it is of the same kind.
+ * So a restore keeps watches, locks and open files where it can. Pure.
  */
 #ifndef QUORUMFS_CTL_RESTORE_MATCH_H
 #define QUORUMFS_CTL_RESTORE_MATCH_H
@@ -11,8 +11,8 @@
 
 struct restore_match {
     size_t today; /* index among today's nodes; SUBTREE_NONE: the name must be created */
-    /* Index of the past name that stands for the node: this name itself, or another hard link. That name has a node of
-     * today, or comes earlier. */
+    /* Index of the primary name among the node's hard links, which may be this name. The primary name either is matched
+     * with an existing node or is created before the other links. */
     size_t first;
     bool is_skipped; /* this name or an ancestor is taken by a pastless node (subtree.h) */
 };
@@ -28,7 +28,8 @@ struct restore_user {
 enum err restore_match(const struct subtree *past, const struct subtree *today,
                        const struct restore_user *user, struct restore_match *out);
 
-/* Finds today's child of `dir` that has the name of a past node: its index, or SUBTREE_NONE. ERR_MEMORY. */
+/* Looks in today's directory `dir` for a child with the same name as `past`. Sets *out to its index, or to
+ * SUBTREE_NONE. ERR_MEMORY. */
 enum err restore_match_child(const struct subtree *today, size_t dir,
                              const struct subtree_node *past, size_t *out);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the past and today, plans the transaction (restore_plan.h), sends it and reports. If somebody has changed the
- * subtree meanwhile, the transaction fails as a whole, and today is read and compared again.
+ * Reads the past and the current subtree, plans the transaction (restore_plan.h), sends it and reports. If somebody has
+ * changed the subtree meanwhile, the transaction fails as a whole, and the current subtree is read and compared again.
  */
 #include "fs/ctl/restore_past.h"
 
@@ -245,7 +245,7 @@ static bool check_target(const struct restore *restore, Wire__Attr *out_above)
             err = ERR_NOT_DIR;
         }
     } else if (restore->today.count != 0 && err == ERR_ACCESS) {
-        err = ERR_OK; /* The top is the directory of the client's key. */
+        err = ERR_OK; /* The client's key is confined to the top, so it cannot read the parent. */
     }
     ctl_free(answer);
     if (err == ERR_NO_NODE) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl restore --at: brings back a file or directory from its history, in one transaction.
+ * quorumctl restore --at: restores a file or directory from its history, in one transaction.
  */
 #ifndef QUORUMFS_CTL_RESTORE_PAST_H
 #define QUORUMFS_CTL_RESTORE_PAST_H

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plans the changes of names for a restore. See restore_plan.h. The parts come in this order:
+ * Plans the changes of names for a restore. See restore_plan.h. The transaction has these steps:
  *
  *   1. Remove the nodes that are not needed, so that they leave room in a quota.
  *   2. Put each past name in place, parents first. So a directory never moves into itself. A node that is in the way
  *      gets a temporary name in its directory.
  *   3. Remove the directories that step 2 has emptied.
- *   4. Restore contents, children first. So a directory is closed only after all changes in it.
+ *   4. Restore contents, children first. So a directory loses write permission only after all changes in it.
  */
 #include "fs/ctl/restore_plan.h"
 
@@ -64,7 +64,8 @@ static void mark_kept(struct plan *plan)
     }
 }
 
-/* A node that is to be removed never changes its directory, so today's order still has parents first. */
+/* Removes the unneeded nodes, children first. They are never moved to another directory, so today's order is still
+ * valid. */
 static void remove_unneeded(struct plan *plan)
 {
     mark_kept(plan);
@@ -83,8 +84,8 @@ static void remove_unneeded(struct plan *plan)
     }
 }
 
-/* Tells the user what happens to a node that did not exist in the past. A directory that stays gets back the mode that
- * it has today. */
+/* Tells the user what happens to a node that did not exist in the past. If a directory stays, this undoes any change of
+ * its mode by plan_unlock. */
 static void finish_unneeded(struct plan *plan, size_t index)
 {
     const struct plan_node *node = &plan->nodes[index];

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Plans the transaction that makes today's subtree equal to a past one. The plan keeps a model of today's nodes, and
- * applies each part to it, so that later parts use the paths and modes that the earlier ones leave.
+ * applies each part (one operation of the transaction) to that model. So later parts see the paths and modes that
+ * result from earlier parts.
  *
- * Each part that changes or removes a node of today depends on that node's number and data version. So the transaction
- * fails if somebody has written such a node since it was read.
+ * Each part that changes or removes a node of today checks that node's inode number and data version. So the
+ * transaction fails if somebody has written such a node since it was read.
  */
 #ifndef QUORUMFS_CTL_RESTORE_PLAN_H
 #define QUORUMFS_CTL_RESTORE_PLAN_H
@@ -70,10 +71,10 @@ ProtobufCBinaryData plan_at(struct plan *plan, size_t node, size_t slot);
 void plan_tell(struct plan *plan, size_t node, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Makes the transaction depend on the number and the data version of a node of today. */
+/* Makes the transaction fail unless an existing node still has the same inode number and data version. */
 void plan_guard(struct plan *plan, size_t node);
 
-/* Gives the user permission bits on a node of their own that lacks them, until plan_content sets its mode. */
+/* Temporarily adds missing permission `bits` to a node that the user owns. plan_content sets the final mode. */
 void plan_unlock(struct plan *plan, size_t node, uint32_t bits);
 
 /* ---- restore_content.c ---- */

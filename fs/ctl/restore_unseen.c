@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A directory that is older than the moment and missing in the past subtree was either unseen or elsewhere. The journal
- * tells where it was. See restore_unseen.h.
+ * A directory may be older than the moment and yet be missing from the past subtree. Either the history does not show
+ * it ("unseen"), or it had another path at that time. The journal tells which path it had. See restore_unseen.h.
  */
 #include "fs/ctl/restore_unseen.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the directories that existed at a moment but that its history does not show: they had a setting of their own,
- * which was removed later. A restore must not take them for directories that came later.
+ * Finds directories that existed at a past moment but are missing from the history. Such a directory had its own
+ * history setting, which was removed later. A restore must not mistake it for a newer directory and delete it.
  */
 #ifndef QUORUMFS_CTL_RESTORE_UNSEEN_H
 #define QUORUMFS_CTL_RESTORE_UNSEEN_H

@@ -13,7 +13,7 @@
 #include "fs/ctl/list.h"
 #include "fs/ctl/pipeline.h"
 
-#define DEPTH_MAX (PATH_BYTES_MAX / 2) /* names in a path */
+#define DEPTH_MAX (PATH_BYTES_MAX / 2) /* maximum number of names in a path */
 
 struct removal {
     struct pipeline pipeline;

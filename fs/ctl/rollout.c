@@ -41,7 +41,8 @@ static bool is_enough(const Wire__Rollout *row, const struct goal *goal)
     return row->applied * 100 >= goal->percent * (row->applied + row->waiting);
 }
 
-/* The number of hosts that have the newest change of all paths. Paths with only absent hosts do not count. */
+/* Finds the newest change among all paths, and returns the number of hosts that have applied it. Paths with only absent
+ * hosts do not count. */
 static uint64_t hosts_with_newest(const struct rollout_table *table)
 {
     uint64_t zxid = 0;
@@ -57,7 +58,7 @@ static uint64_t hosts_with_newest(const struct rollout_table *table)
     return count;
 }
 
-/* A change that no host has tried is no success, even if no host is waiting for it. */
+/* Returns the exit status. Success needs at least one host that has applied the change, even if no host is waiting. */
 static enum ctl_exit verdict(const struct rollout_table *table, const struct goal *goal)
 {
     bool is_done = hosts_with_newest(table) >= (goal->hosts != 0 ? goal->hosts : 1);
@@ -132,8 +133,8 @@ static ProtobufCBinaryData variable(const char *name)
     return wire_bytes(value, value != NULL ? strlen(value) : 0);
 }
 
-/* Reads the table without the watch, if any, that runs this command: that watch reports only after the command has
- * ended. */
+/* Reads the table. If a `watch --exec` runs this command, that watch is left out, because it reports only after the
+ * command has ended. */
 static enum err read_table(struct ctl *ctl, struct rollout_table *table)
 {
     return rollout_table_read(
@@ -223,7 +224,7 @@ static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
 
 /* ---- only and all ---- */
 
-/* Sets or removes the pin, then shows the pins that apply: one above or below the path may remain. */
+/* Sets or removes the pin, then shows the pins that apply. A pin above or below the path may remain. */
 static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryData only)
 {
     struct rollout_table table = {.row_count = 0};
@@ -340,8 +341,8 @@ const struct command command_rollout = {
             "  status                 count the hosts that have applied the newest change,\n"
             "                         refused it, are still waiting for it, are pinned or\n"
             "                         away; show the reasons of refusals\n"
-            "  wait                   wait until all hosts have applied it that are neither\n"
-            "                         pinned nor away, or until the first one refuses it\n"
+            "  wait                   wait until all hosts have applied it, or one refuses\n"
+            "                         it; hosts that are pinned or away do not count\n"
             "  only HOSTS             let only these hosts take new changes, and pin all\n"
             "                         others to the present state; HOSTS are names or\n"
             "                         patterns, such as 'web1?,db3'\n"

@@ -105,7 +105,7 @@ static void print_hosts(const struct rollout_table *table)
     }
 }
 
-/* Indents each line, so that no output can pass for a line of ours. */
+/* Indents each line, so that a host's output cannot be mistaken for that of quorumctl. */
 static void print_output(ProtobufCBinaryData output)
 {
     for (size_t at = 0; at < output.len;) {

@@ -3,7 +3,8 @@
  * Restores a refused path to the state that the refusing hosts still run.
  *
  * Invariants:
- *   1. An undo takes back no change that was made after the wait began. Its author waits for that one.
+ *   1. An undo never reverts a change that was made after the wait began. The author of that change runs their own
+ *      wait.
  *   2. An undo is never undone. Two hosts that refuse each other's state would otherwise change the path for ever.
  */
 #include "fs/ctl/rollout_undo.h"
@@ -44,7 +45,8 @@ struct undo {
     enum outcome outcome;
 };
 
-/* The newest of the states that the refusing hosts run: it takes back the fewest changes. 0: none is known. */
+/* Returns the newest state that a refusing host runs, because restoring it reverts the fewest changes. Returns 0 if
+ * none is known. */
 static uint64_t running_zxid(const struct rollout_table *table, const Wire__Rollout *row)
 {
     uint64_t zxid = 0;
@@ -67,8 +69,8 @@ static bool is_by_undo(const Wire__LoggedChange *change)
            memcmp(change->writer.data + change->writer.len - len, PROGRAM, len) == 0;
 }
 
-/* Checks the invariants. The restore calls this after it has read today's state, and fails if a node that it changes is
- * no longer as it was read. */
+/* True unless the path has changed since the wait began, or its last change is an undo. The restore calls this after it
+ * has read the current state. A still later write to an affected node makes the transaction fail. */
 static bool may_restore(struct ctl *ctl, void *arg)
 {
     struct undo *undo = arg;

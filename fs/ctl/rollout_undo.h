@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl rollout wait --undo: takes refused changes back.
+ * quorumctl rollout wait --undo: reverts refused changes.
  */
 #ifndef QUORUMFS_CTL_ROLLOUT_UNDO_H
 #define QUORUMFS_CTL_ROLLOUT_UNDO_H

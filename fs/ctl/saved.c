@@ -3,7 +3,7 @@
  * A read-only key-value store over a snapshot's rows; see saved.h. The rows arrive sorted and are appended to a file.
  * Memory holds the first key of each block, so a lookup searches only one block.
  *
- * Invariant: a scan has its own window, so its callback may get other rows.
+ * Invariant: a scan has its own read buffer (window), so its callback may look up other rows.
  */
 #include "fs/ctl/saved.h"
 
@@ -38,7 +38,7 @@ struct saved {
     uint64_t bytes;
     struct buffer blocks; /* array of struct block */
     struct buffer keys;
-    /* chosen by the key's first byte: rows of one kind are read in order */
+    /* Windows for `get`, chosen by the key's first byte, because rows of one kind are read in order. */
     struct window got[WINDOWS];
     struct window scanned;
     struct tree *tree;

@@ -88,7 +88,7 @@ static enum place place_of(const char *host)
     return place;
 }
 
-/* Finds this host in the list. *out_hidden: its name resolves to loopback, as in Debian's /etc/hosts. */
+/* Finds this host in the list. Sets *out_hidden if its name resolves to loopback, as in Debian's /etc/hosts. */
 static bool find_own(struct setup *setup, bool *out_hidden)
 {
     setup->own = setup->count;
@@ -370,9 +370,9 @@ const struct command command_setup = {
     .arguments = "HOST[:PORT]...",
     .summary = "set up a new ensemble on several hosts",
     .help = "Make this host a replica of a new ensemble. Run the same command as root on each\n"
-            "of the hosts, first on the one that is named first. It shows a code there, which\n"
-            "the command asks for on the other hosts: with the code they get the key of the\n"
-            "ensemble, encrypted. PORT (2888) must be open between the hosts.\n"
+            "of the hosts, starting with the first in the list. The first host shows a code,\n"
+            "which you enter on the other hosts. They use it to fetch the ensemble's key over\n"
+            "an encrypted connection. PORT (2888) must be open between the hosts.\n"
             "\n"
             "The command writes /etc/quorumfs/quorumd.conf and /etc/quorumfs/peer.key, checks\n"
             "them and starts quorumd. It replaces no existing file: after a failure run it\n"

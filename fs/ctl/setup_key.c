@@ -304,7 +304,8 @@ static void hand_over(struct key_server *key_server, struct exchange *exchange, 
     }
 }
 
-/* True if the host runs a replica. A replica speaks first; `quorumctl setup` waits for its peer. */
+/* True if the host runs a replica. A replica sends the first byte on a new connection, whereas `quorumctl setup` waits
+ * for its peer. */
 static bool has_replica(const struct setup_host *host)
 {
     const char *error = NULL;
@@ -342,8 +343,8 @@ static void serve(struct key_server *key_server, int listener, const char *membe
     }
     limit_silence(exchange.fd, EXCHANGE_MS);
     if (recv(exchange.fd, &first, 1, MSG_PEEK) == 1 && first != TLS_FIRST_BYTE) {
-        look_for_replicas(
-            key_server->setup); /* A replica is trying to reach this host's replica. */
+        /* This is not TLS, so the peer may be a replica that is already running. */
+        look_for_replicas(key_server->setup);
     } else if (first != 0 && (exchange.tls = tls_new_server(&server)) != NULL) {
         hand_over(key_server, &exchange, members);
     }

@@ -21,7 +21,8 @@
 
 #define COPY_BYTES (256u * KIB)
 #define LINE_BYTES 256u
-#define BUSY_TRIES 30u /* in pauses of ctl_pause; longer than it takes to forget a killed client */
+/* one ctl_pause each; together longer than a replica takes to forget a killed client */
+#define BUSY_TRIES 30u
 
 enum {
     WITH_KEYS = 'k'
@@ -192,7 +193,7 @@ static enum ctl_exit take(struct ctl *ctl, uint64_t id, const Wire__Saved *saved
     if (strcmp(path, "-") == 0) {
         code = copy(ctl, from, STDOUT_FILENO) ? CTL_OK : complain("write", path, strerror(errno));
     } else {
-        /* Follow symlinks: a file in place of /dev/stdout would take the output of all programs. */
+        /* Follow symlinks. Otherwise saving to /dev/stdout would replace that link with a regular file. */
         char *real = realpath(path, NULL);
         const char *to = real != NULL ? real : path;
         code = is_special(to) ? take_to_special(ctl, from, to) : take_to_file(ctl, id, from, to);
@@ -301,8 +302,8 @@ const struct command command_snapshot = {
             "                         Needs root on the host of the replica that answers\n"
             "  show FILE              describe a snapshot and verify its checksum\n"
             "\n"
-            "'quorumctl restore' brings back a directory from a snapshot, 'quorumd --restore'\n"
-            "starts a new ensemble with it.\n"
+            "'quorumctl restore' restores a directory from a snapshot. 'quorumd --restore'\n"
+            "starts a new ensemble from a snapshot.\n"
             "\n"
             "  -k, --with-keys        also save the keys of hosts, which are secret\n",
     .options = {{WITH_KEYS, "with-keys", false}},

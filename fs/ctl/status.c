@@ -156,8 +156,8 @@ const struct command command_status = {
     .arguments = "",
     .summary = "show the health of the ensemble and the state of a replica",
     .help = "Show the health of the ensemble as the replica that answers sees it: works, at\n"
-            "risk, or no changes, with the reasons. Then the role of that replica, the\n"
-            "leader, the positions of its log and tree, and version, disk, clock and lag of\n"
-            "each member. The exit status is 1 if it takes no changes now, and 0 at risk.\n",
+            "risk, or no changes, with the reasons. Also show that replica's role, leader and\n"
+            "log positions, and each member's version, disk, clock and lag. The exit status\n"
+            "is 1 if the replica accepts no changes now, and otherwise 0, even at risk.\n",
     .run = run,
 };

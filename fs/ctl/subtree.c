@@ -23,7 +23,7 @@ static size_t room_of(const struct subtree *subtree)
     return (subtree->nodes_max != 0 ? subtree->nodes_max : SUBTREE_NODES_MAX) - subtree->count;
 }
 
-/* Takes over `path`, which is NULL if there was no memory for it. */
+/* Takes ownership of `path`, which is NULL if there was no memory for it. */
 static enum err add(struct subtree *subtree, char *path, const Wire__Attr *attr)
 {
     if (path == NULL || room_of(subtree) == 0) {
@@ -78,7 +78,7 @@ static enum err mark(struct subtree *subtree, struct subtree_node *node)
     return err == ERR_NO_HISTORY ? ERR_OK : err;
 }
 
-/* The count of children may be of another moment, so each directory is listed. */
+/* True if the node must be listed. A directory always is, because its count of children may be from another moment. */
 static bool has_children(const struct subtree_node *node)
 {
     return subtree_is_dir(node) ||

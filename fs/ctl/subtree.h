@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The names and metadata of a node and of all nodes below it, of today or of a past moment, in memory.
+ * Holds the names and metadata of a subtree in memory. The subtree is either the current one ("today") or that of a
+ * past moment. Its root is called the top.
  */
 #ifndef QUORUMFS_CTL_SUBTREE_H
 #define QUORUMFS_CTL_SUBTREE_H
@@ -15,8 +16,8 @@ struct subtree_node {
     size_t parent; /* index; the top has SUBTREE_NONE */
     Wire__Attr attr;
     char *target; /* target of a symbolic link, owned; else NULL */
-    /* With `marks_pastless`: an ephemeral node, or a directory with a history setting of its own. The past does not
-     * show it. subtree_read leaves out its children. */
+    /* True for a node that the history does not record: an ephemeral node, or a directory with its own history setting.
+     * Set only with `marks_pastless`. subtree_read leaves out its children. */
     bool is_pastless;
 };
 
@@ -24,7 +25,7 @@ struct subtree_node {
 struct subtree {
     struct ctl *ctl;
     const char *top; /* a path of the tree; must outlive the subtree */
-    uint64_t zxid;   /* 0: today, which may change between two directories */
+    uint64_t zxid;   /* 0: the current state, which may change while it is read */
     bool marks_pastless;
     size_t nodes_max;           /* 0: SUBTREE_NODES_MAX */
     struct subtree_node *nodes; /* in the order of subtree_order; nodes[0] is the top */
@@ -62,10 +63,10 @@ enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node
 /* True if mounts show the node as a directory. */
 bool subtree_is_dir(const struct subtree_node *node);
 
-/* True if both are one node with one version of its data. If not, the data may still be equal. */
+/* True if both are the same node with the same data version. If not, the data may still be equal. */
 bool subtree_is_same_version(const struct subtree_node *a, const struct subtree_node *b);
 
-/* True if both are one node, and nothing about it has changed. If not, everything may still be equal. */
+/* True if both are the same node, and nothing about it has changed. If not, everything may still be equal. */
 bool subtree_is_unchanged(const struct subtree_node *a, const struct subtree_node *b);
 
 /* ---- answers of subtree_xattrs ---- */

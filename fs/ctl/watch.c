@@ -301,13 +301,15 @@ static enum ctl_exit watch_path(struct watching *watching, uint64_t since_zxid,
     return code;
 }
 
-/* Patterns of `rollout only` are separated by commas, and tables by blanks. */
+/* A host name has no commas, which separate the patterns of `rollout only`, and no blanks, which separate table
+ * columns. */
 static bool is_host_letter(char letter)
 {
     return (unsigned char)letter > ' ' && letter != ',' && letter != '\x7f';
 }
 
-/* False: --name is invalid. The host name is always made valid. */
+/* Gets the name for reports. Returns false if --name is invalid. In the system's host name, invalid characters become
+ * '_'. */
 static bool take_host(const struct ctl *ctl, char host[static HOST_NAME_BYTES_MAX + 1])
 {
     const char *name = ctl->value[NAME];

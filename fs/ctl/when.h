@@ -17,8 +17,8 @@ struct when {
 };
 
 /* Parses a zxid, `5m [ago]`, `[yesterday] [18:00]` or `2026-12-20 [18:00]`. A time of day may have seconds, their
- * fraction and a zone (Z, UTC, +01:00). Alone, it means its latest occurrence up to now_ns. ERR_INVALID leaves *out
- * unchanged. */
+ * fraction and a zone (Z, UTC, +01:00). Without a date, it means its latest occurrence up to now_ns. ERR_INVALID leaves
+ * *out unchanged. */
 enum err when_parse(const char *text, int64_t now_ns, struct when *out);
 
 /* Parses a number with the unit s, m, h, d or w: at least a second, at most HISTORY_KEEP_MS_MAX. ERR_INVALID. */
