@@ -2,13 +2,13 @@
  *
  * Walks the source tree and copies each node to the target.
  *
- * Parents go before children, with many nodes in flight. Memory is bounded: TASKS_MAX nodes in flight,
+ * Parents are copied before children, with many nodes in flight. Memory is bounded: TASKS_MAX nodes in flight,
  * BUFFERED_BYTES_MAX of their data, and the children's names of the open directories. The deepest directory is finished
  * first.
  *
  * Invariants:
  *   1. A child is created after its parent, and counts in dir->pending until its task ends.
- *   2. A node's sequence number is raised after its last child is created, so that these creates count.
+ *   2. A node's sequence number is raised after its last child is created, because each create raises it too.
  *   3. A task is pending at a side, in migration->ready, or in migration->waiting.
  */
 #include "fs/migrate/migrate.h"

@@ -28,7 +28,7 @@
 struct migration;
 struct migrate_task;
 
-/* Versions and times, which applications remember. */
+/* Versions and times. They are copied because applications may have stored them. */
 struct migrate_stamp {
     uint32_t version; /* data version */
     uint32_t aversion;
@@ -126,7 +126,7 @@ struct migrate_dir {
 struct migrate_task {
     STAILQ_ENTRY(migrate_task) link;
     struct migration *migration;
-    /* the parent; STEP_NAMES, STEP_RAISE: the node itself; NULL: the top */
+    /* The parent directory, or NULL for the top node. In STEP_NAMES and STEP_RAISE it is the node itself. */
     struct migrate_dir *dir;
     enum migrate_step step;
     enum err err; /* result of the last operation */
@@ -175,9 +175,9 @@ struct migrate_lost {
     struct buffer examples; /* the first paths, C strings */
 };
 
-/* The passes of the walk. An import of a whole tree copies ZooKeeper's quotas in two passes. The
- * first creates them without limits, so that they count nodes as they arrive: a large tree is never
- * recounted. The last sets the limits, which may be below the usage. */
+/* The passes of the walk. An import of a whole tree copies ZooKeeper's quotas in two passes. The first creates them
+ * without limits, so that they count nodes as they arrive and a large tree is never recounted. The last sets the
+ * limits, which may be below the usage. */
 enum migrate_pass {
     PASS_TREE,
     PASS_QUOTAS, /* /zookeeper */

@@ -33,8 +33,8 @@ struct move {
 
 /* ---- zxids ---- */
 
-/* Raises the ensemble's zxid above the source's, which migrating clients have seen. Runs before the
- * first node and again at the end, because the source keeps changing. */
+/* Raises the ensemble's zxid above the source's, because a client refuses a server that is behind the last zxid it saw.
+ * Runs before the first node and again at the end, because the source keeps changing. */
 static void follow_zxids(struct move *move)
 {
     struct migration *migration = &move->migration;
@@ -261,10 +261,10 @@ const struct command command_import = {
     .summary = "copy a tree from ZooKeeper",
     .help = "Copy all nodes at and below PATH of ZooKeeper, running or from its files, to\n"
             "TARGET (default: the same path) with data, ACLs, versions, times and sequence\n"
-            "numbers. Ephemeral nodes are skipped and counted; of /zookeeper only quotas are\n"
-            "copied. Only the files tell which nodes are containers or have a time to live.\n"
-            "From then on ZooKeeper clients are shown zxids above those of the source. Needs\n"
-            "root on the host of a replica.\n"
+            "numbers. Ephemeral nodes are skipped and counted. Below /zookeeper only quotas\n"
+            "are copied. Containers and times to live are recognized only with --files. After\n"
+            "the import, ZooKeeper clients see zxids above those of the source. Needs root on\n"
+            "the host of a replica.\n"
             "\n" COMMON_OPTIONS
             "      --follow           continue to copy changes and removals until the last\n"
             "                         client has left the source\n"

@@ -79,7 +79,7 @@ static void look_further(struct migrate_side *side, struct migrate_task *task, c
     migrate_done(task, list_names(files_of(side), (const struct image_node *)out->more_names, out));
 }
 
-/* The ACL for a node whose own is missing from the files. As in ZooKeeper, only super has access. */
+/* The ACL that a node gets if the files lack its ACL. As in ZooKeeper, only super has access. */
 static const struct acl_line closed = {.scheme = (const uint8_t *)"world",
                                        .scheme_len = 5,
                                        .id = (const uint8_t *)"anyone",

@@ -16,7 +16,7 @@
 
 #define PAUSE_MS   1000u
 #define SESSION_MS 40000u /* the longest timeout that a ZooKeeper server allows by default */
-#define DEPTH_MAX  (PATH_BYTES_MAX / 2) /* names in a path */
+#define DEPTH_MAX  (PATH_BYTES_MAX / 2) /* maximum number of names in a path */
 
 /* ---- nodes removed from the source ---- */
 

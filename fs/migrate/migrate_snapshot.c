@@ -97,8 +97,8 @@ static void look(struct migrate_side *side, struct migrate_task *task, const cha
     migrate_done(task, ERR_NO_NODE); /* The snapshot starts empty. */
 }
 
-/* True if ZooKeeper allows the name. A server would load others, but alter bytes that are not text, so two names could
- * collide. */
+/* True if ZooKeeper allows the name. A server would load an invalid name but alter its non-text bytes, so two names
+ * could collide. */
 static bool is_allowed(const char *path)
 {
     const char *name = strrchr(path, '/') + 1;

@@ -212,7 +212,7 @@ static void on_data(int rc, const char *value, int len, const struct Stat *stat,
     answered(request, rc);
 }
 
-/* ZooKeeper shows an x for the hash of a password to clients that may not set the ACL. */
+/* True if ZooKeeper has masked the password hash with an x, as it does for clients that may not set the ACL. */
 static bool is_hidden(const struct acl_line *line)
 {
     return acl_is_scheme(line, "digest") && line->id_len >= 2 &&
