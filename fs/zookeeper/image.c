@@ -8,7 +8,7 @@
 
 #include "common/omap.h"
 
-/* upper 24 bits of an owner that holds a TTL (ZooKeeper's EphemeralType) */
+/* The upper 24 bits of the owner field have this value if the field encodes a TTL (ZooKeeper's EphemeralType) */
 #define TTL_MARK 0xff0000u
 #define TTL_BITS 40u
 

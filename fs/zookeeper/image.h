@@ -31,7 +31,7 @@ struct image_stat {
 
 #define IMAGE_CONTAINER INT64_MIN
 
-/* Path, data and ACL belong to the node's creator and must outlive the image. */
+/* Path, data and ACL are not copied. They belong to the caller and must outlive the image. */
 struct image_node {
     RB_ENTRY(image_node) by_path;
     RB_ENTRY(image_node) by_owner;

@@ -149,8 +149,8 @@ static bool is_later_epoch(uint64_t zxid, uint64_t than)
     return zxid >> EPOCH_SHIFT > than >> EPOCH_SHIFT;
 }
 
-/* Refuses a log unless it continues the image: replaying it would give a tree that never existed. A
- * log is named after its first transaction, and each epoch counts from 1. */
+/* Refuses a log if transactions are missing between the image and the log. Replaying it would give a tree that never
+ * existed. A log is named after its first transaction, and each epoch counts from 1. */
 static enum err refuse_gap(const char *folder, const struct found *log, const struct image *image,
                            struct buffer *message)
 {
@@ -168,8 +168,8 @@ static enum err refuse_gap(const char *folder, const struct found *log, const st
     return ERR_NO_NODE;
 }
 
-/* Only warns: zxids do not show where an epoch ended, and a crash also leaves an incomplete
- * entry. */
+/* Warns if the last log of an epoch ends in an incomplete entry. This is not an error, because a crash also leaves such
+ * an entry, and zxids do not show where an epoch ended. */
 static void warn_of_cut(const char *folder, const struct found *log, const struct image *image,
                         struct buffer *message)
 {

@@ -29,7 +29,8 @@ enum err scratch_take(struct scratch *scratch, size_t len, void **out);
 /* Frees the last `len` bytes, a multiple of 16. */
 void scratch_return(struct scratch *scratch, size_t len);
 
-/* Call for each item accessed: keeps resident memory below SCRATCH_RESIDENT_BYTES_MAX. Pointers stay valid. */
+/* Call this for each item that is accessed. It keeps resident memory below SCRATCH_RESIDENT_BYTES_MAX. Pointers stay
+ * valid. */
 void scratch_use(struct scratch *scratch);
 
 /* Resident file-backed bytes of this process; 0: unknown. */
