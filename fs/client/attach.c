@@ -8,8 +8,8 @@
  *   2. A client belongs to one ensemble. An ensemble with another id has a different history under
  *      the same inode numbers and zxids (quorumd --recover-alone), which must not be mixed with our
  *      state or the kernel's cache.
- *   3. The lease runs from the send time of a ping that a quorum round confirmed, or of the
- *      OpenSession that was answered (docs/consensus.md, "Leases").
+ *   3. The lease counts from the send time of the last confirmed ping, or of the answered OpenSession. A quorum round
+ *      confirms a ping (docs/consensus.md, "Leases").
  */
 #include <stdlib.h>
 #include <string.h>
@@ -404,7 +404,7 @@ static bool opened_is_valid(const struct client *client, const Wire__Opened *ope
            (is_new ? opened->password.len == PASSWORD_BYTES : opened->session == client->session);
 }
 
-/* Records the mark of the entry `zxid`. Mark 0: the replica does not support marks. */
+/* Records the mark (the identifying hash) of the entry `zxid`. Mark 0: the replica does not support marks. */
 static void mark_take(struct client *client, uint64_t zxid, uint64_t mark)
 {
     if (mark != 0 && zxid >= client->marked_zxid) {
@@ -664,7 +664,7 @@ const struct link_events attach_link_events = {
 
 /* ---- time ---- */
 
-/* The time at which a silent replica becomes suspect or, if it already is, is left. */
+/* Returns when a silent replica becomes suspect. If it is suspect already, returns when the client leaves it. */
 static uint64_t silence_due_ms(const struct client *client)
 {
     uint64_t limit_ms = pong_limit_ms(client);

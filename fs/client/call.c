@@ -263,7 +263,7 @@ void calls_resend(struct client *client)
     if (client->replica_level < FEATURE_LEVEL_MAX) {
         make_older(client);
     }
-    /* Number the waiting cancels first: their writes are not resent, so they may never be applied. */
+    /* Number the waiting cancels first. A write with a sent cancel is not resent below, so it may never be applied. */
     while (client->waiting_writes != NULL && client->waiting_writes->target != NULL &&
            call_window_is_open(client) && call_number(client, client->waiting_writes) == ERR_OK) {
     }

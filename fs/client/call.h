@@ -48,7 +48,7 @@ void giveup_older(struct client *client, struct call *call);
 void giveup_canceled(struct client *client, struct call *cancel, enum err err,
                      const Wire__Answer *answer);
 
-/* True if the write's own answer may end it. False if the answer to its cancel will. */
+/* True if the write's own answer may end it. False if the write must wait for the answer to its cancel. */
 bool giveup_may_end(struct client *client, struct call *call, enum err err);
 
 #endif

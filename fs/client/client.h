@@ -29,10 +29,10 @@ struct client;
 struct call;
 
 enum client_state {
-    CLIENT_CONNECTING, /* no replica: trying them in turn */
+    CLIENT_CONNECTING, /* no replica is connected; the client tries the servers in turn */
     CLIENT_READY,      /* a replica answers; the session (if wanted) is attached */
-    CLIENT_LOST,       /* the session has expired; a new one is being opened, then
-                          CLIENT_READY with another session id */
+    /* The session has expired. The client opens a new one and then reports CLIENT_READY with the new id. */
+    CLIENT_LOST,
 };
 
 /* Proves that a client may use a session. */
@@ -56,10 +56,11 @@ struct client_options {
      * session can be closed, but not used for writes, because the numbers of its writes are
      * unknown. CLIENT_LOST: it has expired. Copied. */
     const struct client_key *resume;
-    uint64_t zxid_seen; /* from an earlier client: this client never reads an older state */
-    /* All may be NULL. `event`: a change, in commit order; valid during the callback. `state`: a
-     * change of enum client_state or of the replica (after a reconnect the mount must reclaim its
-     * promises: client_reclaim). */
+    /* newest zxid that an earlier client saw; this client reads no older state */
+    uint64_t zxid_seen;
+    /* Each callback may be NULL. `event` delivers the changes in commit order; the event is valid during the callback.
+     * `state` is called when enum client_state or the replica changes. After a reconnect a mount must reclaim its
+     * promises (client_reclaim). */
     void (*event)(void *arg, const Wire__Event *event);
     void (*state)(void *arg, enum client_state state);
     /* A replica is running but not serving, and reports why. Valid during the callback. */
@@ -91,18 +92,19 @@ struct call_options {
     void *arg;
 };
 
-/* Sends a request; `call`, `sequence`, `answered_below` and `zxid_seen` are filled in here (packed
- * at once: the caller's pointers are not kept). Writes need a session. Returns a handle that is
- * valid until `done`, or NULL (ERR_MEMORY, ERR_LIMIT, ERR_OLD_REPLICAS in *out_err; done is not called).
+/* Sends a request, and fills in its `call`, `sequence`, `answered_below` and `zxid_seen`. The request is packed at
+ * once, so the caller's pointers are not kept. Writes need a session. Returns a handle that is valid until `done`, or
+ * NULL (ERR_MEMORY, ERR_LIMIT, ERR_OLD_REPLICAS in *out_err; done is not called).
  *
- * A write waits in order while there is no replica or the window is full; reads too. Once a write
- * has failed with ERR_NO_LEADER, further writes fail at once until a leader is seen (Pong,
- * Welcome), except those with timeout_ms 0. */
+ * Calls wait in order while there is no replica. Writes also wait while the window of unanswered writes is full. Once a
+ * write has failed with ERR_NO_LEADER, further writes fail at once until a leader is seen (Pong, Welcome), except those
+ * with timeout_ms 0. */
 struct call *client_call(struct client *client, Wire__Request *request,
                          const struct call_options *options, enum err *out_err);
 
-/* Cancels a call. An unsent call or a sent read ends with ERR_CANCELED on the next turn. For a sent write a cancel
- * command follows, and the call ends with its outcome: ERR_CANCELED or the write's stored answer. */
+/* Cancels a call. An unsent call or a sent read ends with ERR_CANCELED on the next turn. For a sent write the client
+ * sends a cancel command. The call then ends with ERR_CANCELED or, if the write took effect, with the write's
+ * answer. */
 void client_cancel(struct client *client, struct call *call);
 
 /* Tells the replica that the kernel dropped nodes. Batched: sent at the end of the loop turn. */
@@ -132,9 +134,10 @@ struct client_status {
      * wrong. */
     uint64_t restores;
     uint64_t file_bytes_max;
-    bool quotas;             /* the newest answer says that there are quotas */
-    bool histories;          /* the newest answer says that there are histories */
-    bool lease_valid;        /* no other session has our locks; checked now */
+    bool quotas;    /* the newest answer says that there are quotas */
+    bool histories; /* the newest answer says that there are histories */
+    /* the lease is valid at this moment, so no other session has our locks */
+    bool lease_valid;
     uint64_t lease_until_ms; /* CLOCK_BOOTTIME; 0: no session */
     /* session timeout as granted; the session lasts at least until lease_until_ms plus a quarter of
      * this */

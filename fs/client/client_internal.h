@@ -19,10 +19,10 @@
 #define CALLS_MAX          16384u      /* calls that have not ended; above: ERR_LIMIT */
 #define CALLS_BYTES_MAX    (64u * MIB) /* total request size of unfinished calls */
 #define CALL_BUCKETS       4096u       /* hash buckets of the table of calls */
-#define FORGETS_MAX        65536u /* unsent forgets; more are dropped, so their promises stay */
-#define NODES_PER_MESSAGE  1024u  /* nodes in one Forget or Reclaim */
-#define RECLAIMS_IN_FLIGHT 4u     /* unanswered Reclaim messages */
-#define PING_TIMES         64u    /* remembered send times of pings */
+#define FORGETS_MAX        65536u      /* unsent forgets; extra ones are dropped */
+#define NODES_PER_MESSAGE  1024u       /* nodes in one Forget or Reclaim */
+#define RECLAIMS_IN_FLIGHT 4u          /* unanswered Reclaim messages */
+#define PING_TIMES         64u         /* remembered send times of pings */
 
 /* All timeouts and intervals of a client, in milliseconds. */
 struct client_timers {
@@ -64,7 +64,7 @@ struct call {
     uint64_t sequence;    /* writes only: assigned at the first send */
     uint64_t deadline_ms; /* of the loop's clock; UINT64_MAX: none */
     enum call_state state;
-    enum give_up give_up; /* sent writes: `cancel` follows or has been answered */
+    enum give_up give_up; /* sent writes only: why the write is being canceled */
     struct call *cancel;  /* the cancel of this write, once the write is given up */
     struct call *target;  /* cancels only: the write to be canceled */
     enum err end_err;
@@ -82,9 +82,9 @@ struct call {
  *      +----------------------------------------------------------------+
  *
  * IDLE: no link; the next attempt is at retry_ms. CONNECTING: the link is being made or the hello
- * is unanswered, until deadline_ms. WELCOMED: reads can be sent; the last phase without a session,
- * and with one while no leader is known. OPENING: OpenSession is sent; back to WELCOMED when the
- * session has expired. OPENED: attached. Each phase falls back to IDLE when the link ends. */
+ * is unanswered, until deadline_ms. WELCOMED: reads can be sent. A client stays here if it wants no session, or while
+ * no leader is known. OPENING: OpenSession is sent; an expired session leads back to WELCOMED. OPENED: the session is
+ * attached. Each phase falls back to IDLE when the link ends. */
 enum phase {
     PHASE_IDLE,
     PHASE_CONNECTING,
@@ -177,7 +177,7 @@ struct client {
     uint64_t open_boot_ms; /* send time of OpenSession */
     uint64_t lease_until_ms;
     uint64_t zxid_seen;
-    uint64_t marked_zxid; /* the newest entry whose mark is known; 0: none */
+    uint64_t marked_zxid; /* newest entry whose hash is known, in `mark`; 0: none */
     uint64_t mark;
     uint64_t restores;
     bool is_restored; /* restored and not yet reclaimed: inode numbers may be stale */
@@ -236,13 +236,13 @@ extern const struct link_events attach_link_events;
 void attach_tick(struct client *client, uint64_t now_ms);
 /* When attach_tick is due next. */
 uint64_t attach_due_ms(const struct client *client);
-/* Postpones the deadlines after this process was stalled for gap_ms: the replica is not to blame. */
+/* Postpones the deadlines by gap_ms after this process was stalled, so that the replica does not seem slow. */
 void attach_shift(struct client *client, uint64_t gap_ms);
 /* Leaves the replica; goes to the next server, or tries the same one again. */
 void attach_lost(struct client *client, const char *reason, bool same_server);
 /* Leaves a replica that has refused this client. */
 void attach_refused(struct client *client, const char *reason);
-/* The ensemble says that the session is gone. */
+/* Call when the ensemble reports that the session has expired. */
 void attach_expired(struct client *client);
 void attach_stop(struct client *client);
 /* True if the sender of `welcome` belongs to our ensemble. The first replica decides which that is. */
@@ -267,9 +267,9 @@ bool calls_writes_flow(const struct client *client);
 void calls_answer(struct client *client, Wire__Answer *answer);
 /* Sends waiting calls as long as the link takes them. */
 void calls_pump(struct client *client);
-/* The session is attached: unanswered writes go out again, in order, with their numbers. */
+/* Call after an attach. Resends the unanswered writes in order, with their original sequence numbers. */
 void calls_resend(struct client *client);
-void calls_detached(struct client *client); /* The link is gone: sent reads wait again. */
+void calls_detached(struct client *client); /* Requeues the sent reads after a disconnect. */
 /* Ends all writes with ERR_SESSION_EXPIRED; numbering starts anew. */
 void calls_expired(struct client *client);
 void calls_end_all(struct client *client, enum err err);
@@ -292,7 +292,7 @@ void events_done(struct client *client);
 void watches_changes(struct client *client, const Wire__WatchChanges *message);
 /* The link is gone. */
 void watches_detached(struct client *client);
-/* The ensemble was restored from an older copy: streams begin anew, and the replica reports a gap. */
+/* Call after the ensemble was restored from an older copy. Watches restart, and the replica reports a gap. */
 void watches_restored(struct client *client);
 /* Sends the watches that the replica of this link does not have yet. */
 void watches_pump(struct client *client);

@@ -4,8 +4,7 @@
  * commit order.
  *
  * Invariants:
- *   1. Forgets are sent only on the connection on which their grants were given: grant numbers
- *      belong to a connection.
+ *   1. A forget is sent only on the connection that delivered its grant, because grant numbers belong to a connection.
  *   2. A reclaim calls `done` exactly once: when all is answered or when the connection ends.
  */
 #include <stdlib.h>

@@ -6,8 +6,8 @@
  * (docs/consensus.md, "Exactly once"). Once the cancel is sent, the write is not resent and its own
  * answer is ignored, because the cancel may undo it. The cancel's outcome is either ERR_CANCELED
  * (the write has no effect and never will) or the write's answer. While the cancel still waits for
- * a leader, the write's own answer ends the call. The exception is a successful write whose caller
- * was already told of a failure: only the cancel may end it.
+ * a leader, the write's own answer ends the call. There is one exception. If the write succeeded but its caller has
+ * already got an error, only the cancel may end the call.
  */
 #include <stdlib.h>
 #include <utlist.h>

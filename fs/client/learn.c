@@ -28,7 +28,8 @@ void learn_servers(struct client *client)
     bool is_local = strncmp(client->servers.list[client->server].address, "unix:", 5) == 0;
     enum err err = ERR_OK;
 
-    /* A replica identifies users through its Unix socket. Without a key, other replicas would not trust them. */
+    /* The local replica identifies users through its Unix socket. Other replicas would not trust a mount without a key,
+     * so such a mount does not look for them. */
     if (client->options.promises && uv_now(client->loop) >= client->learn_ms &&
         (!is_local || client->options.key != NULL)) {
         client->learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;

@@ -2,8 +2,8 @@
  *
  * Downgrades or refuses requests for older replicas, which a client meets during an upgrade.
  *
- * A replica below feature level 7 forwards fields that it does not know. No replica can then read the entry, so nobody answers, and the
- * caller would wait until the replica is upgraded. Newer replicas refuse such an operation themselves.
+ * A replica below feature level 7 forwards fields that it does not know. No replica can then read the entry, so the
+ * caller would get no answer until that replica is upgraded. Newer replicas refuse such an operation themselves.
  */
 #include "fs/client/call.h"
 

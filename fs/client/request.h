@@ -6,7 +6,7 @@
  *     client_call(client, REQUEST_LOOKUP(AT_NAME(directory, name, len)), &options, &err);
  *     client_call(client, REQUEST_REMOVE(AT_INO(ino), .owned = true), &options, &err);
  *
- * Each is a pointer, valid until the end of the block in which it stands. Bytes are not copied.
+ * Each macro yields a pointer that is valid until the end of the enclosing block. Bytes are not copied.
  */
 #ifndef QUORUMFS_CLIENT_REQUEST_H
 #define QUORUMFS_CLIENT_REQUEST_H
@@ -19,7 +19,7 @@
 #define AT_NAME(directory, text, text_len) \
     WIRE(Address, address, .ino = (directory), .name = wire_bytes(text, text_len))
 #define AT_PATH(text, text_len) WIRE(Address, address, .path = wire_bytes(text, text_len))
-/* The node that had this path after the entry `zxid_`; 0: today's. */
+/* The node that had this path after the entry `zxid_`; with 0, the node that has the path now. */
 #define AT_PAST(text, text_len, zxid_) \
     WIRE(Address, address, .path = wire_bytes(text, text_len), .zxid = (zxid_))
 

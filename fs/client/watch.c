@@ -123,8 +123,8 @@ static void fail(struct client_watch *watch, enum err err)
     }
 }
 
-/* The first live watch if the replica does not support watches, else NULL. The search restarts
- * after each `failed` callback, in which the owner may end any watch. */
+/* Returns the first watch that has not failed yet, or NULL if the replica supports watches. The search restarts after
+ * each `failed` callback, in which the owner may end any watch. */
 static struct client_watch *find_unsupported(struct client *client)
 {
     struct client_watch *watch = client->watches;
@@ -200,8 +200,9 @@ static void move(struct client_watch *watch, const Wire__WatchChanges *message)
         watch->zxid = message->zxid;
         watch->skip = 0;
     } else {
-        return; /* Nothing new. The zxid may come from the owner (`since`), and such an entry may
-                   not exist. */
+        /* The position is unchanged. It must not raise zxid_seen, because the owner may have given a since_zxid that
+         * does not exist. */
+        return;
     }
     watch->has_position = true;
     if (watch->zxid > client->zxid_seen) {

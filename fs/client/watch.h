@@ -24,10 +24,10 @@ struct client_watch_options {
     uint32_t since_skip; /* but skip this many changes of entry since_zxid + 1 */
     /* Delivers the next changes, at least one, in commit order; valid during the callback. A rename
      * is included if either of its paths matches, or if it moves an ancestor of the watched path.
-     * Only `progress` and `failed` follow until client_watch_more. */
+     * Until the next client_watch_more, only `progress` and `failed` are called. */
     void (*changes)(void *arg, Wire__Change *const *changes, size_t count);
-    /* The replica lacks changes of the entries from..to: it was started later, or the client was too slow. The changes
-     * of `to` that it still has may follow. Call client_watch_more, as after `changes`. */
+    /* The replica lacks changes of the entries from..to: it was started later, or the client was too slow. If the
+     * replica still has some changes of entry `to`, they may follow. Call client_watch_more, as after `changes`. */
     void (*gap)(void *arg, uint64_t from, uint64_t to);
     /* All changes up to `zxid` have been delivered. Called at the start, after each batch, and about once a second
      * while other paths change. A stream that starts at `zxid` misses nothing. May be NULL. */
