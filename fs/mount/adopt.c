@@ -51,7 +51,8 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
             continue;
         }
         if (kinode_is_temporary(record->ino << 1)) {
-            handover_node_free(handover, record); /* A file without a name is lost entirely. */
+            /* A file without a name does not survive the restart. */
+            handover_node_free(handover, record);
             continue;
         }
         struct inode *inode = inode_find(mount, record->ino);
@@ -90,7 +91,7 @@ static void lose_changes(struct handle *handle)
     handle->failed = ERR_IO;
 }
 
-/* A content fetch that restores the versions of a file with readers. */
+/* Fetches the content of a file, to restore the versions that its readers had. */
 struct recovery {
     struct fetch_waiter waiter;
     struct mount *mount;

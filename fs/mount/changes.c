@@ -87,7 +87,8 @@ static void node_removed(struct mount *mount, uint64_t ino)
     }
 }
 
-/* A node has lost this name: it is removed, unless it has others (`left`). */
+/* Handles a node that has lost this name. `left` has the node's attributes if other hard links remain. If `left` is
+ * NULL, the node is removed. */
 static void name_lost(struct mount *mount, uint64_t ino, const Wire__Attr *left, uint64_t parent,
                       const ProtobufCBinaryData *name)
 {
@@ -128,8 +129,8 @@ static void node_renamed(struct mount *mount, const Wire__Event *event)
     }
 }
 
-/* Cuts off the open files of an inode. Its history is gone, so its ino belongs, or may come to belong, to another node,
- * which these files must neither read nor write. */
+/* Marks the open files of an inode as dead. The ensemble has lost the node, so its ino may belong to another node, now
+ * or later. These files must neither read nor write that other node. */
 static void cut_off(struct inode *inode)
 {
     struct handle *handle = NULL;
@@ -182,7 +183,7 @@ static void node_unknown(struct mount *mount, const Wire__Event *event)
     inode_unref(mount, inode);
 }
 
-/* Call last: lifetime.c may hold the last reference. */
+/* Call after all other uses of the inode, because lifetime.c may drop its last reference. */
 static void forget_gone(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = inode_find(mount, ino);

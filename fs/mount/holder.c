@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Supervises the serving process. To restart it, the holder execs the whole program: an upgrade thus reaches both
- * processes, and systemd sees one uninterrupted service. State that must survive the exec is in the environment.
+ * Supervises the serving process. To restart that process, the holder execs the whole program. So an upgrade reaches
+ * both processes, and systemd sees one uninterrupted service. State that must survive the exec is in the environment.
  */
 #include "fs/mount/holder.h"
 
@@ -31,7 +31,7 @@
 /* holds the failure count and the descriptors of shared memory and device */
 #define VARIABLE     "QUORUMFS_HOLDER"
 #define FAILURES_MAX 10u /* consecutive kills before we give up */
-/* after this many kills drop the FUSE connection: a request may be the cause */
+/* After this many kills the FUSE connection is dropped, because a resent request may be causing the crashes. */
 #define ADOPTIONS_MAX 5u
 #define RENEW_CODE    33     /* exit code that asks for a restart */
 #define STEADY_MS     60000u /* serving this long resets the failure count */
@@ -198,7 +198,8 @@ static void on_serving(struct watch *watch)
 }
 
 /* True if the process was killed while a thread was invalidating a name in a directory. That thread cannot exit until a
- * request in the directory is answered, which only the next process can do. Until then we get no SIGCHLD. */
+ * request in the directory is answered, and only the next process can answer it. The holder gets no SIGCHLD until
+ * then. */
 static bool is_stuck(struct watch *watch)
 {
     bool was_ending = watch->is_ending;

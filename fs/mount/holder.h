@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A mount has two processes: the serving process and the holder. If the serving process is killed, or loses the kernel
- * without an unmount, the holder restarts the program from the binary then on disk. Otherwise every program would get
- * ENOTCONN until somebody mounts again. The holder keeps the FUSE connection open, so requests wait meanwhile and the
- * new process takes the connection over (adopt.h).
+ * A mount has two processes: the serving process and the holder. If the serving process is killed, or its FUSE
+ * connection ends without an unmount, the holder restarts the program from the binary that is on disk at that time.
+ * Otherwise every program would get ENOTCONN until somebody mounts again. The holder keeps the FUSE connection open, so
+ * requests wait meanwhile and the new process takes the connection over (adopt.h).
  */
 #ifndef QUORUMFS_HOLDER_H
 #define QUORUMFS_HOLDER_H
@@ -20,8 +20,8 @@ bool holder_is_again(void);
 /* Forks the serving process. Returns 0 in that process; -1: see errno. */
 pid_t holder_fork(void);
 
-/* The descriptors that survive if the serving process is killed (handover.h): the shared memory, and the FUSE
- * connection of the previous process, or -1. */
+/* Return the descriptors that survive if the serving process is killed (handover.h). holder_memory returns the shared
+ * memory. holder_device returns the FUSE connection of the previous process, or -1. */
 int holder_memory(void);
 int holder_device(void);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state machine of the serving process, driven by the client, the device, signals and timers. It joins all
- * other modules of the mount.
+ * The state machine of the serving process, driven by the client, the device, signals and timers. It connects all other
+ * modules of the mount.
  *
  *   connect ---ready---> root ---found---> mount ---INIT---> serving
  *      |                   |                 |                  | signal: detach
@@ -40,7 +40,7 @@
 
 #define START_DEADLINE_MS 10000u
 #define DETACH_MS         3000u /* files still open after this are cut off */
-#define CUT_MS            1000u /* then we exit without waiting for the kernel */
+#define CUT_MS            1000u /* after this further time we exit without waiting for the kernel */
 #define DRAIN_TICK_MS     20u
 #define RENEW_TICK_MS     100u
 #define ROOT_TICK_MS      1000u
@@ -65,7 +65,7 @@ struct life {
     int exit_code;
     uint64_t former;   /* session of the killed previous process; 0: none */
     uint64_t restores; /* restores of the ensemble that the mount has handled */
-    uv_timer_t timer;  /* deadline of the start, then of the end */
+    uv_timer_t timer;  /* deadline for starting, and later for shutting down */
     uint64_t drain_until_ms;
     uv_timer_t root_timer; /* timer for look_for_root */
     bool looks_for_root;   /* a lookup of the root is in flight */
@@ -171,7 +171,7 @@ static void on_renew(uv_timer_t *timer)
     }
 }
 
-/* Schedules a restart. The delay is needed because the exit of a holder that was just killed is not visible yet. */
+/* Schedules a restart. The restart is delayed so that this process can notice if the holder was killed just now. */
 static void renew(struct life *life)
 {
     if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
@@ -228,7 +228,7 @@ static void follow_root(struct life *life)
 
 /* ---- start ---- */
 
-/* Reports the result of the start, once: an empty text is success, else why there is no mount. */
+/* Reports the result of the start, once. An empty text means success; any other text says why there is no mount. */
 static void report_start(struct life *life, const char *text)
 {
     if (life->started != NULL) {
@@ -307,7 +307,7 @@ static enum err mount_now(struct life *life)
     return err;
 }
 
-/* Continues the takeover once the nodes that the kernel references from the previous process are known. */
+/* Continues the takeover after the replica has reported the state of the inherited nodes. */
 static void on_adopted(void *arg, enum err err)
 {
     struct life *life = arg;
@@ -370,7 +370,8 @@ static void follow_key(struct life *life)
     options->read_only = options->read_only || status.read_only;
     life->mount.names_callers = status.no_root;
     if (strcmp(options->subtree, "/") == 0 && strcmp(status.root, "/") != 0) {
-        (void)mount_options_enter(options, status.root); /* Without memory the root is refused. */
+        /* If this fails, the replica refuses the lookup of "/". */
+        (void)mount_options_enter(options, status.root);
     }
 }
 

@@ -31,7 +31,7 @@ struct program {
     struct buffer error;
 };
 
-/* Sends the parent its message: empty is success, else why there is no mount. */
+/* Reports the result to the parent. An empty text means success; any other text says why there is no mount. */
 static void notify_parent(void *arg, const char *text)
 {
     struct program *program = arg;
@@ -100,7 +100,7 @@ static int wait_for_child(int fd)
     return len == 1 ? 0 : 1;
 }
 
-/* In the child returns -1; else the exit code. */
+/* Returns -1 in the child, and the exit code in the parent. */
 static int go_to_background(struct program *program)
 {
     int ends[2];

@@ -42,8 +42,8 @@ static bool set_flags(const char *mountpoint, unsigned long flags)
     return mount(NULL, mountpoint, NULL, MS_REMOUNT | flags, NULL) == 0;
 }
 
-/* Asks the mount process whether it refuses changes: the flags of the mount point need not show it. A process of
- * an older release leaves *read_only unchanged. False: see errno. */
+/* Asks the mount process whether it refuses changes, because the flags of the mount point may not show that. A process
+ * of an older release leaves *read_only unchanged. False: see errno. */
 static bool ask_process(const char *mountpoint, bool *read_only)
 {
     static const char key[] = "read_only ";

@@ -25,14 +25,16 @@ struct caller *caller_new(uint32_t uid, uint32_t gid);
 struct caller *caller_ref(struct caller *caller);
 void caller_unref(struct caller *caller);
 
-/* The identity to put in a request. Without a caller the mount asks for itself, as the node's owner. */
+/* The identity to put in a request. A request without a caller is the mount's own, and uses the identity of the node's
+ * owner. */
 #define CALLER_IDENTITY(mount, caller, attr)                                                     \
     ((caller) != NULL         ? &(caller)->identity                                              \
      : (mount)->names_callers ? WIRE(Identity, identity, .uid = (attr)->uid, .gid = (attr)->gid) \
                               : NULL)
 
-/* True if the caller is root and the user `nobody` lacks the requested access. The kernel lets root pass, but
- * replicas treat root as `nobody`. This check protects cached data and others' concurrent writes from root. */
+/* True if the caller is root and the user `nobody` lacks the requested access. The kernel grants root any access, but
+ * replicas treat root as `nobody`. Without this check root could read cached data, or change data that others are
+ * writing. */
 bool caller_is_squashed_root(const struct caller *caller, const Wire__Attr *attr, bool reads,
                              bool writes);
 

@@ -14,8 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Raise this with each change to the structs below that an older program would misread or fill wrongly. If the
- * layouts differ, the next program mounts afresh. */
+/* Raise this number if the structs below change so that an older program would misread them or fill them wrongly. If
+ * the layouts differ, the next program mounts afresh. */
 #define HANDOVER_LAYOUT 4u
 
 /* Room for the negotiated INIT with its header; the kernel sends it only once. */
@@ -30,7 +30,7 @@ enum remounted {
     REMOUNTED_READ_WRITE,
 };
 
-/* A known node, or a further kinode of one (kinode.c). */
+/* A node that the mount knows, or an additional kinode (kernel inode) of such a node (kinode.c). */
 struct handover_node {
     uint64_t ino;         /* 0: the record is free */
     uint64_t nlookup[2];  /* the kernel's lookup count, per enum face */
@@ -73,7 +73,8 @@ struct handover {
     struct handover_node *nodes;
     struct handover_file *files;
     struct handover_version *versions;
-    uint64_t free_node; /* first free record + 1, or 0; a record's second field links to the next */
+    /* Index of the first free record + 1, or 0. The second field of a free record links to the next one. */
+    uint64_t free_node;
     uint64_t free_file;
 };
 

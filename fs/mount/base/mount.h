@@ -134,7 +134,7 @@ bool mount_is_without_leader(struct mount *mount);
 /* True if no replica answers and a call has already timed out. Uncached reads then fail at once. */
 bool mount_is_without_replica(struct mount *mount);
 
-/* Call this with the outcome of every call: it starts the two states above. */
+/* Call this with the outcome of every call: it sets the flags that the two functions above test. */
 void mount_note_outage(struct mount *mount, enum err err);
 
 #endif

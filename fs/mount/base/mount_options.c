@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Parses argv into struct mount_options. An option once released keeps its meaning.
+ * Parses argv into struct mount_options. The meaning of a released option must never change.
  *
  * `mount -t quorumfs` and fstab call this program as mount.quorumfs SOURCE TARGET -o OPTIONS and also pass generic
  * options. The parser accepts those that have no effect here.
@@ -69,7 +69,8 @@ static const char *const options_ignored[] = {
     "lazytime", "nolazytime", "strictatime", "diratime", "nodiratime", "nostrictatime",
     "dirsync",  "nomand",     "iversion",    "silent",   "noiversion", "loud"};
 
-/* Ignored options with a value. The kernel reports the last ones for a mount, and a remount passes them back. */
+/* Ignored options with a value. The kernel lists user_id, group_id and max_read for a mount, and a remount passes them
+ * back. */
 static const char *const options_ignored_value[] = {"comment", "user",    "users",    "helper",
                                                     "uhelper", "user_id", "group_id", "max_read"};
 
@@ -398,7 +399,8 @@ static enum err check_subtree(struct mount_options *out, struct buffer *error)
     return ERR_OK;
 }
 
-/* Makes the path absolute: the process changes directory later, and quorumctl takes the path from the source name. */
+/* Makes the key's path absolute, because the process changes directory later. Also, quorumctl reads this path from the
+ * mount's source name. */
 static enum err check_key_file(struct mount_options *out, struct buffer *error)
 {
     if (out->key_file == NULL) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs system calls that might block on this mount itself on a helper thread. The event loop goes on
- * without the result if a call takes too long.
+ * Uses a helper thread for system calls that might block on this mount itself. The event loop goes on without the
+ * result if a call takes too long.
  */
 #ifndef QUORUMFS_OFFLOAD_H
 #define QUORUMFS_OFFLOAD_H

@@ -8,8 +8,8 @@
  *
  * Reading /proc briefly takes a reference to the other process's memory (get_task_mm in fs/proc) or open file. If
  * the process exits just then, the reader tears down its mappings and waits for writeback of this mount's dirty
- * pages. So only threads blocked on this mount, which keep their own references, are inspected directly. Others are
- * inspected on a helper thread (offload.h).
+ * pages. A thread that is blocked on this mount keeps its own references, so only such threads are inspected directly.
+ * Others are inspected on a helper thread (offload.h).
  */
 #include "fs/mount/base/process.h"
 
@@ -201,7 +201,8 @@ bool process_will_continue(pid_t tid)
     return fatal == 0;
 }
 
-/* proc(5): fdinfo has the open(2) flags in octal and, since Linux 5.14, the inode. Without it any file matches. */
+/* proc(5): fdinfo has the open(2) flags in octal and, since Linux 5.14, the inode. If the inode is missing, any file
+ * matches. */
 static bool is_writer(pid_t tgid, const char *descriptor, uint64_t st_ino)
 {
     char file[64];

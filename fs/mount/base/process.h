@@ -38,7 +38,7 @@ struct process_family process_family(pid_t tid);
 struct process process_open(pid_t tid);
 void process_close(struct process *process);
 
-/* The relative of a process whose exit can remove the nodes that the process creates. */
+/* Selects which process owns a new node: the creator or a relative. The node is removed when that process exits. */
 enum process_relative {
     PROCESS_ITSELF,
     PROCESS_PARENT,

@@ -2,9 +2,9 @@
  *
  * The FUSE device, non-blocking, polled by the loop. Passes requests to libfuse, which calls the operations.
  *
- * libfuse 3.14 predates some kernel features that we need. Its custom I/O shows us each message: we add flags to the
- * INIT reply, read request flags that libfuse drops, and write notifications of our own (docs/decisions.md, "Own FUSE
- * transport").
+ * libfuse 3.14 predates some kernel features that we need. Its custom I/O hooks let us see each message. There we add
+ * flags to the INIT reply, read request flags that libfuse drops, and write notifications of our own
+ * (docs/decisions.md, "Own FUSE transport").
  */
 #include "fs/mount/kernel/device.h"
 
@@ -323,7 +323,7 @@ static enum err make_arguments(const struct mount *mount, struct fuse_args *args
         goto out;
     }
     buffer_clear(&text);
-    /* Only flags that differ from libfuse's defaults: from 3.15 on it refuses `atime`. */
+    /* Pass only flags that differ from libfuse's defaults, because libfuse 3.15 and later refuse `atime`. */
     err = buffer_printf(&text, "%s%s%s%s%s%s%s%s%s", list,
                         (options->kernel_flags & MS_NOSUID) == 0 ? ",suid" : "",
                         (options->kernel_flags & MS_NODEV) == 0 ? ",dev" : "",
@@ -398,7 +398,7 @@ static enum err start_polling(struct device *device, struct buffer *error)
 
 enum err device_go_on(struct device *device)
 {
-    if (!notify(device, NOTIFY_RESEND) && errno != ENODEV) { /* Unmounted: polling finds out. */
+    if (!notify(device, NOTIFY_RESEND) && errno != ENODEV) { /* Polling detects an unmount. */
         return ERR_IO;
     }
     device->ready = false;

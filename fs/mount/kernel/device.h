@@ -43,7 +43,7 @@ enum err device_go_on(struct device *device);
 /* The descriptor to hand to the next process; -1: the kernel cannot resend requests (before Linux 6.9). */
 int device_descriptor(const struct device *device);
 
-/* True if no request is in flight that the next process would have to answer with ETIMEDOUT. */
+/* True if the next process could take over without failing any request in flight with ETIMEDOUT. */
 bool device_is_idle(const struct device *device);
 
 /* The device number of the mounted filesystem. */

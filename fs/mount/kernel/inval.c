@@ -7,10 +7,10 @@
  * table, so a newer change of the same inode or name creates a new item.
  * Invariant 2: items are numbered in the order in which they were queued; numbers in the table ascend.
  *
- * The kernel knows an inode only after the program that looked it up has woken and consumed our reply. Until then an
- * invalidation fails with ENOENT, and afterwards the kernel trusts the old attributes. So such invalidations are
- * retried for a while. Answers wait only for the first few attempts, because the program may be gone. If it still
- * exists, order.c makes all other programs look up the name again.
+ * After we reply to a lookup, the kernel knows the inode only once the calling program has woken and consumed the
+ * reply. Until then an invalidation fails with ENOENT, and afterwards the kernel trusts the old attributes. So such
+ * invalidations are retried for a while. Answers wait only for the first few attempts, because the program may be gone.
+ * If that program still exists, order.c makes all other programs look up the name again.
  */
 #include "fs/mount/kernel/inval.h"
 
@@ -198,8 +198,8 @@ static bool notify(struct fuse_session *session, const struct item *item)
             result = store_last_byte(session, item);
         }
     }
-    /* ENOENT needs no retry: a lookup of the name holds the directory lock, so the kernel has waited for it. ENODEV,
-     * EBADF: the mount is going away. */
+    /* ENOENT needs no retry. A lookup of the name holds the directory lock, so the invalidation has waited for any
+     * lookup in progress. ENODEV, EBADF: the mount is going away. */
     if (result != 0 && result != -ENOENT && result != -ENODEV && result != -EBADF &&
         result != -ENOTCONN) {
         log_warn("inval", "notify_failed", "nodeid=%llu error=%d",

@@ -52,8 +52,8 @@ bool inval_inode_waits(struct inval *inval, uint64_t nodeid);
 /* Returns the duration so far, and the nodeid, of the running inode invalidation; 0: none is running. */
 uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid);
 
-/* True if, since the last call, an invalidation named an inode that the kernel did not know yet. A program has then not
- * consumed our reply for that inode, and will install old attributes along with the name. */
+/* True if, since the last call, an invalidation named an inode that the kernel did not know yet. In that case a program
+ * has not yet consumed our reply for that inode, and will put old attributes into the cache along with the name. */
 bool inval_inodes_missed(struct inval *inval);
 
 /* inval_names_wait: true if name invalidations are pending. inval_names_drop: drops those not yet started. */

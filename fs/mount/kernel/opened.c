@@ -34,7 +34,7 @@ struct flight {
     uint64_t lock_owner;
 };
 
-/* An owner holds locks that were taken through this open file. */
+/* Records that an owner holds locks that were taken through this open file. */
 struct holding {
     LIST_ENTRY(holding) link;
     struct handover_file *file;

@@ -28,9 +28,9 @@ void opened_free(struct opened *opened);
  * twice. */
 int opened_request(struct opened *opened, void *message, size_t len);
 
-/* Call these before and after writing a reply; iov[0] is its header. A newly opened file gets its number. A change of
- * names or attributes that the previous process may already have made gets ETIMEDOUT instead of EEXIST, ENOENT or
- * ENODATA. */
+/* Call these before and after writing a reply; iov[0] is its header. A newly opened file gets its number. If a resent
+ * request changes names or attributes, its EEXIST, ENOENT or ENODATA becomes ETIMEDOUT, because the previous process
+ * may already have made the change. */
 void opened_answer(struct opened *opened, const struct iovec *iov, int count);
 void opened_answered(struct opened *opened, uint64_t unique, bool taken);
 

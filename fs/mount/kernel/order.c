@@ -4,11 +4,11 @@
  *
  * Invariant 1: waiting tasks are in the order of their tickets.
  * Invariant 2: no answer waits for the invalidation of a name, because the kernel may hold the directory lock for the
- * very operation that waits. A new epoch, which needs no lock, overtakes pending name invalidations. They stay queued
- * all the same: a listing in progress in the kernel gives its names the new epoch, and only the directory lock waits
- * for that listing.
- * Invariant 3: the same epoch overtakes attributes that the kernel has not consumed yet: a program that uses a name
- * looked up earlier asks again for both name and attributes.
+ * very operation that waits. Instead we start a new epoch, which invalidates all cached names and needs no lock. The
+ * pending name invalidations still stay queued. They are needed because a listing in progress stamps its names with the
+ * new epoch, and only an invalidation under the directory lock waits for that listing.
+ * Invariant 3: a new epoch also covers old attributes in replies that the kernel has not consumed yet. After the epoch,
+ * a program that uses such a name asks again for both name and attributes.
  */
 #include "fs/mount/kernel/order.h"
 
@@ -23,7 +23,7 @@
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/kernel/takeover.h"
 
-/* A request that holds pages may take as long as a write without a leader plus the cancel after it. */
+/* Added to `timeo`: a request may keep pages locked while its write waits for a leader and is then canceled. */
 #define STUCK_SLACK_MS 5000u
 /* After this additional time the connection is aborted. */
 #define CUT_MS 5000u
@@ -83,7 +83,7 @@ static bool names_are_old(const struct order *order)
     return inval_inodes_missed(inval) || (order->names_changed && inval_names_wait(inval));
 }
 
-/* Call just before an answer goes to the kernel. */
+/* Starts a new epoch if the kernel may have stale names. Call just before an answer is sent to the kernel. */
 static void overtake_names(const struct order *order)
 {
     if (names_are_old(order)) {
@@ -139,8 +139,8 @@ static void send_answer(const struct order *order, struct order_waiter *answer)
 
 /* ---- stuck invalidations ---- */
 
-/* Adds the time since the last check, but only while this process was running and the ensemble was available. During an
- * outage requests may hold pages for a long time. */
+/* Updates how long the running invalidation has lasted. Time counts only while this process was running and the
+ * ensemble was available. During an outage requests may hold pages for a long time. */
 static void look(struct mount *mount, uint64_t *out_nodeid)
 {
     struct order *order = mount->order;
@@ -150,7 +150,7 @@ static void look(struct mount *mount, uint64_t *out_nodeid)
         client_status(mount->client, &status);
     }
     if (ms <= order->seen_ms || status.leader == 0 || status.replica == 0) {
-        order->lasts_ms = 0; /* Another invalidation is running, or none, or there is an outage. */
+        order->lasts_ms = 0; /* The invalidation has ended, or there is an outage. */
     } else {
         uint64_t more_ms = ms - order->seen_ms;
         order->lasts_ms += more_ms < LOOK_MS_MAX ? more_ms : LOOK_MS_MAX;

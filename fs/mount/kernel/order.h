@@ -4,10 +4,10 @@
  * the kernel's caches are invalidated for every change with a smaller zxid. Otherwise `mkdir lock && cat
  * state` reads an old `state`.
  *
- * An invalidation locks each page of a file, and writes it to us first if a mapping has changed it. So an
- * answer must not wait for invalidations while the kernel keeps pages locked, or holds their writes back,
- * until this very answer comes: that would be an unkillable deadlock. This is what Linux 5.15 to 6.18
- * holds during each request (its fs/fuse, and the callers in fs/ and mm/):
+ * An invalidation locks each page of a file, and first writes the page back to us if a mapping has changed it. During
+ * some requests the kernel keeps pages locked, or delays their writeback, until it has our answer. Such an answer must
+ * not wait for invalidations, because that would be an unkillable deadlock. This is what Linux 5.15 to 6.18 holds
+ * during each request (its fs/fuse, and the callers in fs/ and mm/):
  *
  *   request                          the kernel holds                      the answer may wait for
  *   -------------------------------  ------------------------------------  -----------------------
@@ -49,7 +49,7 @@ struct order;
 enum err order_new(struct mount *mount); /* ERR_MEMORY */
 void order_free(struct order *order);
 
-/* Waits for invalidations. Embedded by the caller; lives until `done` or order_leave. */
+/* A wait for invalidations. Embedded by the caller; lives until `done` or order_leave. */
 struct order_waiter {
     struct order_waiter *prev;
     struct order_waiter *next;
@@ -64,16 +64,17 @@ struct order_waiter {
 bool order_await(struct mount *mount, struct order_waiter *waiter);
 
 /* Like order_await, for an answer to the kernel. An answer also waits while promises are being reclaimed, because the
- * missed changes are not known yet. `at_once`: do not wait, as the kernel holds pages until it has this answer. */
+ * missed changes are not known yet. Set `at_once` to skip the wait if the kernel keeps pages locked until it has this
+ * answer. */
 bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool at_once);
 
 /* Cancels the wait. Does nothing if the waiter is not waiting. */
 void order_leave(struct order_waiter *waiter);
 
 /* Call when invalidations have finished, while one is running, and after promises have been reclaimed. An invalidation
- * is stuck if it lasts longer than any of our answers can take. All waiting answers are then sent, those to lock
- * requests with EIO. If that does not help, the FUSE connection is aborted so that no process waits for ever (holder.h
- * then mounts again). */
+ * is stuck if it lasts longer than any of our answers can take. All waiting answers are then sent; lock requests get
+ * EIO. If that does not help, the FUSE connection is aborted so that no process waits for ever (holder.h then mounts
+ * again). */
 void order_progress(struct mount *mount);
 
 /* Makes the kernel look up every cached name again. Takes no lock, so it may be called within an operation. */

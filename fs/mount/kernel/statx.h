@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * FUSE_STATX, with which Linux 6.6 and later ask for the birth time. libfuse 3.14 does not know it, so the request is
- * passed on as a GETATTR, which begins alike, and the reply is converted to a STATX reply.
+ * passed on as a GETATTR, which has the same first fields. The reply is converted to a STATX reply.
  */
 #ifndef QUORUMFS_STATX_H
 #define QUORUMFS_STATX_H

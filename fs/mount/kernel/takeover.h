@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Takes over the FUSE connection of the previous mount process. The kernel sends INIT only once, so libfuse is given
- * the INIT that was negotiated then, and this process has to agree to the same flags.
+ * the INIT that the previous process saved. This process has to agree to the same flags.
  */
 #ifndef QUORUMFS_TAKEOVER_H
 #define QUORUMFS_TAKEOVER_H
@@ -40,8 +40,9 @@ size_t takeover_copy_init(const struct takeover *takeover, void *bytes, size_t r
 /* True if this INIT reply matches the reply that the kernel got. */
 bool takeover_agrees(const struct takeover *takeover, const struct fuse_init_out *out);
 
-/* True if `pid` is a replay worker of the previous process (replayer.h), whose requests would now be executed for real.
- * The worker has been killed and exits on any reply. False if `takeover` is NULL. */
+/* True if `pid` is a replay worker of the previous process (replayer.h). Its requests must be refused, because this
+ * process would execute them as real changes. The worker has been killed and exits on any reply. False if `takeover` is
+ * NULL. */
 bool takeover_is_old_worker(const struct takeover *takeover, pid_t pid);
 
 #endif

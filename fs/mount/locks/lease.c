@@ -2,7 +2,7 @@
  *
  * Marks handles dead when the lease or the session ends. A timer fires at the end of the lease.
  *
- * Invariant: only the timer fails the tasks of a dead handle, because the code that finds the handle dead may be
+ * Invariant: only the timer's callback fails the tasks of a dead handle. Other code that detects a dead handle may be
  * iterating over a list of waiting tasks.
  */
 #include "fs/mount/locks/lease.h"

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Protects open files that depend on the mount's session: through a lock taken with them, or a node that lives as
- * long as they are open.
+ * Protects open files that depend on the mount's session. An open file depends on it if a lock was taken through the
+ * file, or if its node is removed when the file is closed.
  *
  * Once the session's lease has expired, others may have the lock or the name. Such a descriptor is then "dead":
- * every call on it fails with EIO, permanently. So do calls that are waiting then, although their outcome is
- * unknown. A newly opened file works as usual. So does one that only waits for a lock: that wait lasts as long as
- * the session.
+ * every call on it fails with EIO, permanently. Calls that are already waiting also fail with EIO, although their
+ * outcome is unknown. A newly opened file works as usual. A file that only waits for a lock is not affected either, and
+ * can wait as long as the session lasts.
  */
 #ifndef QUORUMFS_LEASE_H
 #define QUORUMFS_LEASE_H
@@ -29,8 +29,8 @@ bool lease_is_dead(struct mount *mount, struct handle *handle);
  * change by path. */
 bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid);
 
-/* Call when the ensemble refuses a change of the inode made under this lock. If the lock was this session's, the
- * session has no locks left on the inode, and the open files that held any die. */
+/* Call when the ensemble refuses a change of the inode made under the lock with this fence. If that lock was this
+ * session's, the session has lost all its locks on the inode, and the open files that held them are marked dead. */
 void lease_refused(struct mount *mount, const struct inode *inode, uint64_t fence);
 
 /* True if a dead handle could read cached pages of this inode without a request to the mount. */

@@ -167,7 +167,7 @@ void lifetime_forget(struct mount *mount, struct inode *inode)
     }
 }
 
-/* If the node had a promise, its event has arrived before the answer. */
+/* If the node had a promise, the event of its removal has arrived before the operation's answer. */
 void lifetime_removed(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = ino != 0 ? inode_find(mount, ino) : NULL;

@@ -2,7 +2,7 @@
  *
  * Nodes that are removed before their session ends: when the open file that created them is closed, or when a
  * process exits (the creator, its parent or its group leader; docs/filesystem.md, "Lifetimes"). That file or process
- * is the node's owner. The policy of the directory decides (wire.proto, Lifetime).
+ * is the node's owner. The policy of the directory selects the owner (wire.proto, Lifetime).
  *
  * All such nodes are ephemerals of the mount's session, so the ensemble removes them when the mount is gone. This
  * module only removes them earlier.
@@ -46,7 +46,7 @@ void lifetime_forget(struct mount *mount, struct inode *inode);
 /* Call when a local operation has removed this node. 0: none. */
 void lifetime_removed(struct mount *mount, uint64_t ino);
 
-/* Call when a local operation has replaced the node that the tables still show under this name. */
+/* Call when a local operation has replaced the node with this name, while the tables still show the old node. */
 void lifetime_note_replaced(struct mount *mount, uint64_t parent, const char *name,
                             size_t name_len);
 

@@ -2,15 +2,15 @@
  *
  * Runs lock requests: orders them after earlier unlocks, sends them and waits for the grant.
  *
- * Invariant 1: a lock is noted at its handle before it is requested (owner.h), and again when it is granted, because
- * a close by another thread removes the note. The note is dropped once the ensemble has confirmed that the owner
- * holds nothing. Only a lock that was reported to a program can be lost (lease.h).
+ * Invariant 1: a lock is noted at its handle before it is requested (owner.h), and again when it is granted, because a
+ * close by another thread may have removed the note meanwhile. The note is dropped once the ensemble has confirmed that
+ * the owner holds nothing. Only a lock that was reported to a program can be lost (lease.h).
  * Invariant 2: an owner's earlier locks are released before its next request is sent (release.c).
  * Invariant 3: a request with a ticket waits until the ensemble reports the outcome or the session ends. A grant
  * counts only under a valid lease. An attach revives an expired lease, and the ticket is then queried again.
- * Invariant 4: no lock is granted through a descriptor that was opened by a name which another host had already
- * removed. Opening a file for reading is not a read barrier unless the file is empty, so the first lock request acts
- * as one.
+ * Invariant 4: no lock is granted through a descriptor if another host had already removed the file's name when it was
+ * opened. Opening a file for reading is not a read barrier unless the file is empty, so the first lock request acts as
+ * the barrier.
  */
 #include "fs/mount/locks/lock.h"
 
@@ -80,9 +80,9 @@ static bool owner_is_busy(const struct lock_task *lock)
     return release_is_in_flight(mount, lock->task.inode, lock->wanted.space, lock->wanted.owner);
 }
 
-/* True if no unlock has to go first. An unlock of the same owner would release the new lock too; unlocks of other
- * owners belong to files that are already closed. A query is not ordered with writes that were sent, so it waits
- * until the unlocks are answered. */
+/* True if the request need not wait for an unlock. An unlock of the same owner must finish first, or it would release
+ * the new lock too. Unlocks of other owners must be sent first, because their files are already closed. A query is not
+ * ordered with sent writes, so it waits until all unlocks are answered. */
 static bool has_turn(const struct lock_task *lock)
 {
     const struct task *task = &lock->task;
@@ -163,7 +163,7 @@ static void reply_granted(struct task *task)
     } /* Else lock_attached asks again. */
 }
 
-/* Releases exactly the lock that the task got after it had already been answered with EIO. */
+/* Releases a lock that was granted after the task had been answered with EIO. The owner keeps its other locks. */
 static void unlock_lost(struct task *task)
 {
     struct release *release = task->release;
@@ -381,9 +381,9 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
 
 /* ---- requests ---- */
 
-/* True if the task ends while the owner may still hold the lock and nothing else would release it: an unlock that
- * waited in vain for a publish, or a lock of unknown outcome whose note a close has removed. A lost lock has already
- * been released with its handle or its session. */
+/* True if the owner may still hold the lock after the task ends, and nothing else would release it. This happens if an
+ * unlock gave up waiting for a publish. It also happens if the outcome of a lock request is unknown and a close has
+ * removed its note. A lost lock has already been released with its handle or its session. */
 static bool may_leave_lock(const struct lock_task *lock)
 {
     return lock->task.req != NULL && lock->task.err != ERR_SESSION_EXPIRED &&
@@ -496,7 +496,8 @@ static void change(struct lock_task *lock)
     }
 }
 
-/* Keeps invariant 4. The mount now knows everything that was committed before the request. */
+/* Refuses the lock if the file had lost its name before it was opened (invariant 4). The mount now knows everything
+ * that was committed before the request. */
 static void check_names(struct task *task)
 {
     struct handle *handle = task->handle;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * flock and fcntl locks of the programs of this host. They hold in the whole ensemble and belong to the mount's
- * session (docs/filesystem.md, "Locks"). lease.h says what happens to their descriptors when the session ends.
+ * flock and fcntl locks of the programs of this host. They apply to all hosts and belong to the mount's session
+ * (docs/filesystem.md, "Locks"). lease.h says what happens to their descriptors when the session ends.
  */
 #ifndef QUORUMFS_LOCK_H
 #define QUORUMFS_LOCK_H

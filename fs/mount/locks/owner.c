@@ -152,8 +152,8 @@ void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, 
     }
 }
 
-/* If the earlier process could not be watched, its pid is checked instead. That check skips the asker's own handle,
- * where the owner may be the open file, inherited by a child. */
+/* If the earlier process could not be watched, its pid is checked instead. That check skips the asker's own handle.
+ * There the owner may be the open file itself, which a child can inherit and use after the process has exited. */
 void owner_end_gone(const struct handle *asker, uint64_t owner)
 {
     const struct handle *handle = NULL;

@@ -12,7 +12,7 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/locks/release.h"
 
-/* Notes that the owner may have a lock through this handle from now on. More than once is fine. ERR_MEMORY. */
+/* Notes that the owner may have a lock through this handle from now on. Repeated calls are harmless. ERR_MEMORY. */
 enum err owner_note(struct mount *mount, struct handle *handle, const struct lock_wanted *wanted);
 
 /* Returns the note, or NULL. owner_take also removes it from the handle. */
@@ -22,9 +22,9 @@ struct release *owner_take(struct handle *handle, Wire__LockSpace space, uint64_
 /* True if a program has been told that it holds a lock through this handle. */
 bool owner_holds(const struct handle *handle);
 
-/* Call after a change through this handle, to tie the change to a lock (Request.fence): the newest lock taken
- * through the handle; else a byte-range lock that its opener holds on the file through another descriptor; else
- * none. Call owner_guard_pages after the writeback of a mapped page, which may have come from any handle. */
+/* Call after a change through this handle, to tie the change to a lock (Request.fence). Uses the newest lock taken
+ * through the handle. If there is none, uses a byte-range lock that the opener holds through another descriptor, if
+ * any. Call owner_guard_pages after the writeback of a mapped page, which may have come from any handle. */
 void owner_guard(const struct handle *handle);
 void owner_guard_pages(const struct inode *inode);
 

@@ -80,7 +80,7 @@ enum release_behind {
 };
 
 /* Starts the unlock. Takes ownership of `release`, which must be in no list. If the client is closed, only frees it:
- * the lock has gone with the session. */
+ * the lock has ended with the session. */
 void release_begin(struct release *release, enum release_behind behind);
 
 /* Makes the task wait, with the deadline of a write, until the ensemble confirms the unlock; then task->done is
@@ -94,8 +94,8 @@ void release_leave(struct task *task);
 bool release_is_in_flight(const struct mount *mount, const struct inode *inode,
                           Wire__LockSpace space, uint64_t owner);
 
-/* True if an unlock of any owner on the inode is not sent yet, so that a new request would overtake it. With `sent`,
- * sent but unconfirmed unlocks count too. */
+/* True if an unlock of any owner on the inode is not sent yet, so that a new request would be applied before it. With
+ * `sent`, sent but unconfirmed unlocks count too. */
 bool release_is_ahead(const struct mount *mount, const struct inode *inode, bool sent);
 
 /* Schedules a retry of the unlocks and ticket queries for which the client's queue had no room. */

@@ -6,17 +6,17 @@
  * 2. The kernel writes back and drops the pages of mappings.
  * 3. Those pages are published, and all publishes are awaited.
  *
- * A database writes data to one file with write(2) and then announces it in a mapped file. Others may read that file
- * without a lock, so the data goes first. Entries of a session keep their order, so only publishes that go in
- * several parts have to be awaited between the phases.
+ * A database writes data to one file with write(2) and then announces it in a mapped file. Others may read the mapped
+ * file without a lock, so the data must be published first. The entries of a session keep their order, so between the
+ * phases only publishes that are sent in several parts have to be awaited.
  *
  * Two kinds of changes stay unpublished, because their writers are not finished and the lock does not cover them:
  * - a new content that another program is writing, as no reader may see half of it;
  * - a change that is conditional on a version, or has a missing part.
  *
- * Invariant 1: a patch is sent at the moment of the decision to publish it. If it queued after a publish in flight,
- * a new content could begin in it meanwhile. So the publish in flight is awaited first, and the pending patch is
- * examined then.
+ * Invariant 1: a patch is sent as soon as this module decides to publish it. If the patch had to wait for a publish in
+ * flight, a program could start writing a new content into it meanwhile. So this module first awaits the publish in
+ * flight, and examines the pending patch afterwards.
  */
 #include "fs/mount/locks/unlock_flush.h"
 
@@ -58,7 +58,7 @@ static bool is_relative(const struct process_family *holder, pid_t tgid)
            (tgid != 0 && (tgid == holder->parent || process_parent(tgid) == holder->tgid));
 }
 
-/* The writers of a file that may still write more. The highest value found wins. */
+/* The writers of a file that may still write more. If there are several kinds, the highest value applies. */
 enum writers {
     WRITERS_GONE,
     WRITERS_OTHER,
@@ -124,7 +124,8 @@ static void file_free(struct unlock_flush_file *file)
     free(file);
 }
 
-/* Keeps invariant 1. False: there is nothing to wait for. */
+/* Publishes the pending patch or, if a publish is in flight, only waits for that one (invariant 1). False: there is
+ * nothing to wait for. */
 static bool file_publish(struct unlock_flush_file *file)
 {
     const struct publish *publish = file->inode->publish;

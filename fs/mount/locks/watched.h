@@ -23,8 +23,8 @@ struct watcher {
     void (*ended)(struct watcher *watcher); /* `process` is NULL by then. */
 };
 
-/* Watches the relative `relative` of this thread's process. ERR_OK with watcher->process NULL: that process cannot be
- * identified. ERR_MEMORY; ERR_LIMIT: no descriptor is left. */
+/* Watches this thread's process, its parent or its group leader, as `relative` selects. ERR_OK with watcher->process
+ * NULL: that process cannot be identified. ERR_MEMORY; ERR_LIMIT: no descriptor is left. */
 enum err watched_join(struct mount *mount, pid_t tid, enum process_relative relative,
                       struct watcher *watcher);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `.quorumfs/ctl`: operations that a shell cannot express with plain files. Writing a line (fs/mount/own/ctl_line.h)
- * returns when the command is done, with its errno. The answer is read from the same descriptor:
+ * `.quorumfs/ctl`: operations that a shell cannot express with plain files. Each line is a command
+ * (fs/mount/own/ctl_line.h). write(2) returns when the command is done, and reports its errno. The answer is read from
+ * the same descriptor:
  *
  *     create -s /q/job- data      ok /q/job-0000000007
  *     set -v 3 /config text       ok 4                          (the version)

@@ -98,8 +98,8 @@ static size_t failed_part(const Wire__Answer *answer)
 
 /* ---- calls ---- */
 
-/* Records a node that a line created or changed. A node whose lifetime is tied to an owner needs the promise: the
- * mount must learn if others remove it. */
+/* Records a node that a line created or changed. If the node's lifetime is tied to an owner, the mount keeps its inode
+ * and promise, in order to learn when others remove the node. */
 static void take_node(struct ctl *ctl, struct ctl_line *line, const Wire__Attr *attr,
                       uint64_t grant)
 {

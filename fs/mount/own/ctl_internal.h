@@ -14,7 +14,7 @@ struct ctl {
     size_t read; /* bytes of the answer already read */
 
     struct task *task;     /* the write that is in flight, or NULL */
-    struct caller *caller; /* the writer; replicas check all but root */
+    struct caller *caller; /* the writer; replicas check its permissions unless it is root */
     struct buffer text;
     size_t at; /* offset of the next line in `text` */
     const char *reason;

@@ -128,7 +128,8 @@ static enum err take_path(struct word word, struct buffer *out)
                                                 : text_unescape(out, word.text, word.len);
 }
 
-/* Checks only the directory: the path of a create may end in a slash, with a sequence number as the whole name. */
+/* Checks only the directory part of the path. The path of a create may end in a slash; the sequence number is then the
+ * whole name. */
 static enum err check_created(const char *path, size_t len, bool sequential)
 {
     const char *slash = memrchr(path, '/', len);

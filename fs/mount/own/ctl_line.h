@@ -45,7 +45,7 @@ struct ctl_line {
     bool directory;
     bool if_version;
     uint32_t version;
-    struct buffer path; /* from the mount's root; after ctl_line_place, from the tree's */
+    struct buffer path; /* relative to the mount's root; after ctl_line_place, to the tree's root */
     size_t root_len;    /* length of the prefix that ctl_line_place added */
     struct buffer to;   /* NEW of link; a path like `path` */
     struct buffer data;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The directory of the mount's own files. Routes each request to its file. A new file is a row in `files`.
+ * The directory of the mount's own files. Routes each request to its file. To add a file, add a row to `files`.
  */
 #include "fs/mount/own/own.h"
 
@@ -34,17 +34,17 @@ static const struct own_file files[] = {
     {.name = "members", .mode = S_IFREG | 0444, .text = members_text},
     /* Mode 0600: it shows changes in directories that other users may not be allowed to read. */
     {.name = "events", .mode = S_IFREG | 0600, .operations = &stream_operations},
-    /* Open to all users, because each line is checked. Private, because the kernel locks the inode during a write,
-     * which lasts until its command is done. */
+    /* Open to all users, because each line is checked. Each lookup gets its own inode, because the kernel locks the
+     * inode during a write, and a write lasts until its command is done. */
     {.name = "ctl", .mode = S_IFREG | 0666, .operations = &ctl_operations, .is_private = true},
 };
 
 #define FILE_COUNT (sizeof files / sizeof files[0])
 
-/* This prefix plus a zxid names `events` starting after that zxid. */
+/* Opening this name with a zxid appended gives the `events` stream, starting after that zxid. */
 #define SINCE_NAME "events?since="
 
-/* A nodeid is OWN_NODEID with the index of the file and a number above it. */
+/* A nodeid combines OWN_NODEID, the file's index in the low bits, and a number in the bits above the index. */
 #define INDEX_BITS 4
 #define INDEX_MASK ((1u << INDEX_BITS) - 1)
 #define NUMBER_MAX ((1ull << (62 - INDEX_BITS)) - 1)

@@ -12,8 +12,8 @@
 #include "common/buffer.h"
 #include "fs/mount/tasks/task.h"
 
-/* Operations on nodeids for which inode_is_own() is true. The file's own operations come first; own_files is the
- * fallback for all files. An operation that both lack is refused. */
+/* Operations on nodeids for which inode_is_own() is true. The table from own_operations is tried first, then own_files,
+ * which all files share. An operation that both lack is refused. */
 const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid);
 extern const struct fuse_lowlevel_ops own_files;
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the path of the mount's root. Only `ctl` and `events` address nodes by path; all else uses inos.
+ * Finds the path of the mount's root. Only `ctl` and `events` address nodes by path; everything else uses inode
+ * numbers.
  */
 #include "fs/mount/own/subtree.h"
 

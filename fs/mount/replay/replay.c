@@ -5,8 +5,8 @@
  * Invariant 1: the queue is in commit order. An operation starts when no older queued operation shares a node or a
  * directory with it.
  * Invariant 2: a queued operation holds references to its inodes, so their numbers stay valid.
- * Invariant 3: a worker sees the tree as it was before the queued operations. Their names resolve to the old nodes
- * (replay_old_name), and paths use the old names (replay_place.c).
+ * Invariant 3: a worker sees the tree as it was before the queued operations. The names that those operations change
+ * resolve to the old nodes (replay_old_name), and paths use the old names (replay_place.c).
  */
 #include "fs/mount/replay/replay_internal.h"
 

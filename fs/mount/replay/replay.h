@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Replay turns changes made on other hosts into kernel events for the watchers on this host
- * (docs/filesystem.md, "Watching files"). A change that may have watchers is queued to run after its invalidation.
- * A worker process (replayer.h) repeats the change on the mount, and ops_replay.c answers from the state that is
- * already committed.
+ * (docs/filesystem.md, "Watching files"). If a change may have watchers, its replay is queued and runs after the
+ * kernel's caches are invalidated. A worker process (replayer.h) repeats the change on the mount, and ops_replay.c
+ * answers from the state that is already committed.
  *
  * A node's "face" is how the kernel sees it: as a file or as a directory. The kernel references a node while its
  * lookup count is above zero.
@@ -40,20 +40,20 @@ struct replay_op {
     struct replay_name to; /* RENAME, EXCHANGE */
     struct inode *node;
     struct inode *other; /* RENAME: the replaced node, or NULL; EXCHANGE: the other node */
-    /* A watch is attached to one kinode of a file. An operation reaches the kinode that the name resolves to; one
-     * more operation follows for each other kinode. */
+    /* A watch is attached to one kinode of a file. The first operation reaches only the kinode that the name resolves
+     * to. Each other kinode gets a follow-up operation. */
     uint64_t kinode;      /* the target nodeid of such a follow-up; else 0 */
     uint64_t used_nodeid; /* the nodeids of `node` and `other` that the worker has used */
     uint64_t other_used_nodeid;
-    uint64_t ticket; /* the operation starts once these invalidations have taken effect */
-    /* If not 0, the worker moves an empty directory with this number (own_folder) instead of `node`, which the
-     * kernel did not reference. The reason: while a directory known to the kernel is being moved, lookups of its new
-     * name get ESTALE. */
+    uint64_t ticket; /* the operation waits for the invalidations up to this number */
+    /* If not 0, the kernel did not reference `node`, and the worker moves an empty directory with this number
+     * (own_folder) instead. Moving the real directory would make the kernel reference it, and lookups of its new name
+     * would get ESTALE during the move. */
     uint64_t stand_in;
     const struct replay_order *order; /* as sent to a worker; NULL: not started */
     unsigned failures;
     unsigned collisions;
-    bool is_catch_up; /* makes up for lost events; not repeated if lost too */
+    bool is_catch_up; /* replaces lost events; if it is lost too, nothing replaces it */
     bool is_moved;    /* the kernel has done the rename */
     bool touched;     /* this host has changed the name since: the replay will fail */
 };
@@ -80,8 +80,9 @@ struct replay_before replay_before(struct mount *mount, const Wire__Event *event
 void replay_event(struct mount *mount, const Wire__Event *event,
                   const struct replay_before *before);
 
-/* Call when reclaiming of promises starts. The nodes that the kernel references are kept until reclaiming ends
- * (replay_reclaimed) and the resulting replays are queued, so that the names of changed nodes stay known. */
+/* Call when reclaiming of promises starts. The nodes that the kernel references are then kept, so that the names of
+ * changed nodes stay known. They are released when reclaiming has ended (replay_reclaimed) and the resulting replays
+ * are queued. */
 void replay_reclaiming(struct mount *mount);
 void replay_reclaimed(struct mount *mount);
 

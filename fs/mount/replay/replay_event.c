@@ -155,8 +155,8 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
 void replay_published(struct mount *mount, struct inode *file)
 {
     replay_on_other_kinodes(mount, file, REPLAY_WRITE, file->written_nodeid);
-    /* The name now leads to a reader's kinode, not the writer's. With IN_EXCL_UNLINK a watcher of the directory gets no
-     * events from a kinode without a name. */
+    /* The name may now resolve to a reader's kinode instead of the writer's. The write is then replayed by name too,
+     * because with IN_EXCL_UNLINK a watcher of the directory gets no events from a kinode without a name. */
     if (has_other_kinodes(mount->replay, file, file->written_nodeid) && file->writer_is_unnamed &&
         file->name != NULL && !file->gone && !inode_is_data(file, FACE_FILE)) {
         const struct replay_subject subject = {.parent = file->attr.parent,
@@ -373,8 +373,9 @@ static void replay_renamed(struct replay *replay, const Wire__Event *event, stru
     }
 }
 
-/* Handles a rename whose target directory the kernel does not reference. The other node may still have a watcher if it
- * was replaced, or exchanged with a node that is unknown here. */
+/* Handles the node that had the target name of a rename, if the kernel does not reference the target directory. That
+ * node may have a watcher of its own. It needs a separate replay if it was replaced, or exchanged with a node that is
+ * unknown here. */
 static void replay_other(struct replay *replay, const Wire__Event *event, bool is_node_known)
 {
     struct mount *mount = replay->mount;
@@ -408,7 +409,8 @@ struct replay_before replay_before(struct mount *mount, const Wire__Event *event
     };
 }
 
-/* A file becomes a directory with its first child. A directory with data becomes a file when its last child goes. */
+/* A file becomes a directory with its first child. A directory with data becomes a file when its last child is
+ * removed. */
 static void replay_parents(struct replay *replay, const Wire__Event *event,
                            const struct replay_before *before)
 {

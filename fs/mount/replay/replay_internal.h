@@ -12,7 +12,7 @@
 
 #define REPLAY_WORKERS      2u
 #define REPLAY_QUEUE_MAX    4096u /* queued operations; further events are lost */
-#define REPLAY_GIVEN_UP_MAX 64u   /* workers that were killed and have not gone yet */
+#define REPLAY_GIVEN_UP_MAX 64u   /* workers that were killed and have not exited yet */
 #define REPLAY_TRIES        3u    /* tries of one operation */
 /* Extra tries if the kernel could not move a directory's dentry because a program looked it up at the same time. */
 #define REPLAY_COLLISIONS_MAX 100u
@@ -24,8 +24,8 @@ struct pending;
  *
  *   started --pidfd--> greeting --its request--> known: takes operations
  *
- * The pid in a FUSE request depends on the pid namespaces of the mount, this daemon and the worker. So the
- * daemon learns it from a request (the "greeting"). It is valid as long as the process lives. */
+ * The pid in a FUSE request depends on the pid namespaces of the mount, this daemon and the worker. So the daemon
+ * learns the worker's pid from a first request (the "greeting"). The pid is valid as long as the process lives. */
 struct worker {
     struct replay *replay;
     struct process process; /* pidfd -1: not received yet; tgid 0: no greeting seen yet */
@@ -146,7 +146,7 @@ void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face 
 /* Records that an event about this name of the node was lost. `reason` is one word. */
 void replay_note_lost(struct replay *replay, const struct replay_name *name, struct inode *node,
                       const char *reason);
-/* Queues the events that make up for lost ones; when the replay is closing, only frees them. */
+/* Queues the events that make up for lost ones; if the replay is closing, only frees the records of the losses. */
 void replay_catch_up(struct replay *replay);
 
 /* ---- replay_resync.c ---- */

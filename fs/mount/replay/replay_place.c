@@ -2,10 +2,10 @@
  *
  * Converts names in the tree to paths that a worker can open.
  *
- * A worker reaches a directory by its path, so that the dentries stay where programs see them. That path may be
- * unknown: the kernel may have forgotten ancestors, as an inotify watch pins only the watched inode, or another
- * host may have moved one into a directory unknown here. The path then starts in the mount's own folder, where a
- * worker finds each node by its nodeid.
+ * A worker reaches a directory by its path, so that the dentries stay where programs see them. That path may be unknown
+ * for two reasons. The kernel may have forgotten ancestors, because an inotify watch pins only the watched inode. Or
+ * another host may have moved an ancestor into a directory that is unknown here. The path then starts in the mount's
+ * own folder, where a worker finds each node by its nodeid.
  */
 #include "fs/mount/replay/replay_internal.h"
 
@@ -117,7 +117,7 @@ static void set_place(struct replay *replay, const struct replay_name *name, uin
     }
 }
 
-/* True if a program runs from the kinode that the worker will reach, or is just being started. */
+/* True if a program is running, or being started, from the kinode that the worker will reach. */
 static bool is_running(const struct replay_op *op)
 {
     const struct handle *handle = NULL;

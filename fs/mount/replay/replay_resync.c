@@ -3,8 +3,9 @@
  * Replay after a period in which no replica pushed changes. The nodes that the kernel references are compared with
  * their current state, and only the net difference is replayed.
  *
- * Listing a directory finds its new entries: a node younger than the last state seen was created, any other was
- * moved there. A removal is detected on the node itself, so only if the kernel references that node.
+ * New entries are found by listing the directory. A node that is newer than the last state seen counts as created, and
+ * any other as moved there. A removal is detected on the removed node itself, so it is replayed only if the kernel
+ * references that node.
  *
  * The kernel drops unused nodes as soon as their names are invalidated. So all nodes are kept from the reconnect
  * until the comparison is done.

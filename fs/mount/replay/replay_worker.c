@@ -204,7 +204,8 @@ static void greet(struct worker *worker)
     order(worker);
 }
 
-/* Drops the operations that could start, because workers cannot be told apart from other callers. */
+/* Drops the operations that could start. Used if the greeting gave no pid, so that the worker's requests cannot be told
+ * from those of other programs. */
 static void give_up_all(struct replay *replay)
 {
     struct replay_op *op = NULL;
@@ -318,8 +319,8 @@ void replay_greeted(const struct mount *mount, const char *name, pid_t pid)
     }
 }
 
-/* A process that waits for a reply is alive. So once the worker has exited, its pid belongs to another caller. Pid
- * 0 is a caller in another namespace. */
+/* True if `pid`, the caller of a request, is this process. A caller is always alive, so if the process has exited,
+ * another one has reused its pid. Pid 0 is a caller in another namespace. */
 static bool is_caller(const struct process *process, pid_t pid)
 {
     return pid != 0 && process->tgid == pid && !process_is_gone(process);

@@ -172,8 +172,8 @@ static int do_write(int dir, const struct replay_order *order)
     return result;
 }
 
-/* Opens and closes the file only if it was created with content. Other new files are still empty, and CLOSE_WRITE
- * would announce them as complete. */
+/* Creates the file, but opens and closes it only if it has content. An empty new file may still be unfinished, and
+ * CLOSE_WRITE would announce it as complete. */
 static int do_create(int dir, const struct replay_order *order)
 {
     if (order->what.size == 0) {

@@ -142,7 +142,8 @@ static void open_answered(struct task *task, enum err err, const Wire__Answer *a
     task_end(task);
 }
 
-/* Reads no bytes, to learn that the moment still exists and that the replica lets this user read the file. */
+/* Sends a read of zero bytes, to check that the moment still exists and that the replica lets this user read the
+ * file. */
 static void view_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     if (handle_may_change(fi->flags)) {

@@ -17,8 +17,9 @@
 /* Operations on nodeids for which view_has() is true. The table lacks all operations that change something. */
 extern const struct fuse_lowlevel_ops view_operations;
 
-/* Answers the LOOKUP by which a program enters the view of a directory of the tree: of OWN_NAME in that directory or,
- * for the root of the mount, of VIEW_MOMENTS_NAME among the mount's own files. ENOENT: no history applies. */
+/* Answers the LOOKUP by which a program enters the view of a directory. The name looked up is OWN_NAME in that
+ * directory. For the root of the mount it is VIEW_MOMENTS_NAME, among the mount's own files. ENOENT: no history
+ * applies. */
 void view_enter(fuse_req_t req, fuse_ino_t dir);
 
 #endif

@@ -3,8 +3,8 @@
  * The directories DIR/.quorumfs and DIR/.quorumfs/at: finds the history that applies to DIR, resolves the names of
  * moments, and lists some of them.
  *
- * Each request asks for today's path of DIR first, because the replica finds the past by path. The name of a moment is a
- * zxid or a time in UTC, each in exactly one spelling.
+ * Each request asks for the current path of DIR first, because the replica finds the past by path. The name of a moment
+ * is a zxid or a time in UTC, each in exactly one spelling.
  */
 #include <errno.h>
 #include <string.h>
@@ -151,9 +151,9 @@ static void moment_answered(struct task *task, enum err err, const Wire__Answer 
     view_reply_entry(view, &entry);
 }
 
-/* The kernel checks today's permissions down to DIR, and the past permissions from DIR on. A directory between the
- * history's directory and DIR may have denied access at that moment, so the replica checks those directories for the
- * calling user. */
+/* The kernel checks the current permissions down to DIR, and the past permissions of DIR and below. A directory between
+ * the history's directory and DIR may have denied access at that moment, so the replica checks those directories for
+ * the calling user. */
 static void look_up_moment(struct view_task *view, const Wire__History *history)
 {
     struct task *task = &view->task;

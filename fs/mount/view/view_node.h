@@ -48,7 +48,7 @@ struct view_node {
     char text[]; /* name and path, each with a NUL; continues the key */
 };
 
-/* A nodeid of the view is a temporary nodeid with the face of a directory, which no node of the tree has. */
+/* The view uses temporary nodeids with the directory bit set. No node of the tree has such a nodeid. */
 static inline bool view_has(uint64_t nodeid)
 {
     return kinode_is_temporary(nodeid) && (nodeid & 1) != 0;
@@ -76,7 +76,7 @@ void view_node_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
  * moments, and is the same for all names of a file and on all hosts. */
 uint64_t view_node_st_ino(const struct view_node *node, uint64_t ino, enum face face);
 
-/* The generation of all entries. It keeps the file handles (NFS) of an earlier FUSE connection stale. */
+/* The generation of all entries. It ensures that NFS file handles from an earlier FUSE connection get ESTALE. */
 uint32_t view_node_generation(const struct mount *mount);
 
 #endif

@@ -2,7 +2,8 @@
  *
  * Looks up and lists the names in a directory of the past.
  *
- * Cookies of a listing are those of the tree: 3 after DATA_NAME, and the replica's from 16 on.
+ * A listing uses the same cookies as in the live tree. DATA_NAME has the cookie 3, and the replica's cookies start at
+ * 16.
  */
 #include <string.h>
 
@@ -10,7 +11,7 @@
 
 #define COOKIE_DATA (VIEW_COOKIE_PARENT + 1)
 
-/* A page of the replica needs about this many times the room of the same entries in a reply to READDIR. */
+/* Entries take about this many times as many bytes in the replica's answer as in a reply to READDIR. */
 #define PAGE_FACTOR 4u
 
 /* Sets view->path to the path of a child. DATA_NAME has the path of its directory. */
@@ -63,8 +64,8 @@ static void data_answered(struct task *task, enum err err, const Wire__Answer *a
     }
 }
 
-/* True if the replica has searched the directory in which the kernel has checked the caller's rights. After a rename
- * the path may lead into another history. */
+/* True if the replica searched the same directory whose permissions the kernel checked. After a rename the path may
+ * lead into another history. */
 static bool is_of_directory(const struct view_task *view, const Wire__Answer *answer)
 {
     const Wire__Attr *dir = answer->parent_attr;
@@ -157,7 +158,7 @@ static void page_answered(struct task *task, enum err err, const Wire__Answer *a
     if (!is_well_formed(answer)) {
         task_fail(task, ERR_MALFORMED);
     } else if (!answer->end && is_empty(view, answer)) {
-        /* No name in this page existed at the moment. An empty reply would end the listing. */
+        /* No name in this page existed at that past moment. An empty reply would end the listing. */
         view->offset = answer->next_cookie;
         view_past_list(view);
     } else if (view_list_begin(view, &list)) {

@@ -73,7 +73,8 @@ struct stat view_stat(const struct mount *mount, const struct view_node *node,
         shown_stat(mount, &inode, node->key.face, &stat);
         disarm(&stat);
     } else {
-        /* The kernel keeps a listing until the time of its directory changes, and moments come and go. */
+        /* The kernel keeps a listing until the directory's mtime changes. Report the current time, because moments are
+         * added and expire. */
         (void)clock_gettime(CLOCK_REALTIME, &stat.st_mtim);
         stat.st_atim = stat.st_mtim;
         stat.st_ctim = stat.st_mtim;
@@ -168,7 +169,7 @@ void view_list_add_name(struct view_list *list, const char *name, uint64_t st_in
     view_list_add(list, name, &entry, cookie);
 }
 
-/* If the caller has been killed, the lookup counts stay too high. Those nodes go when the table needs their room. */
+/* If the caller has been killed, the lookup counts stay too high. Those nodes are evicted when the table is full. */
 void view_list_end(struct view_list *list)
 {
     struct task *task = &list->view->task;

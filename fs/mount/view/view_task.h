@@ -25,7 +25,7 @@ struct view_task {
 
     /* view_moments.c */
     uint64_t dir;        /* ino of DIR */
-    struct buffer path;  /* today's path of DIR, with a NUL */
+    struct buffer path;  /* current path of DIR, with a NUL */
     uint64_t zxid;       /* the moment's zxid */
     int64_t time_ns;     /* the moment's time; 0: the moment is named by a zxid */
     bool checks_parents; /* the replica checks the past permissions above DIR */
