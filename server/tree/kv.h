@@ -24,8 +24,8 @@ struct kv {
     bool (*get_durable)(void *context, const void *key, size_t key_len, struct buffer *out);
     /* True if rows were recently only on disk ("cold"), so that is_cached() is worth calling. NULL: never. */
     const bool *has_cold_rows;
-    /* True if `get` needs no disk access; with a prefix_len, if the first part of `scan` needs none. If false, the
-     * store starts fetching the rows and wakes the event loop when it has them. */
+    /* True if `get` needs no disk access. With a prefix_len, the test applies to the first part of `scan` instead. If
+     * false, the store starts fetching the rows and wakes the event loop when it has them. */
     bool (*is_cached)(void *context, const void *key, size_t key_len, size_t prefix_len);
     void (*put)(void *context, const void *key, size_t key_len, const void *value,
                 size_t value_len);
@@ -39,8 +39,8 @@ struct kv {
                  bool (*each)(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                               size_t value_len),
                  void *arg);
-    /* Like `scan`, up to the key `last` of the same length as `from`. For ranges that many removed rows may follow,
-     * which a scan would have to pass. NULL: removed rows cost nothing. */
+    /* Like `scan`, up to the key `last` of the same length as `from`. Use it if many tombstones may follow the range,
+     * because `scan` would have to skip them. NULL: removed rows cost nothing. */
     void (*scan_to)(void *context, const void *from, const void *last, size_t len,
                     bool (*each)(void *arg, const uint8_t *key, size_t key_len,
                                  const uint8_t *value, size_t value_len),

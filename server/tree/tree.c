@@ -50,7 +50,7 @@ static size_t state_row_bytes(uint8_t format)
 
 /* ---- state ---- */
 
-/* The state row contains the digest, so it is not part of it. */
+/* The digest does not cover the state row, because that row contains the digest. */
 void tree_state_store(struct tree *tree)
 {
     struct row_key key = key_of_state();

@@ -28,7 +28,7 @@ struct tree_entry {
     uint64_t index; /* the zxid; must be applied index + 1, CHECKed */
     uint64_t term;
     int64_t time_ns;
-    bool command;        /* false: no-op or members, only the applied index moves */
+    bool command; /* false: a no-op or members entry, which only advances the applied index */
     const uint8_t *data; /* struct Command of wire.proto, packed */
     size_t len;
 };
@@ -51,7 +51,7 @@ void tree_set_removal_hook(struct tree *tree, const struct tree_removal_hook *re
  * ERR_MEMORY. */
 enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint64_t offset,
                            size_t len, struct buffer *out);
-/* Drops such data; call between entries. Does nothing if there is none, or if the removal was rolled back. */
+/* Drops a removed node's data; call between entries. Does nothing if none was kept or the removal was rolled back. */
 void tree_removed_drop(struct tree *tree, uint64_t ino);
 void tree_free(struct tree *tree);
 
@@ -62,7 +62,7 @@ void tree_free(struct tree *tree);
  * same entry again, before any other, until the function returns true. */
 bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_result *out);
 
-/* True while such an entry is in progress. */
+/* True while an entry that needs more than one turn is in progress. */
 bool tree_waits(const struct tree *tree);
 
 /* The last applied entry in the kv; 0 if the kv is empty. */
@@ -74,15 +74,15 @@ uint64_t tree_digest(const struct tree *tree); /* equal on all replicas */
 /* The feature level that all replicas support (common/version.h). */
 uint32_t tree_feature_level(const struct tree *tree);
 
-/* True if this feature level (common/version.h) defines every field of a packed command, which must be well-formed. A
- * tree at that level refuses the command otherwise. */
+/* True if this feature level (common/version.h) defines every field of a packed command, which must be well-formed.
+ * Otherwise a tree at that level refuses the command. */
 bool tree_command_is_known(const uint8_t *bytes, size_t len, uint32_t level);
 
 /* True if commands with this operation belong to a session. */
 bool tree_op_has_session(const Wire__Op *op);
 /* True if the operation, or one of its parts, uses more space. */
 bool tree_op_grows(const Wire__Op *op);
-/* True if is_meant() accepts a name that the operation, or one of its parts, gives to a node. */
+/* True if is_meant() accepts a name given to a node by the operation or by one of its parts. */
 bool tree_op_makes_name(const Wire__Op *op, bool (*is_meant)(const Wire__Address *name));
 
 /* The applied index that the kv would hold after a crash now. */
@@ -124,21 +124,20 @@ struct tree_identity {
     const uint32_t *groups;
 };
 
-/* ERR_OK; ERR_NO_NODE (no such name), ERR_STALE (no such ino), ERR_NOT_DIR, ERR_ACCESS (search
- * permission on the way), ERR_BAD_NAME, ERR_NAME_TOO_LONG. parent_attr may be NULL; it is also set
- * with ERR_NO_NODE when the parent was found (for a promise on the missing name), its ino is
- * UINT64_MAX otherwise. */
+/* ERR_OK; ERR_NO_NODE (no such name), ERR_STALE (no such ino), ERR_NOT_DIR, ERR_ACCESS (search permission on the way),
+ * ERR_BAD_NAME, ERR_NAME_TOO_LONG. parent_attr may be NULL. It is also set with ERR_NO_NODE, so that a mount can cache
+ * the missing name. Its ino is UINT64_MAX if no parent was found. */
 enum err tree_lookup(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct node_attr *out,
                      struct node_attr *parent_attr);
 
-/* Like tree_lookup, for a path. *out_moved is the zxid of the newest rename, of the node or an ancestor, that gave the
- * node this path; 0: none. */
+/* Like tree_lookup, for a path. *out_moved is the zxid of the newest rename that gave the node this path. That may be
+ * the rename of an ancestor. 0: there was none. */
 enum err tree_lookup_moved(struct tree *tree, const struct tree_address *at,
                            const struct tree_identity *who, struct node_attr *out,
                            uint64_t *out_moved);
 
-/* Appends data[offset, offset + bytes_max) to *out; beyond the end nothing. Also ERR_ACCESS. */
+/* Appends data[offset, offset + bytes_max) to *out, stopping at the end of the data. Also ERR_ACCESS. */
 enum err tree_read(struct tree *tree, const struct tree_address *at,
                    const struct tree_identity *who, uint64_t offset, uint64_t bytes_max,
                    struct node_attr *out_attr, struct buffer *out);
@@ -155,8 +154,8 @@ enum err tree_xattrs(struct tree *tree, const struct tree_address *at,
 enum err tree_writer(struct tree *tree, const struct tree_address *at,
                      const struct tree_identity *who, struct buffer *out, int64_t *out_time_ns);
 
-/* Calls each() for the nodes that a session owns, ascending from after `ino` (0: all), until it returns false. Returns
- * true if it reached the end. */
+/* Calls each() for the nodes that a session owns, in ino order, until it returns false. Starts after `ino` (0: all).
+ * Returns true if it reached the end. */
 bool tree_ephemerals(struct tree *tree, uint64_t session, uint64_t ino,
                      bool (*each)(void *arg, uint64_t ino), void *arg);
 
@@ -176,18 +175,18 @@ typedef bool tree_child_name_fn(void *arg, struct node_name name, uint64_t cooki
 bool tree_child_names(struct tree *tree, uint64_t dir, uint64_t cookie, tree_child_name_fn *each,
                       void *arg);
 
-/* Writes the short form of a name longer than NAME_BYTES_OLD, for places with less room, and returns its length. All
- * clients except ZooKeeper's may address the node by it. */
+/* Writes the short form of a name longer than NAME_BYTES_OLD, and returns its length. All clients except ZooKeeper's
+ * may use the short form to address the node. */
 size_t tree_short_name(struct node_name name, char out[static SHORT_NAME_BYTES_MAX + 1]);
 /* The maximum name length at the current feature level. */
 size_t tree_name_bytes_max(const struct tree *tree);
 
 struct tree_moment tree_now(const struct tree *tree);
-/* True if the node already had its name at `then`; `moved` is from its attributes. */
+/* True if the node already had its name at the moment `then`. Pass the node's node_attr.moved. */
 bool tree_was_named(const struct tree_moment *then, uint64_t ino, uint64_t moved);
 
 /* Calls each() for the names that a hard-linked file has at the start of the call. `moved` is the zxid of the entry
- * that gave it the name; 0: it was created with it. */
+ * that gave the file this name; 0: the file was created with this name. */
 typedef void tree_name_fn(void *arg, uint64_t parent, struct node_name name, uint64_t moved);
 void tree_names(struct tree *tree, uint64_t ino, tree_name_fn *each, void *arg);
 
@@ -242,8 +241,8 @@ uint64_t tree_lock_fence(struct tree *tree, uint64_t ino);
  * on, times to live are measured against it. */
 uint64_t tree_age_ms(struct tree *tree);
 
-/* Calls each() for the nodes that a ReapOp would find due at `now`: the age of the ensemble, or before FEATURE_GUARDS
- * the date in ns. Examines at most count_max containers and nodes with a time to live, ascending by ino from above
+/* Calls each() for the nodes that a ReapOp would find due. `now` is the age of the ensemble, or before FEATURE_GUARDS
+ * the date in ns. Examines at most count_max containers and nodes with a time to live, in ino order, starting above
  * `after`. Returns the `after` for the next call; 0: none are left. */
 uint64_t tree_due(struct tree *tree, uint64_t after, size_t count_max, int64_t now,
                   void (*each)(void *arg, uint64_t ino), void *arg);

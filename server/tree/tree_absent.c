@@ -6,7 +6,7 @@
  * The names of a busy directory are loaded gradually, in cookie order, into a Bloom filter that all directories share.
  *
  * Invariant: the filter contains every name of the directory dirs[i] whose cookie is below dirs[i].known. It may also
- * match removed names and those of other directories; the store is then asked.
+ * match removed names and names of other directories. After a match, the lookup asks the store.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -142,7 +142,8 @@ void absent_missed(struct tree *tree, const struct row_key *key)
         forget_all(absent);
     } else if (get_be64(key->bytes + 9) >= dir->known && tree->draft == NULL &&
                tree->multi == NULL) {
-        /* Not during a transaction: a scan would miss the names it removed, and it may be rolled back. */
+        /* Never load names during a transaction. The scan would miss the names that the transaction has removed, and a
+         * rollback would restore them. */
         learn(tree, dir);
     }
 }

@@ -253,7 +253,7 @@ void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, s
     if (!attr->native && !lets_all_read(list, len)) {
         attr->mode &= ~MODE_READ;
     } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
-        attr->mode |= MODE_READ; /* not with a POSIX ACL: only users may widen that ACL */
+        attr->mode |= MODE_READ; /* skipped if there is a POSIX ACL, which only users may widen */
     }
 }
 

@@ -9,8 +9,8 @@
  *      Other nodes hide nothing, and the root does not hide the nodes of ZooKeeper clients.
  *   5. If the root has no ACL, clients may always set its data and ACL, create nodes in it, and remove the nodes of
  *      ZooKeeper clients from it.
- *   6. An ACL that a ZooKeeper client set on the root applies in addition to the mode: it never grants more than 2 and
- *      5.
+ *   6. An ACL that a ZooKeeper client set on the root applies in addition to the mode: it never grants more than rules
+ *      2 and 5 do.
  *
  * Below FEATURE_GUARDS, and for clients with free_of_modes, rule 1 applies and everything else is allowed.
  */
@@ -49,7 +49,7 @@ bool tree_guard_grants(const struct tree *tree, const struct tree_guard *guard,
 bool tree_guard_opens(const struct tree *tree, const struct tree_guard *guard,
                       const struct tree_identity *who);
 
-/* Gets the node whose mode, not ACL, refused the last read or entry. False: there is none. */
+/* True if a node's mode, not an ACL, refused the last read or entry. *out_ino is then that node. */
 bool tree_refused_by_mode(const struct tree *tree, uint64_t *out_ino);
 
 #endif

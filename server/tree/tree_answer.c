@@ -3,11 +3,12 @@
  * Exactly-once commands: each session keeps its answers in a ring of SESSION_WINDOW rows. Also cancels commands.
  *
  * Invariants:
- *   1. A slot holds the newest sequence number that was applied or canceled for it, and never goes back. A repeated
- *      command therefore finds its own answer or a newer one. It is never applied twice, even if its client violated
- *      the window.
- *   2. An in-order session has one slot and never resends an answer: its replica has sent the result of the first
- *      entry, or has lost the connection. The slot only suppresses duplicates and refuses commands that come too early.
+ *   1. A slot holds the newest sequence number that was applied or canceled for it. That number never decreases. A
+ *      repeated command therefore finds its own answer or a newer one. It is never applied twice, even if its client
+ *      violated the window.
+ *   2. An in-order session has one slot and never resends an answer. Its replica has either sent the result when the
+ *      command was first applied, or lost the connection. The slot only suppresses duplicates and refuses commands that
+ *      come too early.
  *   3. A saved answer records the action, not the state of the node. Attributes, and whether a lock request still
  *      waits, are read again.
  */
@@ -286,7 +287,7 @@ void tree_answer_replay(struct apply *apply, const struct saved_answer *saved)
     fill_in(apply, saved);
 }
 
-/* True if removing the name that the entry `zxid` created would destroy the work of others. */
+/* True if undoing the create or link of entry `zxid` would destroy the work of others. */
 static bool is_in_use(const struct tree *tree, const struct node_attr *attr, uint64_t zxid)
 {
     bool is_as_made = attr->czxid == zxid && attr->mzxid == zxid;

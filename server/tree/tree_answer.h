@@ -16,10 +16,11 @@ struct saved_answer {
     bool created;
     bool in_order; /* the session keeps only this answer */
     bool removed;
-    uint8_t lock_space;      /* set for a lock request that was granted or queued; else 0 */
-    size_t part_count;       /* parts of a transaction; else 0 */
-    struct tree_part *parts; /* when found: err, ino and created of each; from tree_parts_reserve */
-    /* result of a recursive removal; when found: valid until the next entry */
+    uint8_t lock_space; /* set for a lock request that was granted or queued; else 0 */
+    size_t part_count;  /* parts of a transaction; else 0 */
+    /* a lookup fills in err, ino and created of each part; the memory is from tree_parts_reserve */
+    struct tree_part *parts;
+    /* result of a recursive removal; after a lookup it is valid until the next entry */
     struct node_name note;
 };
 

@@ -187,8 +187,8 @@ bool setattr_is_valid(const void *message)
            !(op->of_data && (op->set_mode || op->set_uid || op->set_gid || op->set_lifetime));
 }
 
-/* Keeps only the changes that alter a field which nobody has set since the client looked. Even a chown to the same
- * owner would clear set-user-ID, which another client may have set. */
+/* Drops the change of a field if somebody has set that field since the client read it. Also drops a change that alters
+ * nothing, because even a chown to the same owner would clear set-user-ID, which another client may have set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
     const Wire__Rights *known = op->yields;

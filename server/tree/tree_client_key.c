@@ -216,7 +216,7 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op, struct tree_clie
     return ERR_OK;
 }
 
-/* The leader then ends the key's sessions one by one (server/clients/leases.c). */
+/* Removes a key. The leader later ends the key's sessions one by one (server/clients/leases.c). */
 static enum err drop(struct apply *apply, const struct tree_client_key *key)
 {
     struct tree *tree = apply->tree;

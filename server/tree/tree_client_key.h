@@ -3,8 +3,8 @@
  * The keys that identify clients on other hosts, and the scope of each key. Include it through tree.h.
  *
  * A key is not a node of the tree. It may be bound to a directory; then it cannot read, change or lock anything outside
- * that directory, by any name. The path is resolved on every use, so the key applies to the directory that has the path
- * now.
+ * that directory, by any name. The path is resolved on every use, so the key applies to whichever directory has that
+ * path at the time.
  */
 #ifndef QUORUMFS_TREE_CLIENT_KEY_H
 #define QUORUMFS_TREE_CLIENT_KEY_H
@@ -48,7 +48,7 @@ enum err tree_scope_check(struct tree *tree, uint64_t key, const struct tree_add
 enum err tree_scope_check_all(struct tree *tree, uint64_t key, const ProtobufCMessage *message);
 /* True if the key may read the node `ino`. */
 bool tree_scope_has(struct tree *tree, uint64_t key, uint64_t ino);
-/* True if `ino` is the directory that the key is bound to, whose ancestors the key must not see. */
+/* True if `ino` is the key's directory. A client with the key must not see its ancestors. */
 bool tree_scope_is_top(struct tree *tree, uint64_t key, uint64_t ino);
 
 /* Limits the path of a change to the key's scope. A path at or below the key's directory stays as it is. The path of an

@@ -3,7 +3,7 @@
  * The member list for ZooKeeper clients: the data of /zookeeper/config.
  *
  * The list has its own row, because the node need not exist: the first ZooKeeper session creates it, and a mount may
- * remove it. If the node exists, its data is the text of the list, and its watchers are notified as of any other
+ * remove it. If the node exists, its data is the text of the list, and its watchers are notified as for any other
  * change.
  */
 #include <inttypes.h>
@@ -14,7 +14,7 @@
 
 #define ENTRY_BYTES 8u
 
-/* Replaces *out by the members of the newest ConfigOp; returns its entry, 0: there was none. */
+/* Replaces *out with the members of the newest ConfigOp. Returns the index of its entry, or 0 if there was none. */
 static uint64_t load(struct tree *tree, struct buffer *out)
 {
     struct row_key key = key_of_config();

@@ -92,7 +92,8 @@ static enum err check_staging(const struct apply *apply, const Wire__CreateOp *o
                : ERR_OK;
 }
 
-/* Checks that the session that the new node would end with can take it. ERR_EPHEMERAL_CHILDREN, ERR_EPHEMERALS_FULL. */
+/* Checks that the new node may be added to the session with which it would end. ERR_EPHEMERAL_CHILDREN,
+ * ERR_EPHEMERALS_FULL. */
 static enum err check_session(const struct apply *apply, const Wire__CreateOp *op,
                               const struct node_attr *dir)
 {
@@ -364,7 +365,8 @@ enum err tree_create(struct apply *apply, const void *message)
     if (err == ERR_OK) {
         err = find_free(apply, op, at, &whole);
     }
-    /* Not with long data: it is written over several turns, and nothing may change before it is complete. */
+    /* A create with long data does not replace a left-over node. The data is written over several turns, and nothing
+     * may change before the write is complete. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
         is_left_over(tree, &at->node->attr)) {
         err = remove_left_over(apply, op, &whole, bytes);

@@ -159,7 +159,7 @@ void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *
                           : UINT64_MAX;
 }
 
-/* Gives a chunk of the old data to the node's history, if any. */
+/* Saves a chunk of the old data in the node's history, if it has one. */
 static void save_chunk(const struct data_patch *patch, uint64_t at)
 {
     const struct node_attr *attr = &patch->node->attr;
@@ -212,7 +212,8 @@ static bool must_change(const struct data_patch *patch, uint64_t at)
     uint64_t old_bytes = patch->node->attr.data_bytes;
 
     if (at == 0) {
-        /* Small data is always rewritten, as in the format without chunks: equal digests need equal row writes. */
+        /* Small data is always rewritten, as in the format without chunks. Replicas have equal digests only if they
+         * write the same rows. */
         return patch->bytes <= DATA_CHUNK_BYTES || patch->kept < DATA_CHUNK_BYTES;
     }
     /* Truncated bytes must not reappear. */

@@ -7,11 +7,11 @@
  *
  * Invariants:
  *   1. A node without an owner has `within` equal to ephemeral_session() of its directory.
- *   2. A node with an owner lies in no ephemeral directory, or in one of the same session. (It can lie in one of
- *      another session only if it got there below FEATURE_ZOOKEEPER.)
+ *   2. If a node with an owner is in an ephemeral directory, both belong to the same session. (The exception is a node
+ *      that was put there below FEATURE_ZOOKEEPER.)
  *   3. tree->owned_count is the number of nodes with an owner.
- *   4. A session's count is the number of names of the nodes that have it as owner or `within`. A count of 0 has no
- *      row.
+ *   4. A session's count covers the nodes that have the session as owner or `within`. Each name of a node counts once.
+ *      A count of 0 has no row.
  */
 #include "common/check.h"
 #include "common/version.h"
@@ -130,8 +130,8 @@ enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
 {
     uint64_t removal_hook = owning_session(node);
     struct tree_session found;
-    /* No links to a ZooKeeper client's ephemerals: its end removes a fixed number of nodes per entry, ignoring
-     * links. */
+    /* The ephemeral nodes of a ZooKeeper session cannot have hard links. The end of such a session removes a fixed
+     * number of nodes per entry, and does not allow for links. */
     bool is_in_order =
         removal_hook != 0 && tree_session_get(tree, removal_hook, &found) && found.in_order;
 

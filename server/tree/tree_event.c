@@ -14,7 +14,8 @@
 #define obstack_chunk_free  free
 
 #define CHANGES_MIN 16u
-/* Capacity kept between entries, enough for a transaction: faulting in fresh pages would cost more than applying it. */
+/* The capacity that is kept between entries. It is enough for a transaction, because faulting in fresh pages would cost
+ * more than applying the transaction. */
 #define CHANGES_KEPT MULTI_PARTS_MAX
 
 void tree_event_reserve(struct tree *tree, size_t count)

@@ -3,11 +3,12 @@
  * Drops the oldest entries of a history, by age and by size. An entry that overfills a history drops a batch itself;
  * the leader's ExpireOp does the rest.
  *
- * Age is that of the ensemble (tree_reap.c), so that a wrong clock drops nothing. Changes do not carry the age.
- * Instead an ExpireOp writes a "tick": all entries up to this zxid existed at this age. They expire when the tick is
- * keep_ms old, so never early, and late by at most the distance between two ticks.
+ * Age is that of the ensemble (tree_reap.c), so that a wrong clock drops nothing. Changes do not carry the age. Instead
+ * an ExpireOp writes a "tick": all entries up to this zxid existed at this age. These entries expire when the tick is
+ * keep_ms old. So they never expire early, and are late by at most the time between two ticks.
  *
- * Invariant: every state from since_zxid on is complete. So since_zxid passes an entry before its first row goes.
+ * Invariant: every state from since_zxid on is complete. So since_zxid is raised to an entry's zxid before any row of
+ * that entry is removed.
  */
 #include <string.h>
 
@@ -78,7 +79,7 @@ static bool has_expired(const struct history *history)
 void expire_batch(const struct apply *apply, struct history *history)
 {
     struct tree *tree = apply->tree;
-    /* RocksDB is slow at passing removed rows, so the scan begins at the first one that is left. */
+    /* RocksDB is slow at skipping tombstones, so the scan begins at the oldest remaining row. */
     const struct row_key from = journal_key(history->shown.ino, history->oldest_zxid, 0);
     uint64_t bytes_max = history->shown.bytes_max;
     struct batch batch = {.count = 0};

@@ -187,8 +187,8 @@ bool write_is_valid(const void *message)
            (op->stage == 0) == (op->stage_parts == 0) && op->bytes_max <= FILE_BYTES_LIMIT;
 }
 
-/* The owner may write through a mount whatever the mode is now, because the kernel checked it at open. Many files are
- * created with a mode that lets nobody write. */
+/* The owner may write through a mount whatever the mode is now, because the kernel checked the mode at open. Many files
+ * are created with a mode that lets nobody write. */
 static bool is_opened_by_owner(const struct apply *apply, const Wire__WriteOp *op,
                                const struct node_attr *attr)
 {

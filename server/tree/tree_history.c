@@ -6,7 +6,7 @@
  * Invariants:
  *   1. Between two entries, tree->histories.settings equal the 'C' rows.
  *   2. No rename moves a node to another history, and all names of a file belong to the same one.
- *   3. The past of a history does not show the directories below that have a setting of their own.
+ *   3. A history does not show a subdirectory that has its own setting, not even in earlier states.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -72,7 +72,7 @@ void histories_done(struct tree *tree)
     buffer_done(&tree->histories.row);
 }
 
-/* The index at which the setting of this ino stands, or would stand. */
+/* The index of this ino's setting, or the index at which it would be inserted. */
 static size_t position(const struct histories *all, uint64_t ino)
 {
     size_t low = 0;
@@ -163,7 +163,8 @@ bool history_is_border(struct tree *tree, uint64_t ino)
     return history != NULL && !history->is_removed;
 }
 
-/* Leaves tree->scratch.value alone, unlike node_parent: it runs in the middle of any write of a row. */
+/* This function may run in the middle of any row write. So it avoids node_parent, which overwrites
+ * tree->scratch.value. */
 struct history *history_of_dir(struct tree *tree, uint64_t dir)
 {
     struct buffer *row = &tree->histories.row;
@@ -251,7 +252,7 @@ enum err tree_history_find(struct tree *tree, struct node_name path,
     return err;
 }
 
-/* ---- a new border ---- */
+/* ---- a new border: a directory gets its own setting ---- */
 
 /* The nodes below a directory, without the subtrees that have a setting of their own. */
 struct survey {
@@ -302,8 +303,9 @@ static bool survey_child(void *arg, const uint8_t *key, size_t key_len, const ui
     return ++survey->count <= QUOTA_COUNT_MAX;
 }
 
-/* Separates a subtree from `outer`, the history that applied to it; may be NULL. A node that has changed may have had
- * a name outside the subtree, where `outer` would go on showing it. ERR_LIMIT, ERR_CROSS_HISTORY. */
+/* Separates a subtree from `outer`, the history that applied to it so far (NULL: none). Hides the subtree's changed
+ * nodes in `outer`. Such a node may have had a name outside the subtree, and `outer` would still show it there.
+ * ERR_LIMIT, ERR_CROSS_HISTORY. */
 static enum err draw_border(struct tree *tree, uint64_t dir, const struct history *outer)
 {
     struct survey survey = {.tree = tree,
@@ -334,7 +336,7 @@ static enum err draw_border(struct tree *tree, uint64_t dir, const struct histor
 
 /* ---- the operation ---- */
 
-/* Makes the current entry the oldest state. The rows of the earlier ones expire in batches. */
+/* Makes the current entry the oldest state. The rows of earlier entries expire in batches. */
 static void forget(const struct apply *apply, struct history *history)
 {
     history->shown.since_zxid = apply->zxid;
@@ -403,7 +405,7 @@ static enum err inherit(const struct apply *apply, const struct node_attr *attr)
     }
     outer = attr->ino != ROOT_INO ? history_of_dir(tree, attr->parent) : NULL;
     if (outer != NULL) {
-        /* An excluded subtree may share files with another one. */
+        /* An excluded subtree may share hard-linked files with another excluded subtree. */
         enum err err = history->shown.is_on ? ERR_OK : draw_border(tree, attr->ino, NULL);
         if (err != ERR_OK) {
             return err;

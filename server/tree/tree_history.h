@@ -8,7 +8,7 @@
 
 #include "server/tree/tree.h"
 
-/* The setting of a directory, and the state of its history. */
+/* The history setting of a directory, and the state of its history. */
 struct tree_history {
     uint64_t ino;
     bool is_on; /* false: no past is kept at and below the directory */
@@ -36,14 +36,14 @@ enum err tree_history_find(struct tree *tree, struct node_name path,
 enum err tree_history_zxid_at(struct tree *tree, const struct tree_history *history,
                               int64_t time_ns, uint64_t *out);
 
-/* Like tree_children for a directory that tree_children has found in the past, with a cookie of UINT64_MAX. Examines a
- * limited number of names, of which none may have existed then, and advances *cookie past them. Returns true at the
- * end. */
+/* Lists a directory as it was in the past. To get `dir`, call tree_children with a cookie of UINT64_MAX. One call
+ * examines a limited number of names and advances *cookie past them. It may list nothing, if none of these names
+ * existed at that time. Returns true at the end. */
 bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t *cookie,
                         tree_child_fn *each, void *arg);
 
 /* A change in a history; the fields are those of wire.proto's LoggedChange. Paths are relative to the directory with
- * the history: empty for the directory itself, else with a slash before each name. */
+ * the history. The path of that directory is empty; other paths have a slash before each name. */
 struct tree_logged {
     uint64_t zxid;
     int64_t time_ns;
@@ -68,17 +68,17 @@ struct tree_log_cursor {
     uint32_t skip;
 };
 
-/* Calls each() for the changes at and below a relative path, and for the renames of directories above it, from the
- * cursor on. Stops after a change for which each() returns false, or after a turn's share of work, and advances the
+/* Calls each() for the changes at and below a relative path, and for the renames of directories above it. Starts at the
+ * cursor. Stops after a change for which each() returns false, or after a turn's share of work, and advances the
  * cursor. Returns true at the end. The change is valid during the call; each() may read the tree. Checks no
  * permissions. */
 typedef bool tree_logged_fn(void *arg, const struct tree_logged *change);
 bool tree_history_log(struct tree *tree, const struct tree_history *history, struct node_name path,
                       struct tree_log_cursor *cursor, tree_logged_fn *each, void *arg);
 
-/* The zxid of the newest change that tree_history_log lists for this path; that of the start of the history
- * if there is none. For a path deeper than the index, the search may end after a turn's share of work; the result is
- * then an upper bound. */
+/* Returns the zxid of the newest change that tree_history_log lists for this path. If there is none, returns the zxid
+ * at which the history started. If the path is deeper than the journal's index, the search may stop after a turn's
+ * share of work. The result is then an upper bound. */
 uint64_t tree_history_newest(struct tree *tree, const struct tree_history *history,
                              struct node_name path);
 

@@ -7,7 +7,7 @@
  *
  * Invariants:
  *   1. A file that a mount has renamed has at most one 'B' row under its ino, with the name that it vacated last. The
- *      'B' row of that name leads back to this file, or to a file that vacated the same name later.
+ *      'B' row of that name points to this file, or to a file that vacated the same name later.
  *   2. tree->has_vacated is set if any such row may exist, so that trees without them pay nothing.
  */
 #include "server/tree/tree_inherit.h"
@@ -17,8 +17,8 @@
 
 #define MODE_READ_OTHERS 0044u /* read bits of group and others */
 
-/* How long a vacated name passes on its properties. An editor creates the new file at once, an administrator soon
- * after; a later file is unrelated. */
+/* How long a new file at a vacated name inherits from the old file. An editor creates the new file at once, an
+ * administrator soon after; a later file is unrelated. */
 #define INHERIT_NS (INT64_C(600) * 1000000000)
 
 /* ---- inheriting ---- */

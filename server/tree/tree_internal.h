@@ -28,7 +28,7 @@
 #define MODE_PERMISSIONS 00777u
 #define MODE_MASK        07777u
 
-/* No row with this key prefix lies before `from` (tree_lock_row.c). */
+/* Where to start scanning a set of locks. No row with the set's key prefix sorts before `from` (tree_lock_row.c). */
 struct lock_front {
     struct row_key from;
     size_t prefix_len; /* 0: nothing is known */
@@ -108,7 +108,7 @@ enum access {
 
 bool access_in_group(const struct tree_identity *who, uint32_t gid);
 bool access_is_owner(const struct node_attr *attr, const struct tree_identity *who);
-/* ERR_OK or ERR_ACCESS; `wanted` is a sum of enum access, `perms` one of enum acl_perm. */
+/* ERR_OK or ERR_ACCESS; `wanted` is a sum of enum access, and `perms` is a sum of enum acl_perm. */
 enum err access_check_node(struct tree *tree, const struct node_attr *attr,
                            const struct tree_identity *who, unsigned wanted, uint32_t perms);
 /* Checks search permission on a node. ERR_ACCESS. */
@@ -145,7 +145,7 @@ enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
 /* Checks that a ZooKeeper client with DELETE permission on `parent` may remove this node. ERR_ACCESS. */
 enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
                            const struct node_attr *node, const struct tree_identity *who);
-/* Saves the ACL of a node that is being removed in the change that reports the removal. */
+/* Saves the ACL of a node that is being removed. `change` reports the removal and gets the position of the copy. */
 void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_change *change);
 /* Sets the node's ACL, or removes it if `list` is empty. A node that is not native also gets the matching mode. Call
  * node_store next. */
@@ -171,21 +171,21 @@ void dir_changed(const struct apply *apply, struct node *dir, enum dir_step what
                  bool node_is_dir);
 /* Removes a node without children and reports the change. */
 void tree_dir_drop(struct apply *apply, struct node *node, struct node *parent);
-/* Removes the node `ino` and all below, children first. Nothing if it is gone. */
+/* Removes the node `ino` and its subtree, children first. Does nothing if the node does not exist. */
 void tree_dir_drop_all(struct apply *apply, uint64_t ino);
 
 /* ---- tree_ephemeral.c ---- */
 
-/* The session whose end removes new nodes in this directory; 0: they persist. */
+/* New nodes in this directory are removed when the returned session ends; 0: they persist. */
 uint64_t ephemeral_session(const struct tree *tree, const struct node_attr *dir);
-/* Checks that the session (0 is fine) may have one more ephemeral node. ERR_EPHEMERALS_FULL, but never for a ZooKeeper
- * session: its nodes have no children and can be removed one by one. */
+/* Checks that the session (0 is fine) may have one more ephemeral node. ERR_EPHEMERALS_FULL. A ZooKeeper session has no
+ * limit, because its nodes have no children and can be removed one by one. */
 enum err ephemeral_check_room(struct tree *tree, uint64_t session);
 /* Updates rows and counts when a node with `owner` or `within` is created or removed. */
 void ephemeral_added(struct tree *tree, const struct node_attr *attr);
 void ephemeral_removed(struct tree *tree, const struct node_attr *attr);
 /* Checks that a node may move into `to`. ERR_CROSS_EPHEMERAL if the node or a descendant would then end with another
- * session: only a node without owner and children may change its session. Also ERR_EPHEMERAL_CHILDREN,
+ * session. Only a node without owner and children may change its session. Also ERR_EPHEMERAL_CHILDREN,
  * ERR_EPHEMERALS_FULL. */
 enum err ephemeral_check_move(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
@@ -212,7 +212,7 @@ enum err quota_count_below(struct tree *tree, const struct node_attr *attr, stru
                            struct buffer *linked);
 /* Removes a directory's quota, if it has one. */
 void quota_remove(struct tree *tree, uint64_t ino);
-/* Checks that a name may move between these directories, or a node have a name in each. ERR_CROSS_QUOTA. */
+/* Checks that a name may move between these directories, or that a file may have a name in each. ERR_CROSS_QUOTA. */
 enum err quota_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir);
 
 /* ---- tree_file.c, tree_xattr.c ---- */
@@ -232,18 +232,18 @@ void xattrs_each(struct tree *tree, const struct node_attr *attr, enum xattr_vie
 /* Replaces *out with the value of an attribute. False: it does not exist. */
 bool xattr_get(struct tree *tree, const struct node_attr *attr, const char *name,
                struct buffer *out);
-/* Drops security.capability, because the node's content or owner has changed. Call node_store after this function or
- * the next. */
+/* Drops security.capability, because the node's content or owner has changed. Call node_store after this function, and
+ * also after xattr_give_acl. */
 void xattr_drop_capability(struct tree *tree, struct node_attr *attr);
 /* Gives a new node this valid POSIX ACL; its mode stays. */
 void xattr_give_acl(struct tree *tree, struct node_attr *attr, const uint8_t *acl, size_t len);
 /* Records that these rights (RIGHTS_SET_*) of the node are being set (tree_attr.c). */
 void attr_note_rights(const struct tree *tree, struct node_attr *attr, unsigned rights);
-/* Applies the directory's default ACL, if any, to a new node. The umask is then ignored: `umasked` holds the
- * permissions that it removed. */
+/* Applies the directory's default ACL, if any, to a new node. A default ACL overrides the umask, so `umasked` holds the
+ * permissions that the umask removed. */
 void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t umasked,
                        struct node_attr *attr);
-/* True if the attributes are valid for a new node; ACLs are not. */
+/* True if a new node may be created with these extended attributes. ACLs are not accepted here. */
 bool xattrs_are_valid(Wire__XattrOp *const *ops, size_t count);
 /* Checks that the creator may set the attributes (ERR_PERM). xattrs_give sets them; call node_store next. */
 enum err xattrs_check_new(const struct apply *apply, Wire__XattrOp *const *ops, size_t count);
@@ -267,8 +267,8 @@ void sessions_load(struct tree *tree);
 
 /* ---- tree_command.c, tree.c ---- */
 
-/* Unpacks a command and runs all checks that need only the feature level. ERR_MALFORMED. Even then *out is set (release
- * it with wire_free) if the command's session is known; else it is NULL. */
+/* Unpacks a command and runs all checks that need only the feature level. ERR_MALFORMED. *out is set even after an
+ * error if the command's session is known; otherwise it is NULL. Release it with wire_free. */
 enum err tree_command_decode(const uint8_t *bytes, size_t len, uint32_t feature_level,
                              Wire__Command **out);
 void tree_state_store(struct tree *tree);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The journal of a history: for each entry its time and writer, its changes, and the keys of the rows that expire
- * with it. An index by path lets a reader find the changes of one file among millions.
+ * The journal of a history. For each entry, it records the time, the writer, the changes, and the keys of the rows that
+ * expire with the entry. An index by path lets a reader find the changes of one file among millions.
  *
  * A row of the journal (numbers big-endian):
  *     format, be64(time), be64(bytes), byte(length) writer, and at most PART_RECORDS records:
@@ -134,7 +134,7 @@ void journal_note(struct tree *tree, struct tree_change *change)
     }
 }
 
-/* Logs the rename of a node without a past, if it has displaced a node that has one. */
+/* Logs the rename of a node that no history covers, if a history covers the replaced or exchanged node. */
 static void note_displaced(struct tree *tree, struct tree_change *change)
 {
     const struct history *history = past_history_of(tree, &change->replaced_attr);
@@ -414,7 +414,8 @@ static bool take_newer(void *arg, const uint8_t *key, size_t key_len, const uint
     return false;
 }
 
-/* Raises *newest to the newest entry up to `zxid` under one key of the index. Expired entries sort after the others. */
+/* Looks up one key of the index, and raises *newest to its newest entry that is not after `zxid`. Expired entries sort
+ * last, so the scan stops before them. */
 static void index_seek(struct tree *tree, const struct tree_history *history, enum index_kind kind,
                        struct node_name path, uint64_t zxid, uint64_t *newest)
 {
@@ -426,7 +427,8 @@ static void index_seek(struct tree *tree, const struct tree_history *history, en
     }
 }
 
-/* The newest entry up to `zxid` that the index has for this path; at most since_zxid if there is none. */
+/* Returns the newest indexed entry for this path that is not after `zxid`. If there is none, the result is at most
+ * since_zxid. */
 static uint64_t index_find(struct tree *tree, const struct tree_history *history,
                            struct node_name path, uint64_t zxid)
 {
@@ -459,7 +461,7 @@ struct reader {
 /* Reads the entry at the cursor. False: each() has stopped the reader. */
 static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log_cursor *cursor)
 {
-    /* Changes come first, so every part before the last change is full of them. */
+    /* Changes come before keys, so change number n is in row n / PART_RECORDS of the entry. */
     for (uint32_t number = cursor->skip / PART_RECORDS;; number++) {
         struct row_key key = journal_key(reader->dir, cursor->zxid, number);
         uint32_t position = number * PART_RECORDS;

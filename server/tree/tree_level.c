@@ -153,7 +153,7 @@ static uint32_t level_of_field(const ProtobufCMessageDescriptor *message, const 
     return level;
 }
 
-/* The types do not contain themselves, so the depth is bounded. */
+/* No message type contains itself, so the recursion is bounded. */
 static uint32_t level_of_message(const ProtobufCMessageDescriptor *message, struct run bytes)
 {
     uint32_t level = operation_level(message);

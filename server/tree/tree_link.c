@@ -369,7 +369,7 @@ static enum err check(struct apply *apply, const struct place *from, const struc
 static void become_file(struct tree *tree, struct node_attr *attr)
 {
     if (attr->kind == NODE_PLAIN) {
-        /* The cached path may end here, and removing a file does not clear it. */
+        /* The cached path may end at this node, and removing a FILE would not clear the cache. */
         path_cache_clear(tree);
         attr->kind = NODE_FILE;
         attr->face = FACE_BY_CONTENT;

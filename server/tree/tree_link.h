@@ -15,7 +15,8 @@ struct apply;
 struct link_row {
     enum node_kind kind;
     uint64_t ino;
-    uint64_t moved; /* zxid of the entry that gave the file this name; 0: it was made with it */
+    /* zxid of the entry that gave the file this name; 0: the file was created with this name */
+    uint64_t moved;
 };
 
 /* Returns false if the 'N' row holds a whole node instead of a link. */
@@ -26,7 +27,7 @@ void link_load_attr(struct tree *tree, const struct link_row *link, uint64_t par
 /* Gets the attributes of a child from its 'N' row. */
 void link_child_attr(struct tree *tree, uint64_t parent, const uint8_t *row, size_t len,
                      struct node_attr *out);
-/* Loads a hard-linked file by its first name, ordered by directory and name. */
+/* Loads a hard-linked file by its first name. Names are ordered by directory, then by name. */
 void link_load_first(struct tree *tree, uint64_t ino, struct node *out);
 uint64_t link_first_parent(struct tree *tree, uint64_t ino);
 /* Writes the rows for the name that is set in `node`. */
@@ -54,8 +55,8 @@ void link_drop(struct apply *apply, struct node *node);
 
 /* ---- tree_ephemeral.c ---- */
 
-/* Checks that a node may get another name in `to`. ERR_CROSS_EPHEMERAL if a name would outlive the node, or other nodes
- * created in its directory. Also ERR_EPHEMERAL_CHILDREN, ERR_EPHEMERALS_FULL. */
+/* Checks that a node may get another name in `to`. ERR_CROSS_EPHEMERAL if a node created in `to` would not have the
+ * same lifetime as this node. Also ERR_EPHEMERAL_CHILDREN, ERR_EPHEMERALS_FULL. */
 enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to);
 /* Updates the session's count when a node gains a name, or loses a name other than its last. */

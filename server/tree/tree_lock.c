@@ -2,12 +2,12 @@
  *
  * Ensemble-wide locks: flock, byte ranges and semaphores.
  *
- * The queue is fair: a request waits after earlier conflicting requests. An owner that already holds a lock on the node
- * skips the queue, because queueing after a request that waits for that lock would deadlock.
+ * The queue is fair: a request waits for all earlier requests that conflict with it. An owner that already holds a lock
+ * on the node skips the queue. An earlier request may be waiting for that lock, so queueing would deadlock.
  *
  * Invariants:
- *   1. Overlapping held locks of different owners are all read locks. In LOCK_SLOTS, a lock is granted only while fewer
- *      than its `end` others are held.
+ *   1. Overlapping held locks of different owners are all read locks. In LOCK_SLOTS, a lock is granted only while the
+ *      number of other held locks is less than its `end`.
  *   2. The held locks of one owner do not overlap, and those of the same type are not adjacent.
  *   3. After each entry, every waiting request is blocked.
  */
@@ -467,7 +467,7 @@ static bool stop(void *arg, const struct tree_lock *lock)
 }
 
 /* A session's id is the zxid of its first entry, so a smaller fence belongs to an earlier session. Any lock of the
- * session will do, because changing a lock gives it a new zxid. */
+ * session is accepted, because changing a lock gives it a new zxid. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence)
 {
     bool has_one = false;

@@ -68,8 +68,9 @@ bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_
 
 /* True if the session still holds a lock on the node and already existed when `fence` was granted. */
 bool tree_lock_guards(struct tree *tree, uint64_t ino, uint64_t session, uint64_t fence);
-/* Withdraws the waiting request or held lock that the command's session asked for in entry `zxid`. Returns false if it
- * is gone, or if its owner has changed it since or held part of the range before. */
+/* Withdraws the waiting request or held lock that the command's session asked for in entry `zxid`. Returns false if the
+ * lock is gone or has been changed since. Also returns false if the owner already held part of the range before that
+ * entry. */
 bool tree_lock_undo(struct apply *apply, uint64_t ino, enum lock_space space, uint64_t zxid);
 /* Releases the locks of an ending session and grants them to waiters. Returns true if locks remain for a later
  * entry. */

@@ -111,7 +111,7 @@ static int compare_owners(const void *a, const void *b)
     return left->owner < right->owner ? -1 : left->owner > right->owner;
 }
 
-/* Both lists are in the order of lock_each. */
+/* Binary search in the held locks or the waiting requests. lock_each returns both in sorted order. */
 static const struct tree_lock *find(const struct buffer *list, const struct tree_lock *wanted,
                                     int (*compare)(const void *a, const void *b))
 {

@@ -3,8 +3,9 @@
  * Grants waiting lock requests after a lock may have become free.
  *
  * Requests are granted in arrival order, and each grant may unblock an earlier request. All grants happen in one entry,
- * which blocks the event loop of every replica. So the held locks and the queue are read once for many grants. Only the
- * head of the queue is read at first, and more when that is used up, because a lock usually passes to just one waiter.
+ * which blocks the event loop of every replica. So the held locks and the queue are read once for many grants. A lock
+ * usually passes to just one waiter, so only the head of the queue is read at first. More is read when the head is used
+ * up.
  */
 #include <stdlib.h>
 
@@ -160,8 +161,8 @@ static bool visit_own_lock(void *arg, const struct tree_lock *held)
     return !own->turns;
 }
 
-/* True if this grant may unblock an earlier request. That is either the owner's own, since a holder skips the queue, or
- * a reader's, since the grant downgrades a write lock. */
+/* True if this grant may unblock an earlier request. The owner's own requests may be unblocked, because a holder skips
+ * the queue. A read request may be unblocked if the grant downgrades a write lock. */
 static bool unblocks_others(struct tree *tree, struct lock_set set, const struct tree_lock *wanted,
                             const struct owner *owner)
 {

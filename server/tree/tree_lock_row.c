@@ -5,7 +5,7 @@
  * Invariants:
  *   1. 'L' and 'K' rows correspond one to one. The end of a session finds its locks by the 'K' rows.
  *   2. A session's count is the number of its 'K' rows. A count of 0 has no row.
- *   3. No row of a lock_front's set lies before its `from`.
+ *   3. No row of a set sorts before the `from` key of the set's lock_front.
  */
 #include "server/tree/tree_lock_row.h"
 

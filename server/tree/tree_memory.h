@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The memory that a tree reuses instead of allocating it for each request, in one struct for each lifetime. Private to
- * server/tree.
+ * The memory that a tree reuses instead of allocating it for each request. Buffers with the same lifetime share a
+ * struct. Private to server/tree.
  */
 #ifndef QUORUMFS_TREE_MEMORY_H
 #define QUORUMFS_TREE_MEMORY_H

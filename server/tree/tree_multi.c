@@ -47,7 +47,7 @@ static struct counters counters_of(const struct tree *tree)
     };
 }
 
-/* Sets the counters and drops the caches, because the visible rows have been switched. */
+/* Sets the counters and drops the caches, after a draft was attached, detached or discarded. */
 static void count_as(struct tree *tree, const struct counters *counters)
 {
     tree->digest = counters->digest;
@@ -243,7 +243,7 @@ enum err tree_multi_check(struct apply *apply, const void *message)
     return err;
 }
 
-/* True if the parts so far change more than one entry may. Below FEATURE_LINKS there is no limit. */
+/* True if the parts so far exceed the limits of one entry. Below FEATURE_LINKS there is no limit. */
 static bool is_too_much(const struct tree *tree)
 {
     return (tree->feature_level >= FEATURE_LINKS &&
@@ -363,7 +363,8 @@ static bool is_whole(const Wire__MultiOp *op, const struct progress *progress)
            (last == op || op->n_parts == 0);
 }
 
-/* Sets the results of all other parts after the transaction failed, or its count ran out, at the last tried part. */
+/* Sets the results of a failed transaction. The last tried part keeps its result. Earlier parts are marked as rolled
+ * back, and later parts as not tried. */
 static void take_back(struct tree_part *parts, size_t count, size_t tried)
 {
     for (size_t i = 0; i < count; i++) {

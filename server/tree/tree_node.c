@@ -10,9 +10,10 @@
  *     ROW_FORMAT_TIMED    as WRITER, with be64(time of writing) before the length, since the mtime was set later
  *
  * Invariants:
- *   1. Data of up to DATA_INLINE_BYTES_MAX bytes lies in the node's row, longer data in 'D' rows, never in both. So
- *      data_bytes alone tells where it is.
- *   2. Every node but the root has a 'P' row that leads to its 'N' row, or says that there are several (tree_link.c).
+ *   1. Data of up to DATA_INLINE_BYTES_MAX bytes is stored in the node's row, and longer data in 'D' rows, never in
+ *      both. So data_bytes alone tells where it is.
+ *   2. Every node but the root has a 'P' row. It points to the node's 'N' row, or is empty if the node has several
+ *      names (tree_link.c).
  *   3. tree->data_bytes is the sum of data_bytes over all nodes.
  */
 #include <stdlib.h>
@@ -223,7 +224,7 @@ static void flags_encode(const struct node_attr *attr, struct buffer *row)
     }
 }
 
-/* As ZooKeeper 3.8 shows it: each create counts one, each removal one. */
+/* Computes cversion as ZooKeeper 3.8 shows it: the number of child creations plus child removals. */
 static uint32_t cversion_of(const struct node_attr *attr)
 {
     return (uint32_t)(2 * attr->creates - attr->children);
@@ -573,7 +574,7 @@ void node_set_writer(struct node *node, const uint8_t *writer, size_t len, int64
     }
     row->data[ROW_VERSION_OF_FORMAT] = len != 0 ? ROW_FORMAT_WRITER : ROW_FORMAT_FLAGS;
     if (len != 0) {
-        put_time(row->data + ROW_MTIME, time_ns); /* node_store compares it */
+        put_time(row->data + ROW_MTIME, time_ns); /* node_store compares this with the new mtime */
         row->data[at] = (uint8_t)len;
         memcpy(row->data + at + 1, writer, len);
     }

@@ -165,7 +165,7 @@ uint64_t digest_with(uint64_t digest, const void *bytes, size_t len);
 /* Buffers all row writes in a draft. draft_end commits the draft to the kv or discards it. */
 void draft_begin(struct tree *tree);
 void draft_end(struct tree *tree, bool is_kept);
-/* Detaches the draft, which the caller then owns, and attaches it again. In between, reads see the old rows. */
+/* draft_suspend detaches the draft, which the caller then owns. Reads see the old rows until draft_resume. */
 struct omap *draft_suspend(struct tree *tree);
 void draft_resume(struct tree *tree, struct omap *draft);
 
@@ -182,9 +182,9 @@ bool node_parent(struct tree *tree, uint64_t ino, uint64_t *out_parent);
 
 /* Initialises a new node without data. The caller sets its attributes and name. */
 void node_init(struct node *node, const uint8_t *holder, size_t holder_len);
-/* Writes the node's row: under its attr.parent and name, unless it is hard-linked. */
+/* Writes the node's row. Its key is attr.parent and the name, or the ino for a hard-linked file. */
 void node_store(struct tree *tree, struct node *node);
-/* Writes the row that leads from the ino to the name. */
+/* Writes the row that maps the node's ino to its name. */
 void node_store_path(struct tree *tree, const struct node *node);
 /* Removes the rows of the node's current name. Call it before a rename changes the name. */
 void node_unlink(struct tree *tree, const struct node *node);
@@ -256,8 +256,8 @@ struct data_patch {
 /* `kept` must not exceed the old or the new length. Bytes that are neither kept nor written become zeros. */
 void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *node, uint64_t kept,
                       uint64_t bytes);
-/* Gives the chunks that the patch truncates to the node's history, if any, before the first window. Returns false if
- * chunks are left when patch->touched reaches touched_max. */
+/* Saves the chunks that the patch truncates in the node's history, if it has one. Call it before the first window.
+ * Returns false if chunks are left when patch->touched reaches touched_max. */
 bool data_patch_save(struct data_patch *patch, size_t touched_max);
 /* Stores the current window and moves to the next. Returns false at the end: attr.data_bytes is then the new length,
  * and the caller must call node_store. */

@@ -21,7 +21,7 @@ typedef enum err operation_apply(struct apply *apply, const void *message);
 
 enum operation_session {
     IN_SESSION, /* commands have a session, a sequence number and an identity */
-    NO_SESSION, /* no session, sequence or identity: from the leader, or manages a session */
+    NO_SESSION, /* commands have none of these; they come from the leader or manage a session */
 };
 
 /* How an operation uses the nodes that it addresses. The client's key must allow that use (tree_scope.c). */
@@ -30,7 +30,7 @@ enum operation_scope {
     READS,
     LOCKS,
     CHANGES,
-    /* changes nodes, but not the key's own directory, whose name and quota the key's issuer controls */
+    /* Changes nodes, but not the key's own directory. The issuer of the key controls its name and quota. */
     CHANGES_BELOW,
     MANAGES, /* manages the ensemble, not nodes */
 };

@@ -2,15 +2,15 @@
  *
  * Keeps the rows that an entry overwrites below a history, and reads nodes as they were after an earlier entry.
  *
- * A row as of a zxid is its first 'H' row with a higher zxid, or else today's row. An empty 'H' row says that the row
- * did not exist. Nodes of the past are found by path, so 'P' rows are not kept.
+ * To read a row as of a zxid, take its first 'H' row with a higher zxid. If there is none, take the current row. An
+ * empty 'H' row says that the row did not exist. Nodes of the past are found by path, so 'P' rows are not kept.
  *
  * Invariants:
  *   1. An entry keeps a row at most once, before its first write.
  *   2. The directory with the history keeps its own row under an 'F' key, since its name belongs to the directory
  *      above.
- *   3. A node whose rows may have been overwritten without being kept is never shown: an ephemeral node, a directory
- *      with a setting, and a node with an 'H' 'P' row (past_hide).
+ *   3. A node is never shown if its rows may have been overwritten without being kept. This applies to ephemeral nodes,
+ *      directories with a setting, and nodes with an 'H' 'P' row (past_hide).
  */
 #include <string.h>
 
@@ -39,7 +39,8 @@ static void key_add(struct past_key *key, const uint8_t *bytes, size_t len)
     key->len += len;
 }
 
-/* The first byte of a zxid is zero, which no name contains: so the versions of one row are adjacent. */
+/* Builds an 'H' key. The versions of one row are adjacent, because the first byte of a zxid is zero and no name
+ * contains a zero byte. */
 static struct row_key key_of_version(struct past_key *out, const struct row_key *row, uint64_t zxid)
 {
     uint8_t number[ZXID_BYTES] = {0};
@@ -117,8 +118,9 @@ struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
     return history_of_dir(tree, history_is_border(tree, attr->ino) ? attr->ino : attr->parent);
 }
 
-/* True if a directory is stored only because a child without a past has come or gone. Locks would else fill the
- * history. Any other child has had its row kept before. */
+/* True if a directory is stored only because a child that the history ignores was added or removed. The old row is then
+ * not kept, because ephemeral lock nodes would otherwise fill the history. For any other child, this entry would
+ * already have kept a row. */
 static bool counts_hidden_child(const struct tree *tree, const struct node_attr *attr,
                                 const struct row_key *key, const struct buffer *old_row)
 {
@@ -208,7 +210,8 @@ static bool take_version(void *arg, const uint8_t *key, size_t key_len, const ui
     return false;
 }
 
-/* Replaces *out with the row as of `zxid`. False, and *out is unchanged: no later entry has kept the row. */
+/* Replaces *out with the row as of `zxid`. Returns false and leaves *out unchanged if no later entry has kept the
+ * row. */
 static bool version_get(struct tree *tree, const struct row_key *key, uint64_t zxid,
                         struct buffer *out)
 {
@@ -306,7 +309,7 @@ bool past_has_path(struct tree *tree, const struct history *history, const struc
 
 /* ---- listing a directory ---- */
 
-/* A position in the names of a directory, among today's rows or among the kept ones. */
+/* A position in the names of a directory, either in the current rows or in the kept 'H' rows. */
 struct cursor {
     size_t head_len; /* length of the key before the cookie */
     size_t tail_len; /* length of the key after the name */
@@ -354,7 +357,7 @@ static void cursor_next(struct tree *tree, struct cursor *cursor)
     cursor_seek(tree, cursor);
 }
 
-/* Orders two cursors by cookie and name; one at its end comes last. */
+/* Orders two cursors by cookie and name. An exhausted cursor sorts last. */
 static int cursor_compare(const struct cursor *a, const struct cursor *b)
 {
     if (a->is_at_end || b->is_at_end) {

@@ -2,9 +2,9 @@
  *
  * The functions behind the histories of directories. Private to server/tree.
  *
- * Below a directory with a history, an entry keeps each row of a node that it overwrites (tree_past.c), and lists its
- * changes and the kept rows in a journal (tree_journal.c). The oldest entries of the journal expire with their rows
- * (tree_expire.c). tree_history.c holds the settings.
+ * Below a directory with a history, an entry keeps the old value of each node row that it overwrites (tree_past.c). The
+ * entry also lists its changes and the kept rows in a journal (tree_journal.c). The oldest entries of the journal
+ * expire with their rows (tree_expire.c). tree_history.c holds the settings.
  */
 #ifndef QUORUMFS_TREE_PAST_H
 #define QUORUMFS_TREE_PAST_H
@@ -50,10 +50,10 @@ struct history *history_get(struct tree *tree, uint64_t ino);
 bool history_is_border(struct tree *tree, uint64_t ino);
 /* The history that applies to the names in a directory; NULL: there is none. */
 struct history *history_of_dir(struct tree *tree, uint64_t dir);
-/* Writes the row of a setting, or removes a removed setting whose rows are gone. Pointers to settings are then
- * invalid. */
+/* Writes the row of a setting. If the setting is marked as removed and its history has no rows left, deletes the
+ * setting instead. That invalidates all pointers to settings. */
 void history_store(struct tree *tree, struct history *history);
-/* Checks that a name may move between these directories, or a node have a name in each. ERR_CROSS_HISTORY. */
+/* Checks that a name may move between these directories, or that a file may have a name in each. ERR_CROSS_HISTORY. */
 enum err history_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir);
 /* Checks that a client may remove this node. ERR_HAS_HISTORY. */
 enum err history_check_removal(struct tree *tree, uint64_t ino);
@@ -73,22 +73,22 @@ void past_keep(struct tree *tree, const struct node_attr *attr, const struct row
 /* Hands the large data of a node that is being removed to its history. False: the node has no history, or no large
  * data. */
 bool past_keep_data(struct tree *tree, const struct node_attr *attr);
-/* Hides a node in all earlier states of a history, which cannot keep the node's rows any longer. */
+/* Hides a node in all earlier states of a history. Call it when the history can no longer keep the node's rows. */
 void past_hide(struct tree *tree, const struct history *history, uint64_t ino);
 /* Writes a row that expires with the current entry, unless the entry has written it already. */
 void past_add(struct tree *tree, const struct history *history, const struct row_key *key,
               const void *value, size_t len);
 /* Forgets the rows that the current entry has added, at its end or after a rollback. */
 void past_forget_added(struct tree *tree);
-/* Like row_get, for a row of this node in the state that the node was read from. */
+/* Like row_get, for a row of this node. If the node was read from the past, gets the row as of attr->past_zxid. */
 bool past_row_get(struct tree *tree, const struct node_attr *attr, const struct row_key *key,
                   struct buffer *out);
-/* Loads the directory with the history for an address with a zxid, as it was then. *out_dir_len as in
+/* Finds the history that covers an address, and loads its directory as of the address's zxid. Sets *out_dir_len like
  * tree_history_find. Also ERR_HISTORY_EXPIRED, ERR_HISTORY_FUTURE. */
 enum err past_enter(struct tree *tree, const struct tree_address *at,
                     const struct tree_identity *who, struct place *place, size_t *out_dir_len);
-/* True if the history, whose directory has the first dir_len bytes of the path, shows a node at its first `len` bytes,
- * as of the address's zxid. */
+/* True if the history shows a node as of the address's zxid. The first `len` bytes of the address's path name the node,
+ * and the first dir_len bytes name the history's directory. */
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,
                    size_t dir_len, size_t len);
 /* Like node_load_child, for a directory of the past. */

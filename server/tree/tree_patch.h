@@ -33,7 +33,7 @@ enum err file_check_first(struct apply *apply, const Wire__WriteOp *op, struct s
 
 /* True while a write of several turns is in progress. */
 bool patch_waits(const struct tree *tree);
-/* Discards that write. */
+/* Discards the write that is in progress. */
 void patch_drop(struct tree *tree);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rollout operation, which sets and removes pins. A pin changes no node: the hosts ask for it and obey it.
+ * The rollout operation, which sets and removes pins. A pin changes no node. Each host asks which state it may take,
+ * and obeys the answer.
  *
  * Invariants:
  *   1. The tree has at most PINS_MAX pins, so a reader can load them all.
@@ -98,7 +99,7 @@ static struct row_key key_of_pin(const struct watched_path *at)
     return key;
 }
 
-/* Copies a row. The names get their addresses later, because the buffer may still move. */
+/* Copies a row. pins_load sets the pointers to the names later, because the buffer may still move. */
 static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                    size_t value_len)
 {

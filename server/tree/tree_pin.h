@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Pins: a pin keeps all hosts but some at an earlier state of a path. Private to server/tree.
+ * A pin lets only selected hosts take new changes of a path. All other hosts stay at an earlier state. Private to
+ * server/tree.
  */
 #ifndef QUORUMFS_TREE_PIN_H
 #define QUORUMFS_TREE_PIN_H
@@ -40,10 +41,10 @@ void pins_drop(struct tree *tree, uint64_t dir);
  * ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG. */
 enum err watched_path_check(struct tree *tree, struct node_name path,
                             const struct tree_identity *who, enum access wanted);
-/* Splits an absolute path after the dir_len bytes that tree_history_find has given. Points into `path`. */
+/* Splits an absolute path after dir_len bytes, as returned by tree_history_find. The result points into `path`. */
 struct watched_path watched_path_in(uint64_t dir, struct node_name path, size_t dir_len);
 /* Finds the history of an operation's address, and checks access. out->path points into `at`. ERR_INVALID: the address
- * is no path. ERR_NO_HISTORY, and the errors of watched_path_check. */
+ * is not a path. ERR_NO_HISTORY, and the errors of watched_path_check. */
 enum err watched_path_find(const struct apply *apply, const Wire__Address *at, enum access wanted,
                            struct watched_path *out);
 bool watched_path_equals(const struct watched_path *a, const struct watched_path *b);

@@ -30,16 +30,16 @@ struct path_above {
     bool is_open;   /* every ZooKeeper client may pass all directories above it */
 };
 
-/* Caches the directory of the last resolved path: the next path often leads there too, or just below. */
+/* Caches the directory of the last resolved path, because the next path often passes through the same directory. */
 struct path_cache {
     struct buffer path; /* empty: nothing is known */
     uint64_t parent;    /* ino of the directory's parent */
     struct path_above above;
 };
 
-/* Invalidates that cache, because a node's path may have changed or vanished. */
+/* Invalidates the path cache, because a node's path may have changed or vanished. */
 void path_cache_clear(struct tree *tree);
-/* Call for each stored node: it may lie on the cached path, and may now keep ZooKeeper clients out. */
+/* Call for each stored node. The node may be on the cached path, and may now deny access to ZooKeeper clients. */
 void path_cache_note_stored(struct tree *tree, const struct node_attr *attr);
 
 void place_init(struct place *place);

@@ -9,7 +9,7 @@
  *   1. tree->quotas are the inos of the 'Q' rows.
  *   2. The counts in a row describe the directory's current subtree, including the subtrees of nested quotas.
  *   3. No rename moves a node under a different set of quotas.
- *   4. All names of a file lie below the same quotas, which count the file once.
+ *   4. All names of a file are below the same quotas, which count the file once.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -30,7 +30,7 @@ enum quota_offset {
 
 /* ---- rows, and the inos in memory ---- */
 
-/* Where the ino stands in tree->quotas, or would stand. */
+/* The index of the ino in tree->quotas, or the index at which it would be inserted. */
 static size_t position(const struct tree *tree, uint64_t ino)
 {
     size_t low = 0;

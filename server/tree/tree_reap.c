@@ -3,14 +3,14 @@
  * Removes containers that have lost their last child, and nodes whose time to live has expired. The leader finds the
  * due nodes and lists them in a ReapOp; only that entry removes them.
  *
- * A time to live is measured against the age of the ensemble, because a wrong clock or a touch can set a date to
+ * A time to live is measured against the age of the ensemble, because a wrong clock or touch(1) can set a date to
  * anything. Leaders put the age, from their monotonic clocks, into each ReapOp. A node's "birthday" is the age at which
  * its time to live starts. A write clears the birthday and the next ReapOp sets a new one. So writes need not carry the
  * age, and no node expires early.
  *
  * Invariants:
  *   1. A node has a 'G' row exactly if it is a container or has a time to live.
- *   2. The node's rows and the entry decide whether it is removed, never the leader.
+ *   2. A node is removed only if its rows and the entry show that it is due. The leader's list alone is not enough.
  *   3. The 'G' row of a node with a time to live holds its birthday, or is empty. Before FEATURE_GUARDS dates are used,
  *      and all 'G' rows are empty.
  */

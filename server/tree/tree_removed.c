@@ -9,7 +9,8 @@
  * Invariants:
  *   1. A removed node whose rows are kept has a 'Z' row, and only such rows are ever dropped. A node that a rollback
  *      restored has no 'Z' row.
- *   2. Rows that a history holds too (an 'I' row) go when both have released them.
+ *   2. If a history also holds the rows (an 'I' row exists), they are removed once both the history and the removal
+ *      hook have released them.
  *   3. A new tree drops all kept rows, because its removal hook knows of none.
  */
 #include "common/check.h"

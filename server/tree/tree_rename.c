@@ -161,7 +161,7 @@ static bool ends_with_session(struct tree *tree, const struct node_attr *dir)
     return dir->staging;
 }
 
-/* The end of a session must not take a history with it. */
+/* Refuses to move a history into a directory that is removed when a session ends. */
 static enum err check_histories(struct tree *tree, const struct node *node, const struct node *to)
 {
     struct tree_history history;
@@ -222,7 +222,7 @@ static enum err check(struct apply *apply, const Wire__RenameOp *op)
     return err;
 }
 
-/* Gives a node, whose old row is gone, its new name. */
+/* Stores a node under its new name. The row of its old name is already removed. */
 static void put_at(const struct apply *apply, struct node *node, const struct node_attr *parent,
                    struct node_name name)
 {
@@ -309,8 +309,8 @@ bool rename_is_valid(const void *message)
            !((op->no_replace || op->whiteout) && op->exchange);
 }
 
-/* renameat2(2), RENAME_WHITEOUT: a character device 0/0 tells overlayfs that the name is gone. `name` must lie in the
- * memory for this entry's results. */
+/* renameat2(2), RENAME_WHITEOUT: a character device 0/0 tells overlayfs that the name is gone. `name` must point into
+ * the memory for this entry's results. */
 static enum err leave_whiteout(struct apply *apply, const Wire__RenameOp *op, uint64_t dir,
                                struct node_name name)
 {

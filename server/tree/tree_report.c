@@ -2,14 +2,15 @@
  *
  * The report operation, and the removal of old reports.
  *
- * Each report moves a cursor over the next two reports of the tree, and removes those that are no longer needed. So one
- * rollout cleans the whole list without a search.
+ * Each new report advances a cursor over the next two stored reports, and removes them if they are no longer needed. So
+ * one rollout cleans the whole list without a search.
  *
  * Invariants:
- *   1. A session has at most one report, and so has a name. Each 'Y' 'r' row has one 'Y' 'n' row that leads to it.
- *   2. The row 'Y' 's' counts the reports. Above REPORTS_KEPT_MAX the cursor removes all that are away. It passes twice
- *      as many reports as are added, so the count stays below REPORTS_KEPT_MAX + SESSIONS_MAX, and no report is
- *      refused.
+ *   1. There is at most one report per session, and at most one per name. Each 'Y' 'r' row has one 'Y' 'n' row that
+ *      points to it.
+ *   2. The row 'Y' 's' counts the reports. Above REPORTS_KEPT_MAX the cursor removes every report whose session has
+ *      ended. The cursor visits twice as many reports as are added. So the count stays below REPORTS_KEPT_MAX +
+ *      SESSIONS_MAX, and no report is refused.
  */
 #include "server/tree/tree_report.h"
 
@@ -137,7 +138,7 @@ static void report_remove(struct tree *tree, const struct report *report, struct
 
 /* ---- batches ---- */
 
-/* Copies a row. batch_finish gives the names their addresses, because the buffer may still move. */
+/* Copies a row. batch_finish sets the pointers to the names later, because the buffer may still move. */
 static void batch_add(struct report_batch *batch, uint64_t session, const uint8_t *row, size_t len)
 {
     CHECK(batch->count < REPORT_BATCH_MAX && len > REPORT_NAMES);
@@ -363,7 +364,7 @@ enum err tree_report(struct apply *apply, const void *message)
     if (err != ERR_OK) {
         return err;
     }
-    /* The host would seem to have changes that it has never seen. */
+    /* Refuse a future zxid. Otherwise the host would later seem to run changes that it has never seen. */
     if (op->zxid >= apply->zxid || op->running_zxid >= apply->zxid) {
         return ERR_HISTORY_FUTURE;
     }

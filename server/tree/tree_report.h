@@ -9,7 +9,8 @@
 
 #define REPORT_BATCH_MAX 128u
 
-/* A host's last ReportOp. The first four fields name it: a client cannot replace the report of another key or user. */
+/* A host's last ReportOp. The first four fields are the report's name, so a client cannot replace the report of another
+ * key or user. */
 struct report {
     struct watched_path at;
     struct node_name host;

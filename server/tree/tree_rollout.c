@@ -3,8 +3,8 @@
  * Compares the reports of hosts with the newest change of their paths, and with the pins. No state of a host is stored,
  * so none can be out of date.
  *
- * The reports lie in the order of their sessions. A page sorts them into groups, one for each watched path, and
- * examines each path once.
+ * The reports are stored in session order. A page sorts them into groups, one for each watched path, and examines each
+ * path once.
  */
 #include "server/tree/tree_rollout.h"
 
@@ -92,7 +92,7 @@ static bool is_within(struct node_name path, struct node_name top)
     return path_is_within(path.bytes, path.len, top.bytes, top.len);
 }
 
-/* Empty: the directory is gone. */
+/* Returns the absolute path, or an empty name if the history's directory no longer exists. */
 static struct node_name absolute(struct page *page, const struct watched_path *at)
 {
     struct buffer *path = &page->scratch;
@@ -188,7 +188,8 @@ static bool shows_output(struct page *page, struct group *group, const struct re
 
 /* ---- groups ---- */
 
-/* False: the path no longer belongs to the history of `dir`. A directory on the way may have got a setting. */
+/* Finds the history of a path. Returns false if that is no longer the history of `dir`, for example because a directory
+ * in between now has its own setting. */
 static bool find_history(struct tree *tree, struct node_name path, uint64_t dir,
                          struct tree_history *out)
 {
@@ -197,8 +198,8 @@ static bool find_history(struct tree *tree, struct node_name path, uint64_t dir,
     return tree_history_find(tree, path, &trusted, out, &dir_len) == ERR_OK && out->ino == dir;
 }
 
-/* A pin applies to the paths below it in its history. It also applies to all paths above it, because their hosts would
- * get the pinned change with the rest. */
+/* A pin applies to the paths below it in its history. It also applies to all paths above it, because a host that
+ * reloads such a path would also load the pinned change. */
 static void find_pins(struct page *page, struct group *group)
 {
     for (size_t i = 0; i < page->pins.count; i++) {

@@ -3,8 +3,9 @@
  * Reads which hosts run the newest change of the paths that they watch, one page at a time. A page
  * takes a few milliseconds at most.
  *
- * A reader sees the paths that it may read. A failed check may quote any file below its path, so the reader sees the
- * output only if it may read all these files, or if the report is of its own key and user.
+ * A reader sees the paths that it may read. A failed check may quote any file below its path, so the output of a report
+ * is restricted. The reader sees the output if it may read all these files, or if the report was sent with the reader's
+ * own key and uid.
  */
 #ifndef QUORUMFS_TREE_ROLLOUT_H
 #define QUORUMFS_TREE_ROLLOUT_H
@@ -29,8 +30,9 @@ struct tree_rollout_page {
     uint64_t next_cookie; /* 0: this is the last page */
 };
 
-/* With ERR_OK, *out is a page for tree_rollout_page_free. It does not point into the tree. ERR_NO_HISTORY: there is
- * none at, above or below the path. ERR_INVALID, ERR_ACCESS, ERR_BAD_NAME, ERR_NAME_TOO_LONG, ERR_MEMORY. */
+/* Reads one page. After ERR_OK, free *out with tree_rollout_page_free. The page does not point into the tree.
+ * ERR_NO_HISTORY: there is no history at, above or below the path. ERR_INVALID, ERR_ACCESS, ERR_BAD_NAME,
+ * ERR_NAME_TOO_LONG, ERR_MEMORY. */
 enum err tree_rollout_read(struct tree *tree, const Wire__RolloutRead *read,
                            const struct tree_rollout_reader *reader,
                            struct tree_rollout_page **out);

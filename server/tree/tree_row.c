@@ -85,8 +85,8 @@ static void remove_row(struct tree *tree, const struct node_name *row)
     CHECK(omap_put(tree->draft, row->bytes, row->len, NULL, 0) == ERR_OK);
 }
 
-/* Counts a long row in draft_bytes, replacing its old value. Removals subtract nothing: the count must be equal on all
- * replicas, and the rows that the removal hook retains are not. */
+/* Counts a long row in draft_bytes, replacing its old value. Removals subtract nothing. The count must be equal on all
+ * replicas, but each replica's removal hook may retain different rows. */
 static void count_draft(struct tree *tree, const struct node_name *row, size_t len)
 {
     const struct omap_entry *old = omap_get(tree->draft, row->bytes, row->len);

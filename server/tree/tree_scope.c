@@ -194,7 +194,8 @@ bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_
 
 /* ---- operations ---- */
 
-/* A session may always release its own locks and nodes, wherever they are now: its end would release them too. */
+/* A session may always release its own locks and nodes, even outside the key's directory. Ending the session would
+ * release them too. */
 static bool is_release(const ProtobufCMessage *message)
 {
     if (message->descriptor == &wire__lock_op__descriptor) {

@@ -352,7 +352,8 @@ static bool drop_ephemerals(struct apply *apply, const struct session_row *sessi
     return owned.is_more || i < bytes;
 }
 
-/* Makes the session unusable. Returns true if locks remain: with `keeps` the held ones, or too many for this entry. */
+/* Makes the session unusable. With `keeps`, its held locks stay. Returns true if locks remain, either for that reason
+ * or because there are too many for this entry. */
 static bool disable_session(struct apply *apply, const struct session_row *session, bool keeps)
 {
     struct row_key key = key_of_nonce(session->opened_by);
@@ -385,8 +386,8 @@ enum err tree_session_close(struct apply *apply, const void *message)
         return ERR_SESSION_MOVED;
     }
     is_more = drop_ephemerals(apply, &session);
-    /* Keep held locks until the nodes are gone, so the next holder sees none of them. Waiting requests are dropped
-     * now. */
+    /* Keep held locks until the nodes are gone, so that the next holder sees none of these nodes. Waiting requests are
+     * dropped now. */
     keeps_locks = is_more && ends_by_parts(tree);
     if (!session.is_ending) {
         is_more = disable_session(apply, &session, keeps_locks) || is_more;

@@ -10,7 +10,7 @@
 
 struct apply;
 
-/* A staged write. It is complete, with the parts 0 .. part_count - 1, if highest is part_count - 1. */
+/* A staged write. It is complete if `highest` is part_count - 1, because then no part number is missing. */
 struct stage {
     uint64_t session;
     uint64_t id;

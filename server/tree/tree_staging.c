@@ -55,7 +55,8 @@ static bool gather(void *arg, const uint8_t *key, size_t key_len, const uint8_t 
 }
 
 /* Collects the first children of a directory. A row records where the last batch began, because rescanning the
- * tombstones would get slower each time. Children may have been created before that position since. */
+ * tombstones would get slower each time. If that scan finds nothing, it restarts at the first child, because newer
+ * children may sort before the recorded position. */
 static void gather_children(struct tree *tree, uint64_t dir, size_t count_max)
 {
     struct gathering gathering = {.list = &tree->scratch.list, .left = count_max};

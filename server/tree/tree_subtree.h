@@ -11,7 +11,7 @@
  * the refused node relative to `at`. */
 enum err subtree_remove(struct apply *apply, const Wire__Address *at);
 
-/* Fills in the result from such a note. The result points into it. */
+/* Fills in the result from a note that subtree_remove wrote. The result points into the note. */
 void subtree_note_read(struct node_name note, struct tree_result *out);
 
 #endif

@@ -45,7 +45,7 @@ enum node_lifetime { /* the numbers of wire.proto's Lifetime */
     LIFE_GROUP = 5,
 };
 
-/* All about a node but its data; the fields are those of wire.proto's Attr, and some more. */
+/* Everything about a node except its data: the fields of wire.proto's Attr, and some more. */
 struct node_attr {
     uint64_t ino;
     uint64_t parent;
@@ -64,7 +64,7 @@ struct node_attr {
     uint64_t mzxid;
     uint64_t pzxid;
     uint64_t azxid;
-    uint64_t moved;     /* zxid of the newest rename or link that gave it its name; 0: none has */
+    uint64_t moved;     /* zxid of the newest rename or link that gave the node its name; 0: none */
     uint64_t past_zxid; /* not 0: the node was read as it was after this entry */
     uint32_t version;
     uint32_t cversion;
@@ -110,9 +110,9 @@ struct tree_moment {
     uint64_t next_ino; /* nodes created later have at least this ino */
 };
 
-/* One change of the tree. For the fields by kind see Event in wire.proto. A rename over an
- * existing node is one RENAMED with replaced_ino, without a REMOVED. A new name of a file is CREATED; a DATA
- * or ATTR of a file with several names comes once for each of them. */
+/* One change of the tree. For the fields by kind see Event in wire.proto. A rename over an existing node is one RENAMED
+ * with replaced_ino, without a REMOVED. A new name of a file is CREATED; a DATA or ATTR change of a hard-linked file is
+ * reported once for each name. */
 struct tree_change {
     enum change_kind kind;
     uint64_t zxid;
@@ -131,7 +131,7 @@ struct tree_change {
     bool exchanged;
     bool only_finished;             /* ATTR: as in wire.proto */
     bool only_times;                /* ATTR: no permission and no extended attribute was set */
-    bool only_xattr;                /* ATTR: an extended attribute was set that is no ACL */
+    bool only_xattr;                /* ATTR: an extended attribute other than an ACL was set */
     bool closed;                    /* ATTR: as in wire.proto */
     bool truncated;                 /* DATA: the length was set first */
     struct node_attr replaced_attr; /* exchanged node: after the change; replaced node: before */

@@ -279,7 +279,8 @@ void xattr_inherit_acl(struct tree *tree, const struct node_attr *dir, uint32_t 
 
 /* ---- rules ---- */
 
-/* xattr(7): only files and directories have user attributes; other modes do not mean read and write access. */
+/* xattr(7): only files and directories have user attributes. For other kinds of node, the mode bits do not describe
+ * access to stored data. */
 static enum err check_user(const struct apply *apply, const struct node_attr *attr)
 {
     return attr->kind != NODE_FILE && !node_may_have_children(attr)
@@ -413,8 +414,8 @@ static int compare_given(const void *a, const void *b)
     return order != 0 ? order : (one->number > other->number) - (one->number < other->number);
 }
 
-/* Builds the row of all given attributes in tree->scratch.data and returns their number. For a repeated name the last
- * wins. */
+/* Builds the row of all given attributes in tree->scratch.data and returns their number. If a name is repeated, its
+ * last value is used. */
 static size_t merge_given(struct tree *tree, Wire__XattrOp *const *ops, size_t count)
 {
     struct given *given = calloc(count, sizeof(*given));

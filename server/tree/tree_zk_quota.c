@@ -13,7 +13,8 @@
  * As in ZooKeeper, only the deepest quota of a place is charged, but a new zookeeper_stats counts the whole subtree,
  * including the parts under deeper quotas.
  *
- * Invariant: while tree->zk_quota.is_known is set, its `root` is /zookeeper/quota if that node has children.
+ * Invariant: while tree->zk_quota.is_known is set, tree->zk_quota.root is the ino of /zookeeper/quota if that node has
+ * children, and 0 otherwise.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -52,7 +53,7 @@ static void find_root(struct tree *tree)
     }
 }
 
-/* The ino below which quotas lie; 0: there are none. */
+/* The ino of /zookeeper/quota; 0: there are no quotas. */
 static uint64_t root_of(struct tree *tree)
 {
     if (tree->feature_level < FEATURE_ZOOKEEPER) {
@@ -172,7 +173,7 @@ static bool take_number(const char *text, size_t len, int64_t *out)
     return true;
 }
 
-/* "KEY=NUMBER"; what follows a second '=' is not looked at. */
+/* Parses "KEY=NUMBER". Ignores any text after a second '='. */
 static bool take_pair(const char *text, size_t len, struct numbers *out)
 {
     static const struct {
@@ -297,7 +298,7 @@ static size_t charge_count(const struct tree *tree)
     return tree->zk_quota_memory.charges.len / sizeof(struct charge);
 }
 
-/* Adds a step to the charges, of which there is one for each quota. */
+/* Adds a step to the charge of its quota. Each quota has one charge. */
 static void add_step(struct tree *tree, const struct zk_quota_step *step)
 {
     struct charge charge = {.nodes = step->nodes, .bytes = step->bytes};

@@ -26,8 +26,8 @@ struct apply;
 /* Call when a name in the directory `dir` was added, removed or given to another node. */
 void zk_quota_names_changed(struct tree *tree, uint64_t dir);
 
-/* Sets *out_is if a new node at this place is a zookeeper_stats, and then writes its counts into `text`. ERR_LIMIT:
- * more than QUOTA_COUNT_MAX nodes lie below its path. */
+/* Sets *out_is if a new node at this place is a zookeeper_stats. If so, also writes its counts into `text`. ERR_LIMIT:
+ * the counted path has more than QUOTA_COUNT_MAX nodes below it. */
 enum err zk_quota_count_all(struct tree *tree, uint64_t dir, struct node_name name, char *text,
                             bool *out_is);
 

@@ -60,7 +60,7 @@ struct first_node {
     uint64_t mzxid; /* the entry that set the node's data; 0: none */
 };
 
-/* Creates such a node as ZooKeeper shows it: with no creating entry, and not counted in its parent's creates. Does
+/* Creates a first_node as ZooKeeper shows it: with no creating entry, and not counted in its parent's creates. Does
  * nothing if the name is taken or the create fails. */
 static void make(const struct apply *apply, const struct first_node *first)
 {
