@@ -38,6 +38,7 @@ struct group {
     bool is_counted;
     bool is_readable;
     enum output_access output;
+    uint64_t since_zxid; /* of its history */
     size_t pin_count;
     uint8_t pins[PINS_MAX]; /* indexes of the pins that apply to the path */
     Wire__Rollout rollout;
@@ -251,6 +252,7 @@ static void examine(struct page *page, struct group *group)
     }
     group->rollout.path = group->is_readable ? to_wire(group->path) : wire_bytes(NULL, 0);
     group->rollout.zxid = tree_history_newest(page->tree, &history, group->at.path);
+    group->since_zxid = history.since_zxid;
     find_pins(page, group);
     if (group->pin_count != 0) {
         show_pin(page, group);
@@ -306,7 +308,8 @@ static Wire__HostState state_of(struct page *page, const struct group *group,
         return WIRE__HOST_STATE__HOST_AWAY;
     }
     uint64_t allowed = allowed_zxid(page, group, report->host);
-    if (allowed != 0 && allowed < group->rollout.zxid) {
+    /* The history may have dropped a change that came after the pin. */
+    if (allowed != 0 && (allowed < group->rollout.zxid || allowed < group->since_zxid)) {
         return WIRE__HOST_STATE__HOST_PINNED;
     }
     if (report->zxid < group->rollout.zxid) {

@@ -423,6 +423,18 @@ static void the_rows_go_with_their_history(void **state)
 
 /* ---- pins ---- */
 
+static void a_host_stays_pinned_when_the_history_drops_the_change(void **state)
+{
+    struct session canary = host_new("canary", "/config", "");
+
+    (void)state;
+    (void)host_new("web2", "/config", "");
+    assert_int_equal(pin("/config", "canary"), ERR_OK);
+    assert_int_equal(report(&canary, "canary", "/config", change(FILE_PATH), ""), ERR_OK);
+    set_history("/config", WIRE__HISTORY_ACTION__HISTORY_FORGET);
+    assert_string_equal(hosts_of("/config"), "canary applied;web2 pinned;");
+}
+
 static void a_pin_keeps_its_state_while_its_patterns_change(void **state)
 {
     (void)state;
@@ -581,6 +593,7 @@ int main(void)
         test(later_reports_remove_hosts_that_were_away_for_the_time_of_the_history),
         test(a_host_with_ever_new_names_cannot_fill_the_disk),
         test(the_rows_go_with_their_history),
+        test(a_host_stays_pinned_when_the_history_drops_the_change),
         test(a_pin_keeps_its_state_while_its_patterns_change),
         test(a_pin_holds_the_paths_above_and_below_it_and_the_oldest_wins),
         test(a_pin_ends_its_effect_when_its_path_leaves_the_history),
