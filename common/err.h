@@ -87,7 +87,7 @@
     X(LOCK_LOST, 86, EIO, "the session was lost: another client may hold the lock")                \
     X(CROSS_EPHEMERAL, 87, EXDEV, "the move would change the session that owns the node")          \
     X(CROSS_HISTORY, 88, EXDEV, "the names would belong to different histories")                   \
-    X(HAS_HISTORY, 89, EBUSY, "the directory has a history: end it with quorumctl history --none") \
+    X(HAS_HISTORY, 89, EBUSY, "the directory has a history: quorumctl history --none discards it") \
     X(NO_HISTORY, 90, ENOENT, "the path has no history: start one with quorumctl history --keep")  \
     X(HISTORY_EXPIRED, 91, ENOENT, "the history begins after that moment")                         \
     X(HISTORY_FUTURE, 92, ENOENT, "that moment has not come yet")                                  \

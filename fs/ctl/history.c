@@ -153,7 +153,8 @@ static enum ctl_exit take_options(const struct ctl *ctl, Wire__HistoryOp *out, b
                          ctl->value['k']);
     }
     if (given['b'] && parse_bytes(ctl->value['b'], 1, UINT64_MAX, &out->bytes_max) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of bytes above 0", ctl->value['b']);
+        return ctl_usage(ctl, "'%s' is not a number of bytes above 0, such as 500M or 1G",
+                         ctl->value['b']);
     }
     if (given[NONE]) {
         out->action = WIRE__HISTORY_ACTION__HISTORY_NONE;

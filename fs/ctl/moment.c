@@ -57,9 +57,11 @@ static void explain(const struct ctl *ctl, const char *argument, enum err err,
     if (history != NULL && text_escape(&dir, history->path.data, history->path.len,
                                        /* blanks too */ false) == ERR_OK) {
         if (err == ERR_HISTORY_EXPIRED) {
-            (void)buffer_printf(&text, "the history of %.*s begins later, at %s", (int)dir.len,
-                                (const char *)dir.data,
-                                moment_format(history->since_ns, history->since_zxid).text);
+            (void)buffer_printf(
+                &text,
+                "the history of %.*s begins later, at %s; --at %" PRIu64 " names its oldest state",
+                (int)dir.len, (const char *)dir.data,
+                moment_format(history->since_ns, history->since_zxid).text, history->since_zxid);
         } else if (err == ERR_NO_HISTORY && history->none) {
             (void)buffer_printf(&text, "%.*s is set to keep no history", (int)dir.len,
                                 (const char *)dir.data);

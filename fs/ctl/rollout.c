@@ -76,20 +76,27 @@ static enum ctl_exit verdict(const struct rollout_table *table, const struct goa
  * one. */
 static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *table)
 {
+    const char *why = "no host runs 'quorumctl watch --exec' on this path or below it; "
+                      "if the hosts watch a directory above, name that";
     uint64_t pinned = 0;
+    uint64_t away = 0;
 
     for (size_t i = 0; i < table->row_count; i++) {
         if (table->rows[i]->waiting + table->rows[i]->refused != 0) {
             return false;
         }
         pinned += table->rows[i]->pinned;
+        away += table->rows[i]->away;
     }
     if (hosts_with_newest(table) != 0) {
         return false;
     }
-    (void)fprintf(stderr, "quorumctl: rollout %s: %s\n", (const char *)ctl->path.data,
-                  pinned != 0 ? "all hosts are pinned; name some with 'quorumctl rollout only'"
-                              : "no host runs 'quorumctl watch --exec' on this path or below it");
+    if (pinned != 0) {
+        why = "all hosts are pinned; name some with 'quorumctl rollout only'";
+    } else if (away != 0) {
+        why = "all hosts are away; 'quorumctl rollout status --long' names them";
+    }
+    (void)fprintf(stderr, "quorumctl: rollout %s: %s\n", (const char *)ctl->path.data, why);
     return true;
 }
 
@@ -224,6 +231,15 @@ static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
 
 /* ---- only and all ---- */
 
+/* A pin may precede its file. But after a typing error, all hosts would take the change that was meant for a few. */
+static void warn_if_missing(struct ctl *ctl)
+{
+    if (ctl_ask(ctl, REQUEST_LOOKUP(AT_PATH(ctl->path.data, ctl->path.len)), NULL) == ERR_NO_NODE) {
+        (void)fprintf(stderr, "quorumctl: rollout %s: warning: this path does not exist\n",
+                      (const char *)ctl->path.data);
+    }
+}
+
 /* Sets or removes the pin, then shows the pins that apply. A pin above or below the path may remain. */
 static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryData only)
 {
@@ -240,6 +256,9 @@ static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryD
                       "quorumctl: rollout: a history can have %u pins and the tree %u; end one "
                       "with 'quorumctl rollout all'\n",
                       PINS_PER_HISTORY_MAX, PINS_MAX);
+    }
+    if (err == ERR_OK) {
+        warn_if_missing(ctl);
     }
     /* The change is made even if the caller may not read its result. */
     bool is_read = err == ERR_OK && read_table(ctl, &table) == ERR_OK;

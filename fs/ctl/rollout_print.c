@@ -125,9 +125,11 @@ static void print_refusal(const Wire__HostReport *report, const Wire__Rollout *r
     print_word(report->host, 0);
     (void)fputs(" refused ", stdout);
     print_word(report->path, 0);
-    (void)printf(" at zxid %" PRIu64 " (exit status %d)",
-                 report->state == WIRE__HOST_STATE__HOST_REFUSED ? row->zxid : report->zxid,
-                 report->exit_status);
+    (void)printf(" at zxid %" PRIu64,
+                 report->state == WIRE__HOST_STATE__HOST_REFUSED ? row->zxid : report->zxid);
+    if (report->exit_status != 0) { /* 0: no command ran */
+        (void)printf(" (exit status %d)", report->exit_status);
+    }
     if (report->running_zxid != 0) {
         (void)printf(" and runs zxid %" PRIu64, report->running_zxid);
     }
@@ -205,7 +207,7 @@ static json_t *report_json(const Wire__HostReport *report)
     ctl_json_number(object, "zxid", report->zxid);
     ctl_json_number(object, "running_zxid", report->running_zxid);
     (void)json_object_set_new(object, "time_ns", json_integer(report->time_ns));
-    if (report->refused) {
+    if (report->refused && report->exit_status != 0) {
         (void)json_object_set_new(object, "exit_status", json_integer(report->exit_status));
     }
     if (report->refused && !report->output_hidden) {

@@ -203,7 +203,8 @@ function refusalBox(rollout) {
   box.append(make('pre', first.output?.join('\n') ??
     'The reason may quote files that are not public. Run quorumctl rollout status to see it.'));
   const runs = first.running_zxid ? `; it still runs zxid ${first.running_zxid}` : '';
-  box.append(make('div', `${first.host}, ${dateTime(first.time_ms)} UTC: exit status ${first.exit_status}${runs}`, 'soft'));
+  const status = first.exit_status ? `exit status ${first.exit_status}` : 'no command ran';
+  box.append(make('div', `${first.host}, ${dateTime(first.time_ms)} UTC: ${status}${runs}`, 'soft'));
   return box;
 }
 

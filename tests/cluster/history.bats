@@ -99,9 +99,16 @@ field() { q --json stat "$1" | jq -r ".$2"; }
     for command in get ls stat restore; do
         for when in "$FIRST" yesterday 1969-01-01; do
             run -1 q "$command" --at "$when" /config/app.conf
-            [[ $output == *"the history of /config begins later, at $begins (HISTORY_EXPIRED)" ]]
+            [[ $output == *"the history of /config begins later, at $begins; --at "*" names its oldest state (HISTORY_EXPIRED)" ]]
         done
     done
+    oldest=${output##*--at }
+    [ "$(q get --at "${oldest%% *}" /config/app.conf)" = new ]
+    run -2 q history --bytes 1GB /config
+    [[ $output == *"such as 500M or 1G"* ]]
+    run -1 q rm -r /config
+    [[ $output == *"history --none discards it"* ]]
+    q restore --at "${oldest%% *}" /config
     run -2 q diff --at 3d /config
     [[ $output == *"$begins"* ]]
     for when in 999999 2200-01-01; do

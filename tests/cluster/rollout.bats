@@ -135,6 +135,26 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && jq -e "$2" "$T/body"; }
     ctl 1 log /config | grep 'quorumctl undo'
 }
 
+@test "a removed file is refused without an exit status, and hosts that are away are called so" {
+    in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" watch --name web1 --exec true /config/app 2>/dev/null
+    watch=$!
+    ctl 1 rollout wait -w 20 /config
+    ctl 1 rm /config/app
+    run ctl 1 rollout wait -w 20 /config
+    [[ $output =~ "web1 refused /config/app at zxid "[0-9]+" and runs zxid "[0-9]+.*"the node does not exist" ]]
+    ctl 1 --json rollout status /config | jq -e '.hosts[0] | .state == "refused" and .exit_status == null'
+    end_process "$watch"
+    wait_for 10 is_all_away
+}
+
+is_all_away() { [[ $(ctl 1 rollout status /config 2>&1) == *"all hosts are away"* ]]; }
+
+@test "only and all warn of a path that does not exist" {
+    [[ $(ctl 1 rollout only web1 /config/ap 2>&1) == *"/config/ap: warning: this path does not exist"* ]]
+    [[ $(ctl 1 rollout all /config/ap 2>&1) == *"/config/ap: warning: this path does not exist"* ]]
+    [[ $(ctl 1 rollout only web1 /config/app 2>&1) != *warning* ]]
+}
+
 @test "--undo leaves a path alone that has changed since the wait began" {
     three_hosts
     touch "$T/db3.slow"
