@@ -47,7 +47,7 @@
 
 /* ---- file calls that record their failures (log_disk.c) ---- */
 
-/* The last failed call; call[0] == 0: none. */
+/* The last failed call; `call` is NULL if none has failed. */
 struct log_failure {
     const char *call; /* static; NULL: none */
     char name[LOG_NAME_BYTES];

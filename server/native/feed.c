@@ -33,7 +33,7 @@
 
 /* The rate limit of paced streams, in credits. Examining a stream costs 1 credit. */
 #define MESSAGE_CREDIT    64u
-#define CREDIT_PER_MS     MESSAGE_CREDIT /* 1,000 messages a second */
+#define CREDIT_PER_MS     48u /* 750 messages a second */
 #define CREDIT_MAX        (32u * MESSAGE_CREDIT)
 #define TELL_MS_PER_PACED 10u /* each paced stream adds this to the TELL_MS of all paced streams */
 

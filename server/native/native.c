@@ -183,7 +183,7 @@ static void send_opened(struct replica *replica, struct client *client, enum err
         opened.epoch = result->epoch;
         opened.timeout_ms = result->timeout_ms;
         /* Use the applied entry, not the one that opened the session, which may be older: if the client resends its
-         * open after a restart, a copy made meanwhile may contain both. */
+         * open after a restart, a copy of the data folder may contain the older entry too. */
         opened.zxid = replica->applied_index;
         opened.mark = restored_mark(replica);
         opened.restored = restored;

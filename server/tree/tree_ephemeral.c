@@ -128,12 +128,11 @@ static bool has_lifetime_of(const struct tree *tree, const struct node_attr *dir
 enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
                               const struct node_attr *to)
 {
-    uint64_t removal_hook = owning_session(node);
+    uint64_t session = owning_session(node);
     struct tree_session found;
     /* The ephemeral nodes of a ZooKeeper session cannot have hard links. The end of such a session removes a fixed
      * number of nodes per entry, and does not allow for links. */
-    bool is_in_order =
-        removal_hook != 0 && tree_session_get(tree, removal_hook, &found) && found.in_order;
+    bool is_in_order = session != 0 && tree_session_get(tree, session, &found) && found.in_order;
 
     if (ephemeral_session(tree, to) != 0 && to->owner != 0 && to->kind != NODE_DIR) {
         return ERR_EPHEMERAL_CHILDREN;
@@ -141,7 +140,7 @@ enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
     if (is_in_order || node->container || node->ttl_ms != 0 || !has_lifetime_of(tree, to, node)) {
         return ERR_CROSS_EPHEMERAL;
     }
-    return ephemeral_check_room(tree, removal_hook);
+    return ephemeral_check_room(tree, session);
 }
 
 enum err ephemeral_check_move(struct tree *tree, const struct node_attr *node,

@@ -16,7 +16,7 @@ cd "$(dirname "$0")/../.."
 exec 3>/dev/null
 : "${QUORUMFS_TESTS:?}"
 LOAD=$QUORUMFS_TESTS/bench/bench_rollout
-HOSTS=${1:-2500}
+HOSTS=${1:-10000}
 CHANGES=3
 RATE=200
 

@@ -76,6 +76,9 @@ tests/bench/encrypted.sh
 echo
 tests/bench/mounts.sh
 echo
+tests/bench/history.sh writes
+tests/bench/history.sh versions
+echo
 tests/bench/rollout.sh
 echo
 tests/bench/move.sh

@@ -379,7 +379,7 @@ static size_t changes_for_pin(struct world *world, const char *path, bool rollou
     assert_int_equal(ERR_OK, feeds_watch(&world->replica, &world->client, message));
     feeds_more(&world->client, 1);
     recent_changes_add_pin(world->replica.recent_changes, ++world->replica.applied_index, pinned);
-    world->replica.now_ms++;
+    world->replica.now_ms += 2;
     turn(world);
     feeds_unwatch(&world->replica, &world->client, 1);
     return world->conn.changes - before;
@@ -401,7 +401,7 @@ static void a_pin_wakes_the_streams_at_above_and_below_it_that_ask_for_pins(void
 static void hosts_that_reload_are_woken_at_a_pace_and_each_gets_its_turn(void **state)
 {
     struct world *world = *state;
-    const size_t count = 60;
+    const size_t count = 59;
 
     create(world, "/a", NODE_FILE);
     for (uint64_t i = 0; i <= count; i++) {
@@ -414,10 +414,10 @@ static void hosts_that_reload_are_woken_at_a_pace_and_each_gets_its_turn(void **
     world->replica.now_ms += 60000;
     turn(world);
     assert_int_equal(32 + 1, world->conn.changes); /* The last stream is not paced. */
-    for (size_t woken = 32; woken < count; woken++) {
+    for (size_t woken = 32; woken < count; woken += 3) {
         assert_int_equal(woken + 1, world->conn.changes);
         assert_int_equal(world->replica.now_ms + 1, feeds_deadline_ms(&world->replica));
-        world->replica.now_ms++;
+        world->replica.now_ms += 4;
         turn(world);
     }
     assert_int_equal(count + 1, world->conn.changes);

@@ -44,8 +44,8 @@ struct mount_options {
     uint32_t gid;
     uint32_t mode;        /* 0777 without umask= */
     char *name;           /* this host's name in user.znode.holder, owned; NULL: the host name */
-    struct buffer kernel; /* options handed on to the kernel: ",nosuid,noexec" */
-    unsigned long kernel_flags; /* `kernel` as flags for mount(2) */
+    struct buffer kernel; /* SELinux context options for the kernel, each after a comma */
+    unsigned long kernel_flags; /* nosuid, noexec and the like, for mount(2) */
     char *mount_namespace;      /* mount namespace file to enter, or NULL; owned */
 };
 
