@@ -76,7 +76,7 @@
 #define CONNECTIONS_MAX      32768u /* client connections of a replica: half the sessions */
 #define FILES_RESERVED       512u   /* descriptors reserved for store, log and replicas */
 #define REQUESTS_WAITING_MAX 4096u  /* requests of one connection that wait for something */
-/* waiting writes of one connection; above: reading stops */
+/* The replica stops reading from a connection whose pending writes reach this size. */
 #define WRITES_WAITING_BYTES_MAX (16u * MIB)
 #define PROPOSALS_MAX            65536u /* writes that wait in a replica */
 /* bytes of these writes; above this, connections that write are not read */
@@ -88,7 +88,7 @@
 #define LARGE_ANSWERS_BYTES_MAX  (64u * MIB)
 #define PROMISES_PER_SESSION_MAX 1000000u /* callbacks; at the limit the oldest is revoked */
 #define ZK_PACKET_BYTES_MAX      0xfffffu /* one request: ZooKeeper's jute.maxbuffer */
-/* all queued requests; above, clients with queued requests are not read */
+/* Total size of queued requests at which the replica stops reading from clients that have some queued. */
 #define ZK_WAITING_BYTES_MAX   (64u * MIB)
 #define ZK_LISTING_PAGE        2000u       /* names read per listing and turn */
 #define ZK_DIR_CACHE_NAMES_MIN 100u        /* smallest directory whose names are cached */

@@ -21,7 +21,7 @@
 #include "common/omap.h"
 
 #define PAUSE_MAX_NS 2000000000 /* longest pause between two steps of one save */
-/* lines searched in each direction for the action that made a temporary file */
+/* How many lines before and after a temporary file's line are searched for a line of the same action. */
 #define NEIGHBOURS 64u
 #define NO_LINE    SIZE_MAX
 

@@ -17,7 +17,7 @@ struct rollout_table {
     Wire__Answer **pages; /* the answers that `rows` and `reports` point into; owned */
 };
 
-/* Replaces the content of the table. The `after` of the read is set here. Errors as ctl_ask. */
+/* Reads all pages into `table`, replacing its content. Overwrites read->after. Errors as ctl_ask. */
 enum err rollout_table_read(struct ctl *ctl, Wire__RolloutRead *read, struct rollout_table *table);
 void rollout_table_done(struct rollout_table *table);
 

@@ -105,8 +105,8 @@ static void read_lookup(struct replica *replica, struct client *client,
     buffer_done(&target);
 }
 
-/* Reads a removed node that is still kept. The client must be trusted, or hold a promise on it and be allowed to
- * read it. */
+/* Reads a removed node from replica->removed_nodes. An untrusted client needs both a promise on the node and read
+ * permission. */
 static enum err read_removed(struct replica *replica, const struct client *client,
                              const struct tree_identity *who, const Wire__DataRead *read,
                              uint64_t bytes_max, struct node_attr *out_attr, struct buffer *out)

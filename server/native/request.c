@@ -103,8 +103,8 @@ static enum err read_later(struct replica *replica, struct client *client,
 
 /* ---- commands ---- */
 
-/* The ACL that new nodes of native clients get, for ZooKeeper clients. Empty: none, also if the default ACL is open
- * to all (is_free_of_modes). */
+/* Returns the ZooKeeper ACL for nodes that native clients create. The result is empty if the default ACL is open to all
+ * (see is_free_of_modes) or the feature level is too low. */
 static const struct buffer *default_acl(const struct replica *replica)
 {
     static const struct buffer none;

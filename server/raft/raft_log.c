@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The log as the core knows it: the newest entries in memory, the terms of more, and the progress of saves.
+ * The core's view of the log. It holds the newest entries and the terms of some older ones, and tracks saves.
  *
  * Layout:
  *

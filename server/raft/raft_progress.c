@@ -191,8 +191,8 @@ void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t 
 
 void raft_progress_replicate(struct raft *raft, struct raft_progress *peer)
 {
-    /* The entry before the probe matches, so the peer accepted the probe's entries and they need not be sent again.
-     * If that probe was in fact lost, the next append is rejected and another probe follows. */
+    /* Assume that the peer accepted the probe's entries if its log matches up to the entry before them. If the probe
+     * was lost, the peer rejects the next append and the leader probes again. */
     bool taken = peer->probe_sent && peer->match + 1 >= peer->next && peer->probe_end > peer->match;
 
     CHECK_OP(peer->state, ==, RAFT_PROBE);

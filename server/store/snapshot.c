@@ -20,7 +20,7 @@
 
 static void path_of(char to[PATH_BYTES], const char *folder, const char *name)
 {
-    /* Truncates only a folder name longer than the configuration allows; the path then does not exist. */
+    /* Any folder name that the configuration allows fits. A longer one is truncated to a path that does not exist. */
     (void)snprintf(to, PATH_BYTES, "%.600s/%.90s", folder, name);
 }
 

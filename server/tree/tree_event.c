@@ -39,7 +39,7 @@ void tree_event_clear(struct tree *tree)
     }
     tree->output.names_start = obstack_alloc(&tree->output.names, 0);
     tree->output.change_count = 0;
-    /* Only the end of a large session needs more. */
+    /* Free an oversized array: only closing a large session produces more than CHANGES_KEPT changes. */
     if (tree->output.change_capacity > CHANGES_KEPT) {
         free(tree->output.changes);
         tree->output.changes = NULL;

@@ -161,8 +161,8 @@ static bool visit_own_lock(void *arg, const struct tree_lock *held)
     return !own->turns;
 }
 
-/* True if this grant may unblock an earlier request. The owner's own requests may be unblocked, because a holder skips
- * the queue. A read request may be unblocked if the grant downgrades a write lock. */
+/* True if granting `wanted` may unblock an earlier request. There are two cases. The grant downgrades a write lock,
+ * which admits readers. Or the owner gets its first lock, which lets its waiting requests skip the queue. */
 static bool unblocks_others(struct tree *tree, struct lock_set set, const struct tree_lock *wanted,
                             const struct owner *owner)
 {

@@ -118,9 +118,9 @@ struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
     return history_of_dir(tree, history_is_border(tree, attr->ino) ? attr->ino : attr->parent);
 }
 
-/* True if a directory is stored only because a child that the history ignores was added or removed. The old row is then
- * not kept, because ephemeral lock nodes would otherwise fill the history. For any other child, this entry would
- * already have kept a row. */
+/* True if the directory's row changes only because a child that the history ignores was added or removed. The history
+ * skips such changes, or ephemeral lock nodes would fill it. The child is known to be ignored if this log entry has not
+ * added a row to the history yet. */
 static bool counts_hidden_child(const struct tree *tree, const struct node_attr *attr,
                                 const struct row_key *key, const struct buffer *old_row)
 {

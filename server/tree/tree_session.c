@@ -352,8 +352,8 @@ static bool drop_ephemerals(struct apply *apply, const struct session_row *sessi
     return owned.is_more || i < bytes;
 }
 
-/* Makes the session unusable. With `keeps`, its held locks stay. Returns true if locks remain, either for that reason
- * or because there are too many for this entry. */
+/* Makes the session unusable and drops its locks, except held locks if `keeps` is set. Returns true if any locks
+ * remain. One log entry can drop only a limited number. */
 static bool disable_session(struct apply *apply, const struct session_row *session, bool keeps)
 {
     struct row_key key = key_of_nonce(session->opened_by);

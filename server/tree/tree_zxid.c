@@ -6,7 +6,7 @@
  * ensemble's before its first node is imported. The jump affects only new entries. Older zxids stay valid and later
  * entries still have larger ones, so all comparisons by clients hold across the jump, even in connected sessions.
  *
- * Invariant: `from` and `added` ascend from base to base.
+ * Invariant: each jump is an element of tree->zxid_bases, and both `from` and `added` ascend in that array.
  */
 #include "common/check.h"
 #include "server/tree/tree_operation.h"

@@ -402,7 +402,8 @@ bool publish_is_guarded(const struct inode *inode)
     return inode->publish != NULL && inode->publish->pending.fence != 0;
 }
 
-/* Clears only fences of this session. They are greater than the session's id, which is the zxid of its first entry. */
+/* Clears the fences that `session` obtained. A fence belongs to the session if it is greater than the session id,
+ * because that id is the zxid of the session's first entry. */
 void publish_unguard(struct inode *inode, uint64_t session)
 {
     struct publish *publish = inode->publish;

@@ -46,8 +46,8 @@ struct pair {
     Wire__MultiOp multi;
 };
 
-/* The rights come first, so no event shows the new content with the old rights. Rights that another host has set
- * meanwhile are newer and stay. */
+/* Turns the write into a transaction that sets the permissions first, so no event shows the new content with the old
+ * permissions. If another host has changed the permissions meanwhile, its change wins. */
 static void put_rights_before(const struct rights *rights, Wire__Op *op, struct pair *out)
 {
     *out = (struct pair){

@@ -33,8 +33,8 @@
 /* Limit of queued names. Above it, the whole name cache is invalidated at once. */
 #define NAMES_WAITING_MAX 4096u
 
-/* Attempts for an inode that the kernel does not know; the n-th comes 2^n ms after the previous one. All attempts take
- * 16 s; answers wait for the first 127 ms. */
+/* An invalidation is retried if the kernel does not know the inode. The delay doubles each time, up to 16 s in total.
+ * Answers wait only for the first TRIES_AWAITED retries (127 ms). */
 #define TRIES_MAX     14u
 #define TRIES_AWAITED 7u
 

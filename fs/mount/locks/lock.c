@@ -397,7 +397,8 @@ static bool is_refusal(enum err err)
            err == ERR_CANCELED || err == ERR_NO_LEADER || err == ERR_SESSION_EXPIRED;
 }
 
-/* If the request got no lock, its note is not needed. */
+/* Updates the owner's release record after a failed request. A refusal drops the record unless another request needs
+ * it. After any other error the owner may hold the lock. */
 static void note_failure(const struct lock_task *lock)
 {
     struct release *noted = note_of(lock);

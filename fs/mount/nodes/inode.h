@@ -42,7 +42,7 @@ struct inode {
     struct handover_node *record;
     uint64_t *nlookup;       /* the kernel's lookup count per face; points into `record` */
     struct kinode kinode;    /* slot 0, the head of the file face's kinodes */
-    uint64_t named;          /* nodeid of the kinode that cached names lead to; 0: none */
+    uint64_t named;          /* nodeid that the kernel's dentries point to; 0: none */
     uint64_t written_nodeid; /* the kinode that was last opened for writing, or truncated */
     bool writer_is_unnamed;  /* a name led to one kinode while a writer had another open */
     uint32_t refs;           /* handles, tasks, publishes, fetches */

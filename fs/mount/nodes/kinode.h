@@ -51,7 +51,8 @@ enum version_state {
 struct version {
     enum version_state state;
     struct content *content; /* one reference; NULL: lost with the previous process */
-    /* the length that stat shows; less than content->len while the kernel caches the old last page */
+    /* The size that stat reports. It stays below content->len while the kernel still caches the file's previous last
+     * page. */
     uint64_t bytes;
     int64_t mtime_ns;
     int64_t ctime_ns;

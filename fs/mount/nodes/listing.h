@@ -71,8 +71,8 @@ void listing_begun(struct inode *inode);
 void listing_outdated(struct inode *inode);
 bool listing_ended(struct inode *inode);
 
-/* True if names have recently changed during a listing, and may do so again. Entries are then sent without attributes,
- * because the kernel would treat the attributes as fresh even if the receiving thread runs much later. */
+/* True if a name changed during a recent listing. The mount then sends entries without attributes: they could be stale
+ * by the time the reading thread runs, and the kernel would still cache them as fresh. */
 bool listing_is_changing(const struct inode *inode);
 
 #endif

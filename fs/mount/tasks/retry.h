@@ -22,7 +22,7 @@ enum attempt {
  * would not come (the kernel opens the file for a fanotify listener). */
 bool retry_ask(struct task *task, enum purpose purpose);
 
-/* Notes that the thread got an answer that the kernel itself may turn into ESTALE. */
+/* Records that the kernel may retry this thread's system call, although the mount did not answer ESTALE. */
 void retry_may_come(struct mount *mount, pid_t tid);
 
 /* True if the thread may be in a second try. */
