@@ -24,12 +24,13 @@
 #define FAULTS_UNTIL_US 8000000u
 #define QUIET_US        13000000u
 #define END_US          14500000u
-#define LAST_ENTRY_US   200000u /* more time for an entry that the leader has just written */
-#define PAUSE_US        3000000u
-#define FULL_US         500000u
-#define LEAD_US         20000u
-#define LONG_CUT_US     4500000u
-#define DAY_NS          INT64_C(86400000000000)
+/* More time for the last entries of the leader itself. An append that overtakes another is sent again within 5 s. */
+#define LAST_ENTRY_US 6000000u
+#define PAUSE_US      3000000u
+#define FULL_US       500000u
+#define LEAD_US       20000u
+#define LONG_CUT_US   4500000u
+#define DAY_NS        INT64_C(86400000000000)
 
 uint64_t sim_random(struct sim *sim, uint64_t below)
 {
