@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "common/check.h"
+#include "common/path.h"
 #include "server/tree/tree_internal.h"
 
 #define JOURNAL_FORMAT 1u
@@ -84,8 +85,7 @@ static struct node_name path_head(struct node_name path, size_t depth)
 
 static bool is_at_or_below(struct node_name path, struct node_name top)
 {
-    return path.len >= top.len && (top.len == 0 || memcmp(path.bytes, top.bytes, top.len) == 0) &&
-           (path.len == top.len || path.bytes[top.len] == '/');
+    return path_is_within(path.bytes, path.len, top.bytes, top.len);
 }
 
 static void prepend(struct buffer *path, const uint8_t *name, size_t len)

@@ -47,7 +47,7 @@ struct word {
     size_t len;
 };
 
-/* What is left of the line. */
+/* The unread rest of the line. */
 struct rest {
     const char *text;
     size_t len;
