@@ -202,16 +202,21 @@ static void send_key(struct sim_client *client, const struct sim_write *write)
     sim_load_send(client, write, OP(KEY, key, key));
 }
 
+/* Creates the client's ephemeral directory, or a file in it. */
+static void send_ephemeral(struct sim_client *client, const struct sim_write *write)
+{
+    char path[32];
+    (void)snprintf(path, sizeof path, "/e%" PRIu64 "%s", client->id,
+                   write->kind == SIM_WRITE_CHILD ? "/c-" : "");
+    send_create(client, write, path);
+}
+
 static void send_write(struct sim_client *client, const struct sim_write *write)
 {
     char path[32];
     char other[32];
-    char dir[32];
-    char child[32];
     (void)snprintf(path, sizeof path, "/r%" PRIu64, client->id);
     (void)snprintf(other, sizeof other, "/l%" PRIu64, client->id);
-    (void)snprintf(dir, sizeof dir, "/e%" PRIu64, client->id);
-    (void)snprintf(child, sizeof child, "/e%" PRIu64 "/c-", client->id);
     switch (write->kind) {
     case SIM_WRITE_SETUP:
     case SIM_WRITE_OUTSIDE: /* Its value is never 0. */
@@ -251,10 +256,8 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
         send_remove(client, write, "/lock");
         break;
     case SIM_WRITE_DIR:
-        send_create(client, write, dir);
-        break;
     case SIM_WRITE_CHILD:
-        send_create(client, write, child);
+        send_ephemeral(client, write);
         break;
     case SIM_WRITE_SWEEP:
         send_sweep(client, write);
