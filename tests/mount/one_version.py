@@ -34,6 +34,8 @@ def sync():
     os.close(fd)
 
 
+# The file must have been created on B. For a name that A has just created, an invalidation may still be on its way to
+# B's kernel, and would undo the bind mount.
 def bind(path):
     target = f'{SCRATCH}/bound-{os.path.basename(path)}'
     write(target, b'')
@@ -115,7 +117,7 @@ def case_each_file_once():
 
 
 def case_bind_mount():
-    write(f'{A}/f', b'')
+    write(f'{B}/f', b'')
     sync()
     bound = bind(f'{B}/f')
     for way in WAYS:
@@ -165,6 +167,7 @@ def case_crowd():
     seed = int(os.environ.get('SEED', random.randrange(1 << 30)))
     print(f'SEED={seed}')
     names = ['far1', 'far2', 'near']
+    write(f'{B}/far1', b'')
     for name in names:
         write(f'{A}/{name}', version(1))
     sync()
