@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "server/clients/writer.h"
+#include "common/check.h"
 #include "server/native/read.h"
 #include "server/tree/tree_history.h"
 
@@ -92,7 +93,10 @@ struct page {
 
 static uint8_t *copy(struct page *page, const uint8_t *bytes, size_t len)
 {
-    return memcpy(obstack_alloc(&page->memory, (int)len), bytes, len);
+    uint8_t *room = obstack_alloc(&page->memory, (int)len);
+
+    CHECK(room != NULL);
+    return memcpy(room, bytes, len);
 }
 
 static ProtobufCBinaryData absolute(struct page *page, struct node_name below)

@@ -295,10 +295,11 @@ write_x() { sh -c "echo '$1' > '$A/f'"; }
 # bats test_tags=timed
 @test "without replicas cached reads work at once on any kernel, writes get EROFS, lookups wait in parallel" {
     local kernel i waiting=()
+    ctl 1 create --dir /d # A mount that has made a directory knows all its names, and would not ask.
+    ctl 3 sync
     for kernel in "" 6.1; do
         QUORUMFS_KERNEL=$kernel OPTIONS="-o timeo=3" mount_tree "a$kernel" 3 1 2
         A=$T/a$kernel
-        mkdir -p "$A/d"
         echo before >"$A/d/f"
         ln -sf f "$A/d/link"
         fails ls -l "$A/d/none"

@@ -103,7 +103,9 @@ static uint64_t hash_node(struct tree *tree, const char *path, uint64_t zxid, ui
         CHECK(tree_xattrs(tree, &at, &trusted, hash_xattr, hash, &attr, &data) == ERR_OK);
     }
     const uint64_t numbers[] = {attr.ino, attr.mzxid, attr.links, attr.creates};
-    hash_bytes(hash, (const uint8_t *)numbers, sizeof numbers);
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        *hash = (*hash ^ numbers[i]) * 0x100000001b3u;
+    }
     buffer_done(&data);
     return attr.creates;
 }
