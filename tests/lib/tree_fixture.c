@@ -578,8 +578,10 @@ enum err fixture_create_ephemeral(struct tree_fixture *fixture, const char *path
 
 enum err fixture_write_with(struct tree_fixture *fixture, const char *path, Wire__WriteOp *op)
 {
-    op->at = AT(path);
-    return fixture_apply(fixture, OP(WRITE, write, op));
+    Wire__WriteOp write = *op;
+
+    write.at = AT(path);
+    return fixture_apply(fixture, OP(WRITE, write, &write));
 }
 
 enum err fixture_write(struct tree_fixture *fixture, const char *path, const char *text)

@@ -29,9 +29,10 @@ static int setup(void **state)
 static void create(struct replica_fixture *fixture, struct client_conn *conn, uint64_t sequence,
                    const char *path, Wire__CreateOp *create_op)
 {
-    create_op->at = AT(path);
-    create_op->kind = WIRE__KIND__KIND_DIR;
-    replica_fixture_send_op(fixture, conn, sequence, OP(CREATE, create, create_op));
+    Wire__CreateOp dir = *create_op;
+    dir.at = AT(path);
+    dir.kind = WIRE__KIND__KIND_DIR;
+    replica_fixture_send_op(fixture, conn, sequence, OP(CREATE, create, &dir));
     assert_int_equal(conn->answer_err, ERR_OK);
 }
 
