@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "server/clients/writer.h"
 #include "common/check.h"
+#include "server/clients/writer.h"
 #include "server/native/read.h"
 #include "server/tree/tree_history.h"
 
