@@ -252,8 +252,9 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     ctl 1 rollout all /config/'a"\b'
     ctl 1 create --dir --mode 0700 /config/closed
     ctl 1 create /config/closed/secret
-    wait_for 10 page_has status '.rollouts | length == 1 and .[0].applied == 2 and .[0].refused == 1'
-    jq -e '.rollouts[0].refusals[0] | .host == "web2" and .output == null' "$T/body"
+    # The page may still show a survey from before the directory was closed.
+    wait_for 10 page_has status '.rollouts | length == 1 and .[0].applied == 2 and .[0].refused == 1
+        and (.[0].refusals[0] | .host == "web2" and .output == null)'
     page_has histories '.histories[0].changes[0].path == "/config/closed"'
 }
 
