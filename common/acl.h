@@ -7,8 +7,7 @@
  * `SCHEME:ID:PERMISSIONS`, the permissions some of the letters cdrwa, and the lines are separated by commas, as in
  * zkCli.sh.
  */
-#ifndef QUORUMFS_COMMON_ACL_H
-#define QUORUMFS_COMMON_ACL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -73,5 +72,3 @@ enum err acl_parse(const char *text, size_t len, struct buffer *out);
 
 /* Appends the text of a list. An empty list prints as acl_open. ERR_MEMORY. */
 enum err acl_print(const uint8_t *list, size_t len, struct buffer *out);
-
-#endif

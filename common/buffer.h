@@ -4,8 +4,7 @@
  *
  * A zeroed struct buffer is an empty one without a maximum of its own. Not thread safe.
  */
-#ifndef QUORUMFS_COMMON_BUFFER_H
-#define QUORUMFS_COMMON_BUFFER_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -75,5 +74,3 @@ static inline uint64_t get_be64(const uint8_t *from)
 {
     return (uint64_t)get_be32(from) << 32 | get_be32(from + 4);
 }
-
-#endif

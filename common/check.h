@@ -3,8 +3,7 @@
  * CHECK asserts conditions that only a bug of ours can break. On in release builds. Data from outside is never
  * CHECKed but refused.
  */
-#ifndef QUORUMFS_COMMON_CHECK_H
-#define QUORUMFS_COMMON_CHECK_H
+#pragma once
 
 #include <stdint.h>
 
@@ -25,5 +24,3 @@ _Noreturn void check_failed(const char *file, int line, const char *what, int64_
             check_failed(__FILE__, __LINE__, #a " " #op " " #b, (int64_t)(a), (int64_t)(b)); \
         }                                                                                    \
     } while (0)
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The name that a client gives itself. It is only displayed.
  */
-#ifndef QUORUMFS_COMMON_CLIENT_NAME_H
-#define QUORUMFS_COMMON_CLIENT_NAME_H
+#pragma once
 
 #include "common/limits.h"
 
@@ -12,5 +11,3 @@ struct client_name {
     char host[HOST_NAME_BYTES_MAX + 1]; /* the address, for a ZooKeeper client */
     char program[PROGRAM_BYTES_MAX + 1];
 };
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The clocks of the machine. Only I/O code reads them: pure modules get the time in their events.
  */
-#ifndef QUORUMFS_COMMON_CLOCK_H
-#define QUORUMFS_COMMON_CLOCK_H
+#pragma once
 
 #include <stdint.h>
 #include <time.h>
@@ -21,5 +20,3 @@ int64_t clock_realtime_ns(void);
 /* Converts a date to nanoseconds since 1970. A date that does not fit (before 1677 or from 2262 on) becomes the
  * nearest whole second that does. */
 int64_t clock_date_ns(const struct timespec *date);
-
-#endif

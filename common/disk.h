@@ -2,8 +2,7 @@
  *
  * Durable writes of files and folders. The functions block, and return 0, or -1 with errno.
  */
-#ifndef QUORUMFS_COMMON_DISK_H
-#define QUORUMFS_COMMON_DISK_H
+#pragma once
 
 #include <stddef.h>
 
@@ -34,5 +33,3 @@ int disk_remove_folder(const char *folder);
  * After an error, some or all earlier writes are lost. The kernel reports each error
  * only once, so a later fsync may still succeed. Returns 0 for pipes and for file systems without support. */
 int disk_flow(int fd) __attribute__((warn_unused_result));
-
-#endif

@@ -5,8 +5,7 @@
  * The numbers are sent over the wire and stored in saved answers, so they never change and are never reused. ERR_OK is
  * zero. Our programs pass the precise error among themselves; errno appears only in replies to FUSE.
  */
-#ifndef QUORUMFS_COMMON_ERR_H
-#define QUORUMFS_COMMON_ERR_H
+#pragma once
 
 /* X(name, number, errno, text) */
 #define ERR_TABLE(X)                                                                               \
@@ -115,5 +114,3 @@ enum err err_from_number(int number);
 
 /* The error that fits an errno of a system call (ENOSPC, ENOMEM, ...); ERR_IO otherwise. */
 enum err err_from_errno(int errno_value);
-
-#endif

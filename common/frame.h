@@ -11,8 +11,7 @@
  *
  * The first byte, D1, distinguishes a frame from ZooKeeper's protocol (00), a four-letter word (a-z) and TLS (16).
  */
-#ifndef QUORUMFS_COMMON_FRAME_H
-#define QUORUMFS_COMMON_FRAME_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -47,5 +46,3 @@ enum err frame_begin(struct buffer *out, size_t *out_start);
 /* Fills in the header of the frame begun at `start`; the last raw_len bytes are raw. ERR_TOO_BIG
  * when above the limits (the buffer is cut back to `start`). */
 enum err frame_end(struct buffer *out, size_t start, size_t raw_len);
-
-#endif

@@ -3,8 +3,7 @@
  * A histogram of durations. The counts only grow, so the difference of two copies describes the time between them.
  * Not thread safe.
  */
-#ifndef QUORUMFS_COMMON_HISTOGRAM_H
-#define QUORUMFS_COMMON_HISTOGRAM_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -32,5 +31,3 @@ void histogram_join(struct histogram *to, const struct histogram *from);
 struct histogram histogram_since(const struct histogram *now, const struct histogram *before);
 /* Returns the upper bound of the bucket that holds the quantile `part` (0 to 1); 0 if the histogram is empty. */
 uint64_t histogram_quantile_us(const struct histogram *histogram, double part);
-
-#endif

@@ -6,8 +6,7 @@
  * key or value do not count. A comment begins with # or ; at the beginning of a line or after a blank. A value in
  * quotes, single or double, is taken literally. Thread: any.
  */
-#ifndef QUORUMFS_COMMON_INI_H
-#define QUORUMFS_COMMON_INI_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -38,5 +37,3 @@ enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buf
 bool ini_next(struct ini *text, struct ini_line *out, struct buffer *error);
 
 void ini_done(struct ini *text);
-
-#endif

@@ -3,8 +3,7 @@
  * Jute, the encoding of ZooKeeper's packets: numbers big-endian, a boolean in a byte, bytes and text
  * after their be32 length (-1: null), a vector after its count (-1: null). Any thread.
  */
-#ifndef QUORUMFS_COMMON_JUTE_H
-#define QUORUMFS_COMMON_JUTE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -56,5 +55,3 @@ void jute_put_int(struct jute_out *out, int32_t value);
 void jute_put_long(struct jute_out *out, int64_t value);
 void jute_put_bytes(struct jute_out *out, const void *bytes, size_t len);
 void jute_put_null(struct jute_out *out); /* writes null instead of bytes, text or a vector */
-
-#endif

@@ -8,8 +8,7 @@
  *
  * The syntax is that of common/ini.h; `name` and `secret` are case-insensitive. Thread: any.
  */
-#ifndef QUORUMFS_COMMON_KEY_FILE_H
-#define QUORUMFS_COMMON_KEY_FILE_H
+#pragma once
 
 #include <stdint.h>
 
@@ -26,5 +25,3 @@ enum err key_file_read(const char *path, char name[KEY_NAME_BYTES_MAX + 1],
 /* Appends the text of such a file. ERR_MEMORY. */
 enum err key_file_write(const char *name, const uint8_t secret[KEY_SECRET_BYTES],
                         struct buffer *out);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Every maximum of quorumfs, with its unit and its reason. At a maximum we refuse, we do not grow.
  */
-#ifndef QUORUMFS_COMMON_LIMITS_H
-#define QUORUMFS_COMMON_LIMITS_H
+#pragma once
 
 #define KIB 1024u
 #define MIB (1024u * 1024u)
@@ -178,5 +177,3 @@
 #define NAMES_KNOWN_MAX         100000u     /* cached name lookups (fs/mount/nodes/names.h) */
 #define VIEW_NODES_BYTES_MAX    (16u * MIB) /* nodes in the view of the past, about 50,000 */
 #define CONTENT_CACHE_BYTES_MAX (64u * MIB) /* contents of closed files, unless cache= says more */
-
-#endif

@@ -6,8 +6,7 @@
  * error: somebody must act; warn: we coped; info: rare state changes; debug: off unless asked.
  * Any thread; a line is written with one write(2).
  */
-#ifndef QUORUMFS_COMMON_LOGGING_H
-#define QUORUMFS_COMMON_LOGGING_H
+#pragma once
 
 enum log_level {
     LOG_LEVEL_NONE = -1, /* for logging_set_level: no line is written */
@@ -29,5 +28,3 @@ void logging_write(enum log_level level, const char *at, const char *event, cons
 #define log_warn(at, event, ...)  logging_write(LOG_LEVEL_WARN, at, event, __VA_ARGS__)
 #define log_info(at, event, ...)  logging_write(LOG_LEVEL_INFO, at, event, __VA_ARGS__)
 #define log_debug(at, event, ...) logging_write(LOG_LEVEL_DEBUG, at, event, __VA_ARGS__)
-
-#endif

@@ -3,8 +3,7 @@
  * Looks up mounts in /proc/self/mountinfo. It touches no mounted file, because a file system whose servers are gone
  * would hang.
  */
-#ifndef QUORUMFS_COMMON_MOUNTED_H
-#define QUORUMFS_COMMON_MOUNTED_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -23,5 +22,3 @@ struct mounted {
  * determined. Call mounted_done on *out in any case. */
 bool mounted_find(const char *path, struct mounted *out);
 void mounted_done(struct mounted *mounted);
-
-#endif

@@ -4,8 +4,7 @@
  * sys/tree.h). Order is memcmp order, and a prefix sorts first. Not thread safe, but concurrent readers are fine
  * while nobody writes.
  */
-#ifndef QUORUMFS_COMMON_OMAP_H
-#define QUORUMFS_COMMON_OMAP_H
+#pragma once
 
 #include <endian.h>
 #include <stdbool.h>
@@ -85,5 +84,3 @@ size_t omap_count(const struct omap *map);
 
 /* The memory that the entries take, for limits. */
 size_t omap_bytes(const struct omap *map);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Text to numbers, sizes, times and addresses, with every bad input refused.
  */
-#ifndef QUORUMFS_COMMON_PARSE_H
-#define QUORUMFS_COMMON_PARSE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -42,5 +41,3 @@ struct source {
 
 /* SUBTREE begins with a slash. It may follow a HOST:PORT without a comma. */
 void parse_source(const char *source, struct source *out);
-
-#endif

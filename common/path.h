@@ -3,8 +3,7 @@
  * Names and paths of the tree. Names are bytes without '/' and NUL, not "." and ".."; each caller passes its length
  * limit, NAME_BYTES_MAX at most. Paths are absolute: "/" or "/name/name", without a closing slash.
  */
-#ifndef QUORUMFS_COMMON_PATH_H
-#define QUORUMFS_COMMON_PATH_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -29,5 +28,3 @@ void path_split(const char *path, size_t len, size_t *out_parent_len, const char
 
 /* True if `path` is `top` or lies below it. The root may be given as "/" or as empty. */
 bool path_is_within(const void *path, size_t len, const void *top, size_t top_len);
-
-#endif

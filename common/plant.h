@@ -3,8 +3,7 @@
  * Bugs that are planted on purpose, to see whether the simulator finds them (`make sim-teeth`). The
  * programs and all other tests are built without QUORUMFS_PLANTS: they contain none of these bugs.
  */
-#ifndef QUORUMFS_COMMON_PLANT_H
-#define QUORUMFS_COMMON_PLANT_H
+#pragma once
 
 enum plant {
     PLANT_NONE,
@@ -66,6 +65,4 @@ extern enum plant planted; /* tests/sim/sim_teeth.c */
 #define PLANT(name, buggy, right) (planted == PLANT_##name ? (buggy) : (right))
 #else
 #define PLANT(name, buggy, right) (right)
-#endif
-
 #endif

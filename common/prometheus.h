@@ -2,8 +2,7 @@
  *
  * Metrics in the Prometheus text format. The functions add the prefix quorumfs_ to every name.
  */
-#ifndef QUORUMFS_COMMON_PROMETHEUS_H
-#define QUORUMFS_COMMON_PROMETHEUS_H
+#pragma once
 
 #include <stdint.h>
 
@@ -19,5 +18,3 @@ enum err prometheus_value(struct buffer *out, const char *name, const char *labe
 /* Appends a histogram, with its durations in seconds. */
 enum err prometheus_histogram(struct buffer *out, const char *name, const char *labels,
                               const struct histogram *from);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * How this host runs the replica as a service (packaging/systemd, packaging/user). Thread: the main thread.
  */
-#ifndef QUORUMFS_COMMON_SERVICE_H
-#define QUORUMFS_COMMON_SERVICE_H
+#pragma once
 
 #include <pwd.h>
 #include <stdbool.h>
@@ -14,5 +13,3 @@
 const struct passwd *service_user(void);
 /* True if the unit is installed, and the administrator has neither replaced nor extended it. */
 bool service_is_as_shipped(void);
-
-#endif

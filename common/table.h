@@ -4,8 +4,7 @@
  * Include this, never <uthash.h>. After HASH_ADD the table was out of memory exactly if the added
  * element's `hh.tbl` is NULL.
  */
-#ifndef QUORUMFS_COMMON_TABLE_H
-#define QUORUMFS_COMMON_TABLE_H
+#pragma once
 
 #include <xxhash.h>
 
@@ -13,5 +12,3 @@
 #define HASH_FUNCTION(key, key_len, hash) ((hash) = (unsigned)XXH3_64bits((key), (key_len)))
 
 #include <uthash.h>
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Formats names and paths safely for terminals and scripts.
  */
-#ifndef QUORUMFS_COMMON_TEXT_H
-#define QUORUMFS_COMMON_TEXT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -31,5 +30,3 @@ struct short_text {
 /* Rounded for people: "19 MiB", "1.5 GiB"; "40 ms", "12 s", "60 min". */
 struct short_text text_of_bytes(uint64_t bytes);
 struct short_text text_of_ms(uint64_t ms);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The version of all programs; CHANGELOG.md says what is in it.
  */
-#ifndef QUORUMFS_COMMON_VERSION_H
-#define QUORUMFS_COMMON_VERSION_H
+#pragma once
 
 #define QUORUMFS_RELEASE "0.1.0"
 
@@ -33,5 +32,3 @@ extern const char version_text[];
 #define FEATURE_HISTORY   12u /* histories of directories, reports of hosts */
 #define FEATURE_SUBTREES  12u /* one entry removes many nodes */
 #define FEATURE_LEVEL_MAX FEATURE_HISTORY
-
-#endif

@@ -5,8 +5,7 @@
  *
  * One call of wire_free frees everything that an unpack function returns. Any thread.
  */
-#ifndef QUORUMFS_COMMON_WIRE_H
-#define QUORUMFS_COMMON_WIRE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -53,5 +52,3 @@ static inline ProtobufCBinaryData wire_bytes(const void *data, size_t len)
     ProtobufCBinaryData bytes = {.len = len, .data = (uint8_t *)(uintptr_t)data};
     return bytes;
 }
-
-#endif

@@ -3,8 +3,7 @@
  * The user-visible words for protocol values, in the attributes of a mount and the output of quorumctl. Pure;
  * returned strings are static.
  */
-#ifndef QUORUMFS_WORD_H
-#define QUORUMFS_WORD_H
+#pragma once
 
 #include <stddef.h>
 
@@ -20,5 +19,3 @@ const char *word_of_lifetime(Wire__Lifetime lifetime);
 
 /* ERR_INVALID: there is no such word; *out unchanged. */
 enum err word_to_lifetime(const char *word, size_t len, Wire__Lifetime *out);
-
-#endif

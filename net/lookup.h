@@ -2,8 +2,7 @@
  *
  * Resolves host names in the background. Call all functions from the loop thread.
  */
-#ifndef QUORUMFS_NET_LOOKUP_H
-#define QUORUMFS_NET_LOOKUP_H
+#pragma once
 
 #include <netdb.h>
 #include <stdint.h>
@@ -35,5 +34,3 @@ void lookup_leave(struct lookup_waiter *waiter);
 
 /* Drops all lookups without waiting for them. All waiters must have left. */
 void lookup_list_done(struct lookup_list *lookups);
-
-#endif

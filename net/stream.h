@@ -7,8 +7,7 @@
  * All streams of a loop share a hub. A turn of the loop is: stream_hub_resume, the owner's work, stream_hub_flush,
  * waiting. Call all functions from the loop thread.
  */
-#ifndef QUORUMFS_NET_STREAM_H
-#define QUORUMFS_NET_STREAM_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -161,5 +160,3 @@ int stream_fd(const struct stream *stream);
 void stream_address(const struct stream *stream, char *to, size_t to_bytes);
 
 bool stream_is_unix(const struct stream *stream);
-
-#endif

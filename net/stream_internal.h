@@ -3,8 +3,7 @@
  * Declarations shared by stream.c (life, reading, the hub), stream_open.c (accepting and dialing), stream_write.c
  * (sending). Private to these files. "Sealed" means encrypted.
  */
-#ifndef QUORUMFS_NET_STREAM_INTERNAL_H
-#define QUORUMFS_NET_STREAM_INTERNAL_H
+#pragma once
 
 #include "common/limits.h"
 #include "net/stream.h"
@@ -109,5 +108,3 @@ void stream_flush(struct stream *stream);
 
 /* Stops counting the bytes of stream_send_large separately. */
 void stream_forget_large(struct stream *stream);
-
-#endif

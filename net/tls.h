@@ -10,8 +10,7 @@
  *
  * One thread at a time for each struct tls.
  */
-#ifndef QUORUMFS_NET_TLS_H
-#define QUORUMFS_NET_TLS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -85,5 +84,3 @@ enum err tls_subject(const struct tls *tls, struct buffer *out);
 
 /* The reason for a failure, as a sentence for the local log. Valid as long as the struct. */
 const char *tls_reason(const struct tls *tls);
-
-#endif

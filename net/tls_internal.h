@@ -2,8 +2,7 @@
  *
  * Between tls.c and tls_certificates.c. Nobody else includes this.
  */
-#ifndef QUORUMFS_NET_TLS_INTERNAL_H
-#define QUORUMFS_NET_TLS_INTERNAL_H
+#pragma once
 
 #include <openssl/ssl.h>
 
@@ -18,5 +17,3 @@ SSL_CTX *tls_make_server_context(void);
 
 /* Appends a name as Java's X500Principal.getName does. ERR_MEMORY. */
 enum err tls_append_name(const X509_NAME *name, struct buffer *out);
-
-#endif

@@ -7,8 +7,7 @@
  * carries out all effects: it saves and sends entries, applies them, and then sends answers and events. All functions
  * are called by the thread of the loop.
  */
-#ifndef QUORUMFS_REPLICA_H
-#define QUORUMFS_REPLICA_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -87,5 +86,3 @@ bool replica_is_serving(const struct replica *replica);
 void replica_transfer_leader(struct replica *replica);
 
 void replica_raft_status(const struct replica *replica, struct raft_status *out);
-
-#endif

@@ -3,8 +3,7 @@
  * Private to the files of this folder, which connect the modules of a replica: replica_life.c (new, start, free),
  * replica_peer.c (messages of other replicas), replica.c (the turn), notify.c and losses.c (lost log data).
  */
-#ifndef QUORUMFS_SERVER_REPLICA_INTERNAL_H
-#define QUORUMFS_SERVER_REPLICA_INTERNAL_H
+#pragma once
 
 #include "server/base/newest_members.h"
 #include "server/base/state.h"
@@ -67,5 +66,3 @@ void notify_begin(struct replica *replica, uint64_t index, const struct tree_res
 void notify_end(struct replica *replica, uint64_t index);
 /* Sends as many notifications as one turn allows. Returns the work done, counted in changes. */
 size_t notify_continue(struct replica *replica);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Functions on calls that call.c, giveup.c and older.c share.
  */
-#ifndef QUORUMFS_CLIENT_CALL_H
-#define QUORUMFS_CLIENT_CALL_H
+#pragma once
 
 #include "fs/client/client_internal.h"
 
@@ -50,5 +49,3 @@ void giveup_canceled(struct client *client, struct call *cancel, enum err err,
 
 /* True if the write's own answer may end it. False if the write must wait for the answer to its cancel. */
 bool giveup_may_end(struct client *client, struct call *call, enum err err);
-
-#endif

@@ -10,8 +10,7 @@
  * All functions run on the thread of the loop given to client_new. Callbacks come from the loop,
  * never from within client_call.
  */
-#ifndef QUORUMFS_CLIENT_H
-#define QUORUMFS_CLIENT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -160,5 +159,3 @@ void client_explain(const struct client *client, struct buffer *out);
 
 /* Gets the session's key, with which another process can close the session if this one cannot. */
 void client_get_key(const struct client *client, struct client_key *out);
-
-#endif

@@ -5,8 +5,7 @@
  * (requests), events.c (events, forgets, reclaims), watch.c (streams of changes), message.c (messages), link.c
  * (frames), servers.c (addresses). Outside this folder only tests include it.
  */
-#ifndef QUORUMFS_CLIENT_INTERNAL_H
-#define QUORUMFS_CLIENT_INTERNAL_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/limits.h"
@@ -296,5 +295,3 @@ void watches_detached(struct client *client);
 void watches_restored(struct client *client);
 /* Sends the watches that the replica of this link does not have yet. */
 void watches_pump(struct client *client);
-
-#endif

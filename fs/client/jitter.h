@@ -2,12 +2,9 @@
  *
  * Random numbers for jitter, so that thousands of clients do not act at the same moment. Not for secrets.
  */
-#ifndef QUORUMFS_CLIENT_JITTER_H
-#define QUORUMFS_CLIENT_JITTER_H
+#pragma once
 
 #include <stdint.h>
 
 /* Returns a number from 0 to limit - 1. `limit` must not be 0. */
 uint64_t jitter_below(uint64_t limit);
-
-#endif

@@ -3,8 +3,7 @@
  * One connection to one replica: sends and receives frames. Knows nothing of messages, sessions and
  * calls. Runs on the loop's thread.
  */
-#ifndef QUORUMFS_CLIENT_LINK_H
-#define QUORUMFS_CLIENT_LINK_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -56,5 +55,3 @@ bool link_is_full(const struct link *link);
 
 /* Closes the link; only `released` follows. NULL is fine. */
 void link_close(struct link *link);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Sends and receives messages over a link, one in each frame.
  */
-#ifndef QUORUMFS_CLIENT_MESSAGE_H
-#define QUORUMFS_CLIENT_MESSAGE_H
+#pragma once
 
 #include "common/wire.h"
 #include "fs/client/link.h"
@@ -18,5 +17,3 @@ void message_send(struct link *link, const Wire__ToReplica *message);
 /* Unpacks the message of a frame into *out; free it with wire_free. Returns NULL on success, else a
  * phrase that describes the error. */
 const char *message_take(const struct frame *frame, Wire__ToClient **out);
-
-#endif

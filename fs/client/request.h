@@ -8,8 +8,7 @@
  *
  * Each macro yields a pointer that is valid until the end of the enclosing block. Bytes are not copied.
  */
-#ifndef QUORUMFS_CLIENT_REQUEST_H
-#define QUORUMFS_CLIENT_REQUEST_H
+#pragma once
 
 #include "common/wire.h"
 
@@ -77,5 +76,3 @@
 #define REQUEST_SESSION_CLOSE(...)           \
     REQUEST_OP(SESSION_CLOSE, session_close, \
                WIRE(SessionCloseOp, session_close_op, .session = __VA_ARGS__))
-
-#endif

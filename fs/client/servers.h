@@ -3,8 +3,7 @@
  * A client's list of servers: first those that the user named, then those learned from replicas.
  * Each entry records why the server could not be used.
  */
-#ifndef QUORUMFS_CLIENT_SERVERS_H
-#define QUORUMFS_CLIENT_SERVERS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -48,5 +47,3 @@ bool servers_all_refuse(const struct servers *servers);
 
 /* Appends "ADDRESS: REASON; ADDRESS: REASON" for all servers. */
 void servers_explain(const struct servers *servers, struct buffer *out);
-
-#endif

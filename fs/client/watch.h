@@ -7,8 +7,7 @@
  * Thread and callbacks as in client.h: callbacks come from the loop, never from within a function
  * of this header. They may call any of these functions, even client_watch_end on their own watch.
  */
-#ifndef QUORUMFS_CLIENT_WATCH_H
-#define QUORUMFS_CLIENT_WATCH_H
+#pragma once
 
 #include "fs/client/client.h"
 
@@ -53,5 +52,3 @@ void client_watch_end(struct client_watch *watch);
 
 /* The zxid up to which all changes have been delivered; 0: not known yet. */
 uint64_t client_watch_zxid(const struct client_watch *watch);
-
-#endif

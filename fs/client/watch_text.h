@@ -3,8 +3,7 @@
  * Formats changes as lines for quorumctl watch and `.quorumfs/events`: `ZXID EVENT PATH VERSION [NEW-PATH]`, or `ZXID
  * gap FROM-TO` for changes that are no longer known. Each path is one word (text_escape).
  */
-#ifndef QUORUMFS_CLIENT_WATCH_TEXT_H
-#define QUORUMFS_CLIENT_WATCH_TEXT_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/wire.h"
@@ -16,5 +15,3 @@ const char *watch_text_event(const Wire__Change *change);
  * `root` are omitted; a rename into or out of it appears as created or removed. ERR_MEMORY. */
 enum err watch_text_change(const Wire__Change *change, const char *root, struct buffer *out);
 enum err watch_text_gap(uint64_t from, uint64_t to, struct buffer *out);
-
-#endif

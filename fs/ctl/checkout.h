@@ -7,8 +7,7 @@
  * file and change each directory. Symbolic links are copied and never followed. The data of a directory is a file, as
  * in mounts.
  */
-#ifndef QUORUMFS_CTL_CHECKOUT_H
-#define QUORUMFS_CTL_CHECKOUT_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -34,5 +33,3 @@ enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid
 
 /* Removes the folder with all its content, including files added later, and zeroes the struct. */
 void checkout_done(struct checkout *checkout);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * State and helpers that the commands of quorumctl share. One process runs one command, once.
  */
-#ifndef QUORUMFS_CTL_H
-#define QUORUMFS_CTL_H
+#pragma once
 
 #include <limits.h>
 #include <stdbool.h>
@@ -239,5 +238,3 @@ void ctl_mode_text(const Wire__Attr *attr, char out[11]);
 
 /* Formats a time as in "2026-01-31 12:00:00.123456789 UTC". */
 void ctl_time_text(int64_t time_ns, char out[40]);
-
-#endif

@@ -6,8 +6,7 @@
  * Killing the children repeatedly until none is left therefore ends the whole family, even
  * processes that have left the program's process group.
  */
-#ifndef QUORUMFS_CTL_FAMILY_H
-#define QUORUMFS_CTL_FAMILY_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -34,5 +33,3 @@ void family_kill(struct family *family);
 
 /* The program's exit code, or 128 plus the number of the signal that killed it. */
 int family_code(const struct family *family);
-
-#endif

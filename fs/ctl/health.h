@@ -2,8 +2,7 @@
  *
  * Prints a replica's health report. `health` is NULL if the replica is too old to send one.
  */
-#ifndef QUORUMFS_CTL_HEALTH_H
-#define QUORUMFS_CTL_HEALTH_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -13,5 +12,3 @@ void health_print_summary(const Wire__Health *health);
 void health_print_members(const Wire__Health *health);
 /* Sets "health" and "members"; unknown figures are null. */
 void health_put_json(json_t *object, const Wire__Health *health);
-
-#endif

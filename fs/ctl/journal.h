@@ -3,8 +3,7 @@
  * Reads the changes at and below a path from its history, newest first. If the path or one of its ancestors was
  * renamed, the changes before the rename are read under the old path.
  */
-#ifndef QUORUMFS_CTL_JOURNAL_H
-#define QUORUMFS_CTL_JOURNAL_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -39,5 +38,3 @@ void journal_done(struct journal *journal);
 
 /* True if `path` is the directory `dir` or is below it. */
 bool journal_is_within(ProtobufCBinaryData path, ProtobufCBinaryData dir);
-
-#endif

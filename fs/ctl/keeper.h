@@ -8,8 +8,7 @@
  * Before keeper_run, a terminating signal, the death of the launcher or the timeout of keeper_limit_wait sets
  * ctl->interrupted. Pending requests are then canceled, and keeper_stop_code returns the exit code.
  */
-#ifndef QUORUMFS_CTL_KEEPER_H
-#define QUORUMFS_CTL_KEEPER_H
+#pragma once
 
 #include "fs/ctl/family.h"
 #include "fs/ctl/launcher.h"
@@ -79,5 +78,3 @@ enum ctl_exit keeper_run(struct keeper *keeper);
 
 /* Call after the program has ended. Later requests wait for up to one session timeout. */
 void keeper_begin_cleanup(struct keeper *keeper);
-
-#endif

@@ -21,8 +21,7 @@
  * is case 1. While a keeper runs, the launcher has no event loop and never waits for the ensemble, so
  * it always forwards signals.
  */
-#ifndef QUORUMFS_CTL_LAUNCHER_H
-#define QUORUMFS_CTL_LAUNCHER_H
+#pragma once
 
 #include <signal.h>
 #include <stdatomic.h>
@@ -77,5 +76,3 @@ sigset_t launcher_signals(void);
 /* Returns the terminal to the launcher's process group if the program's group has it. Keeper or launcher
  * may call this. */
 void launcher_take_terminal(const struct launcher *launcher, pid_t program);
-
-#endif

@@ -17,8 +17,7 @@
  *     3/16     the launcher kills the keeper, which must be frozen (launcher.h)
  *     4/16     the ensemble may end the session, and others get the lock (client.h)
  */
-#ifndef QUORUMFS_CTL_LEASE_GUARD_H
-#define QUORUMFS_CTL_LEASE_GUARD_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -52,5 +51,3 @@ enum lease_guard_state lease_guard_update(struct lease_guard *guard,
 
 /* The time at which the launcher kills the keeper, unless it gets a later time first. */
 uint64_t lease_guard_launcher_kills_ms(const struct lease_guard *guard);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Reads the children of a node, page by page.
  */
-#ifndef QUORUMFS_CTL_LIST_H
-#define QUORUMFS_CTL_LIST_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -26,5 +25,3 @@ enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list);
 /* Appends the node itself as a single entry, with the path of the address as its name. */
 enum err list_self(struct ctl *ctl, Wire__Address *at, struct list *list);
 void list_done(struct list *list);
-
-#endif

@@ -3,8 +3,7 @@
  * Turns the changes of a journal into the lines of `quorumctl log`. The steps that one program takes to save one file
  * become one line (docs/history.md, "Who changed a file"). Pure.
  */
-#ifndef QUORUMFS_CTL_LOG_LINES_H
-#define QUORUMFS_CTL_LOG_LINES_H
+#pragma once
 
 #include "fs/ctl/journal.h"
 
@@ -43,5 +42,3 @@ struct log_line {
  * own line. The caller frees *out. ERR_MEMORY. */
 enum err log_lines_make(const struct journal_change *changes, size_t count, bool joins,
                         struct log_line **out, size_t *out_count);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Converts the WHEN of an option to a zxid, and checks that the path's history still covers that moment.
  */
-#ifndef QUORUMFS_CTL_MOMENT_H
-#define QUORUMFS_CTL_MOMENT_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 #include "fs/ctl/when.h"
@@ -44,5 +43,3 @@ struct moment_text {
 
 /* "zxid 8101", or "2026-12-20 18:00:00 UTC (zxid 8101)" if the time is not 0. */
 struct moment_text moment_format(int64_t time_ns, uint64_t zxid);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Helpers that look up or create one node.
  */
-#ifndef QUORUMFS_CTL_NODE_H
-#define QUORUMFS_CTL_NODE_H
+#pragma once
 
 #include "fs/ctl/pipeline.h"
 
@@ -37,5 +36,3 @@ enum err node_lookup_at(struct ctl *ctl, Wire__Address *at, Wire__Answer **out);
 /* Looks up a node, creating it empty and of this kind if it is missing. */
 enum err node_ensure(struct ctl *ctl, const struct buffer *path, Wire__Kind kind,
                      Wire__Answer **out);
-
-#endif

@@ -3,8 +3,7 @@
  * Pipelines the changes of one command, so that they do not each wait for a disk flush. They are
  * applied in the order in which they were started.
  */
-#ifndef QUORUMFS_CTL_PIPELINE_H
-#define QUORUMFS_CTL_PIPELINE_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -21,5 +20,3 @@ enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request);
 
 /* Waits for all answers. Returns pipeline->err. */
 enum err pipeline_wait(struct pipeline *pipeline);
-
-#endif

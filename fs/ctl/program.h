@@ -2,8 +2,7 @@
  *
  * Starts the program of a keeper.
  */
-#ifndef QUORUMFS_CTL_PROGRAM_H
-#define QUORUMFS_CTL_PROGRAM_H
+#pragma once
 
 #include "fs/ctl/launcher.h"
 
@@ -12,5 +11,3 @@
  * in *out, else the exit code for the failure, which was reported on stderr. */
 enum ctl_exit program_start(const struct ctl *ctl, const struct launcher *launcher,
                             char *const *arguments, pid_t *out);
-
-#endif

@@ -3,8 +3,7 @@
  * Acquires a lock for a keeper: waits in the ensemble's fair queue, across reconnects and lost
  * sessions.
  */
-#ifndef QUORUMFS_CTL_QUEUE_H
-#define QUORUMFS_CTL_QUEUE_H
+#pragma once
 
 #include "fs/ctl/keeper.h"
 
@@ -38,5 +37,3 @@ bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock);
 
 /* Releases the lock; call after keeper_begin_cleanup. If that fails, the end of the session releases it. */
 void queue_release(struct keeper *keeper, const struct queue_lock *lock);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Ephemeral nodes that exist while a keeper's program runs.
  */
-#ifndef QUORUMFS_CTL_REGISTER_H
-#define QUORUMFS_CTL_REGISTER_H
+#pragma once
 
 #include "fs/ctl/keeper.h"
 
@@ -25,5 +24,3 @@ enum err register_make(struct keeper *keeper, struct registration *registration)
 void register_remove(struct keeper *keeper, struct registration *registration);
 
 void register_done(struct registration *registration);
-
-#endif

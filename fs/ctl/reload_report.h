@@ -2,8 +2,7 @@
  *
  * Sends the reports of watch --exec in the background (docs/rollout.md).
  */
-#ifndef QUORUMFS_CTL_RELOAD_REPORT_H
-#define QUORUMFS_CTL_RELOAD_REPORT_H
+#pragma once
 
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
@@ -37,5 +36,3 @@ void reporter_send(struct reporter *reporter, const struct report *report);
 
 /* Waits a moment for a report that is in flight, then ends the session. */
 void reporter_done(struct reporter *reporter);
-
-#endif

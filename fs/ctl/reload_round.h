@@ -2,8 +2,7 @@
  *
  * One round of watch --exec: reads the state that this host may take, runs the commands and reports the result.
  */
-#ifndef QUORUMFS_CTL_RELOAD_ROUND_H
-#define QUORUMFS_CTL_RELOAD_ROUND_H
+#pragma once
 
 #include "fs/ctl/reload_report.h"
 #include "fs/ctl/reload_shell.h"
@@ -53,5 +52,3 @@ bool rounds_need_polls(const struct rounds *rounds);
 
 /* Sends such a report if it is due. Call it only while no change is pending. */
 void rounds_poll(struct rounds *rounds);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Runs the commands of watch --exec with /bin/sh, and can keep the end of their output.
  */
-#ifndef QUORUMFS_CTL_RELOAD_SHELL_H
-#define QUORUMFS_CTL_RELOAD_SHELL_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -33,5 +32,3 @@ int shell_run(struct shell *shell, const char *command, bool captures);
 void shell_tail(const struct shell *shell, struct buffer *out);
 
 void shell_done(struct shell *shell);
-
-#endif

@@ -3,8 +3,7 @@
  * One state of the watched path, as the commands of watch --exec get it: a private file, a private copy of a directory,
  * and environment variables.
  */
-#ifndef QUORUMFS_CTL_RELOAD_STATE_H
-#define QUORUMFS_CTL_RELOAD_STATE_H
+#pragma once
 
 #include "fs/ctl/checkout.h"
 
@@ -45,5 +44,3 @@ void state_explain(const struct ctl *ctl, const struct state *state, const uint8
 
 /* Removes all private files and zeroes the struct. */
 void state_done(struct state *state);
-
-#endif

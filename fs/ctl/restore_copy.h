@@ -3,8 +3,7 @@
  * Recreates a node of a snapshot in the running ensemble, with its subtree and all
  * metadata.
  */
-#ifndef QUORUMFS_CTL_RESTORE_COPY_H
-#define QUORUMFS_CTL_RESTORE_COPY_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 #include "fs/ctl/saved.h"
@@ -28,5 +27,3 @@ struct restore_copy {
  * error, the nodes created so far remain. */
 enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *from, uint64_t to,
                           const char *name);
-
-#endif

@@ -4,8 +4,7 @@
  * exists is used again, wherever it is now. Else the node that has the name today is used, if it is of the same kind.
  * So a restore keeps watches, locks and open files where it can. Pure.
  */
-#ifndef QUORUMFS_CTL_RESTORE_MATCH_H
-#define QUORUMFS_CTL_RESTORE_MATCH_H
+#pragma once
 
 #include "fs/ctl/subtree.h"
 
@@ -32,5 +31,3 @@ enum err restore_match(const struct subtree *past, const struct subtree *today,
  * SUBTREE_NONE. ERR_MEMORY. */
 enum err restore_match_child(const struct subtree *today, size_t dir,
                              const struct subtree_node *past, size_t *out);
-
-#endif

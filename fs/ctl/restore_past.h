@@ -2,8 +2,7 @@
  *
  * quorumctl restore --at: restores a file or directory from its history, in one transaction.
  */
-#ifndef QUORUMFS_CTL_RESTORE_PAST_H
-#define QUORUMFS_CTL_RESTORE_PAST_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -23,5 +22,3 @@ struct restore_request {
 
 /* Restores a path in place, over the open session. Prints nothing but errors. */
 enum ctl_exit restore_past_path(struct ctl *ctl, struct restore_request *request);
-
-#endif

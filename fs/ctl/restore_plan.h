@@ -7,8 +7,7 @@
  * Each part that changes or removes a node of today checks that node's inode number and data version. So the
  * transaction fails if somebody has written such a node since it was read.
  */
-#ifndef QUORUMFS_CTL_RESTORE_PLAN_H
-#define QUORUMFS_CTL_RESTORE_PLAN_H
+#pragma once
 
 #include "fs/ctl/restore_match.h"
 
@@ -84,5 +83,3 @@ void plan_create(struct plan *plan, size_t index);
 
 /* Adds the parts that give a node its past data, owner, attributes and mode. */
 void plan_content(struct plan *plan, size_t index);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The state of the rollouts at and below a path: all pages of a RolloutRead, added up.
  */
-#ifndef QUORUMFS_CTL_ROLLOUT_TABLE_H
-#define QUORUMFS_CTL_ROLLOUT_TABLE_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -33,5 +32,3 @@ void rollout_print(const struct rollout_table *table, bool is_long);
 void rollout_print_pins(const struct rollout_table *table);
 /* An object with the lists "paths" and "hosts". */
 json_t *rollout_json(const struct rollout_table *table);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * quorumctl rollout wait --undo: reverts refused changes.
  */
-#ifndef QUORUMFS_CTL_ROLLOUT_UNDO_H
-#define QUORUMFS_CTL_ROLLOUT_UNDO_H
+#pragma once
 
 #include "fs/ctl/rollout_table.h"
 
@@ -11,5 +10,3 @@
  * or adds the list "undo" to `json` if that is not NULL. Needs a session. */
 void rollout_undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
                   json_t *json);
-
-#endif

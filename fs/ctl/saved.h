@@ -5,8 +5,7 @@
  *
  * The rows are stored in an unlinked file in TMPDIR or /var/tmp. Memory does not grow with the snapshot.
  */
-#ifndef QUORUMFS_CTL_SAVED_H
-#define QUORUMFS_CTL_SAVED_H
+#pragma once
 
 #include <fcntl.h>
 
@@ -26,5 +25,3 @@ enum err saved_open(const char *path, void (*each_mib)(void *arg), void *arg, st
 /* The tree is read-only: changes are discarded. */
 struct tree *saved_tree(const struct saved *saved);
 void saved_close(struct saved *saved); /* NULL is fine */
-
-#endif

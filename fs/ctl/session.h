@@ -2,8 +2,7 @@
  *
  * The list of sessions, for quorumctl session and quorumctl top.
  */
-#ifndef QUORUMFS_CTL_SESSION_H
-#define QUORUMFS_CTL_SESSION_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -13,5 +12,3 @@ enum err session_page(struct ctl *ctl, uint64_t after, Wire__Answer **out);
 
 /* Prints "web1 quorumfs 192.0.2.1:4711", or the parts that are known. */
 void session_print_client(const Wire__Session *session);
-
-#endif

@@ -3,8 +3,7 @@
  * Declarations shared by setup.c, which writes a new host's files, and setup_key.c, which
  * distributes the ensemble's key.
  */
-#ifndef QUORUMFS_CTL_SETUP_H
-#define QUORUMFS_CTL_SETUP_H
+#pragma once
 
 #include "common/limits.h"
 #include "fs/ctl/ctl.h"
@@ -39,5 +38,3 @@ bool setup_give_key(struct setup *setup);
 /* Prompts for the code, fetches the key from the first host, stores it with `write` and confirms to
  * the first host. False: reported on stderr. */
 bool setup_take_key(struct setup *setup, bool (*write)(struct setup *setup));
-
-#endif

@@ -3,8 +3,7 @@
  * Holds the names and metadata of a subtree in memory. The subtree is either the current one ("today") or that of a
  * past moment. Its root is called the top.
  */
-#ifndef QUORUMFS_CTL_SUBTREE_H
-#define QUORUMFS_CTL_SUBTREE_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -79,5 +78,3 @@ bool subtree_has_xattr(const Wire__Answer *answer, const Wire__Xattr *xattr);
 
 /* True if the ZooKeeper ACLs are equal. */
 bool subtree_has_same_acl(const Wire__Answer *a, const Wire__Answer *b);
-
-#endif

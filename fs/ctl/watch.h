@@ -2,8 +2,7 @@
  *
  * Declarations shared by watch.c (the command and its output) and reload.c (--exec).
  */
-#ifndef QUORUMFS_CTL_WATCH_H
-#define QUORUMFS_CTL_WATCH_H
+#pragma once
 
 #include <signal.h>
 
@@ -58,5 +57,3 @@ void reload_gap(void *arg, uint64_t from, uint64_t to);
 
 /* Runs until the watch is over, or for one round with --once. */
 enum ctl_exit reload_run(struct watching *watching, const struct reload_options *options);
-
-#endif

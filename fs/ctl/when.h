@@ -2,8 +2,7 @@
  *
  * Parses and formats the WHEN of --at (docs/history.md, "Naming a moment"). Times without a zone are local.
  */
-#ifndef QUORUMFS_CTL_WHEN_H
-#define QUORUMFS_CTL_WHEN_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -38,5 +37,3 @@ struct when_text when_format_duration(uint64_t ms);
 
 /* True if local time is UTC all year. */
 bool when_is_utc(void);
-
-#endif

@@ -17,8 +17,7 @@
  *
  * One thread, the loop of struct ctl; the library's own threads stay within migrate_zookeeper.c.
  */
-#ifndef QUORUMFS_MIGRATE_H
-#define QUORUMFS_MIGRATE_H
+#pragma once
 
 #include <sys/queue.h>
 
@@ -285,5 +284,3 @@ void migrate_note_losses(struct migration *migration, const char *path,
 void migrate_lost_done(struct migration *migration);
 /* Prints the result on stdout. `verb`: "imported" or "exported". */
 void migrate_summary(const struct migration *migration, const char *verb);
-
-#endif

@@ -3,8 +3,7 @@
  * A place is a location in ZooKeeper: zk://HOST:PORT[,HOST:PORT...]/PATH. Also holds what its servers last reported.
  * One thread.
  */
-#ifndef QUORUMFS_MIGRATE_PLACE_H
-#define QUORUMFS_MIGRATE_PLACE_H
+#pragma once
 
 #include "fs/ctl/ctl.h"
 
@@ -28,5 +27,3 @@ void migrate_place_done(struct migrate_place *place);
  * srvr. ERR_UNSUPPORTED: the servers do not report them; ERR_CLOSED: no server answers. */
 enum err migrate_place_ask(struct migrate_place *place, uint32_t timeout_ms, uint64_t *out_zxid,
                            uint64_t *out_clients);
-
-#endif

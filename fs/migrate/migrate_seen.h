@@ -2,8 +2,7 @@
  *
  * The set of copied nodes, as 64-bit hashes. With a million nodes, one import in 10^7 has a collision.
  */
-#ifndef QUORUMFS_MIGRATE_SEEN_H
-#define QUORUMFS_MIGRATE_SEEN_H
+#pragma once
 
 #include "fs/migrate/migrate.h"
 
@@ -17,5 +16,3 @@ void migrate_seen_drop(struct migrate_seen *seen, uint64_t hash);
 uint64_t migrate_hash_path(const char *path, size_t len);
 uint64_t migrate_hash_node(const char *path, const struct migrate_node *node);
 uint64_t migrate_hash_names(const char *path, const struct migrate_node *node);
-
-#endif

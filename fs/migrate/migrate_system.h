@@ -2,8 +2,7 @@
  *
  * Classifies ZooKeeper's system nodes (/zookeeper and the quotas) for migrate.c. Paths are C strings.
  */
-#ifndef QUORUMFS_MIGRATE_SYSTEM_H
-#define QUORUMFS_MIGRATE_SYSTEM_H
+#pragma once
 
 #include "fs/migrate/migrate.h"
 
@@ -25,5 +24,3 @@ bool migrate_is_open_quota(const struct migration *migration, const struct buffe
 /* True for a node that is not copied because each ensemble has its own. An import to the same paths does copy
  * quotas. */
 bool migrate_is_per_ensemble(const struct migration *migration, const char *from, const char *to);
-
-#endif

@@ -3,8 +3,7 @@
  * Takes over the FUSE connection of a killed mount process, with the nodes that the kernel references and the files
  * that programs have open. Unpublished changes and locks are lost.
  */
-#ifndef QUORUMFS_ADOPT_H
-#define QUORUMFS_ADOPT_H
+#pragma once
 
 #include "common/err.h"
 #include "fs/mount/base/mount.h"
@@ -15,5 +14,3 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
 
 /* Step 2, once the device exists: reopens the files and invalidates the kernel's caches. */
 void adopt_files(struct mount *mount);
-
-#endif

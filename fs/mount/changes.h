@@ -2,8 +2,7 @@
  *
  * Applies changes made elsewhere, from the event stream, to this mount's tables and the kernel's caches.
  */
-#ifndef QUORUMFS_CHANGES_H
-#define QUORUMFS_CHANGES_H
+#pragma once
 
 #include "fs/mount/base/mount.h"
 
@@ -19,5 +18,3 @@ void changes_detached(struct mount *mount);
 /* Forgets the cached state so that it is fetched again. Call before changes_attached when the ensemble has come back
  * with older data than this mount has seen (client_status.restores). */
 void changes_restored(struct mount *mount);
-
-#endif

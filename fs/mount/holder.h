@@ -5,8 +5,7 @@
  * Otherwise every program would get ENOTCONN until somebody mounts again. The holder keeps the FUSE connection open, so
  * requests wait meanwhile and the new process takes the connection over (adopt.h).
  */
-#ifndef QUORUMFS_HOLDER_H
-#define QUORUMFS_HOLDER_H
+#pragma once
 
 #include <stdbool.h>
 #include <sys/types.h>
@@ -36,5 +35,3 @@ void holder_renew(void);
 /* In the holder: waits until the mount on this absolute path has ended, and returns the exit code. Forwards SIGTERM,
  * SIGINT and SIGHUP. Does not return if the program has to be restarted. */
 int holder_wait(pid_t pid, const char *mountpoint);
-
-#endif

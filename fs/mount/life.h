@@ -2,8 +2,7 @@
  *
  * The life of one mount, from the first connection to the last publish.
  */
-#ifndef QUORUMFS_LIFE_H
-#define QUORUMFS_LIFE_H
+#pragma once
 
 #include "fs/mount/base/mount_options.h"
 
@@ -14,5 +13,3 @@ typedef void life_started_fn(void *arg, const char *text);
 /* Connects, mounts, and serves until the mount is gone or a signal ends it. The mount point in `options` must be
  * absolute. `replay_fd`: from replayer_start, or -1. Returns the exit code. */
 int life_run(struct mount_options *options, int replay_fd, life_started_fn *started, void *arg);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The modules of a mount that can be created without kernel or replica.
  */
-#ifndef QUORUMFS_MODULES_H
-#define QUORUMFS_MODULES_H
+#pragma once
 
 #include "fs/mount/base/mount.h"
 
@@ -15,5 +14,3 @@ void modules_end(struct mount *mount);
 
 /* Call after the kernel has released the mount. The loop has to run once more afterwards. */
 void modules_free(struct mount *mount);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * `mount -o remount`, which runs in a process separate from the mount's.
  */
-#ifndef QUORUMFS_REMOUNT_H
-#define QUORUMFS_REMOUNT_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/err.h"
@@ -13,5 +12,3 @@
  * other options stay unchanged. ERR_INVALID: `error` has one sentence, and nothing that was read-only has become
  * writable. */
 enum err remount(const struct mount_options *options, struct buffer *error);
-
-#endif

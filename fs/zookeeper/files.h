@@ -3,8 +3,7 @@
  * Reads and writes the files of a ZooKeeper server: snapshots (snapshot.ZXID) and transaction logs
  * (log.ZXID) in the folder version-2 of its dataDir, in the format of 3.4 to 3.9. Any thread.
  */
-#ifndef QUORUMFS_ZOOKEEPER_FILES_H
-#define QUORUMFS_ZOOKEEPER_FILES_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -45,5 +44,3 @@ enum err files_take_snapshot(const uint8_t *bytes, size_t len, struct image *ima
  * sets image->log_is_cut. ERR_MALFORMED: not a log, or a damaged entry; otherwise as
  * files_take_snapshot. */
 enum err files_take_log(const uint8_t *bytes, size_t len, struct image *image);
-
-#endif

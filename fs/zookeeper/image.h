@@ -3,8 +3,7 @@
  * The image: the tree of a ZooKeeper server, as loaded from its files. It is stored in a scratch
  * file, so that it need not fit in memory. One thread.
  */
-#ifndef QUORUMFS_ZOOKEEPER_IMAGE_H
-#define QUORUMFS_ZOOKEEPER_IMAGE_H
+#pragma once
 
 #include <bsd/sys/tree.h>
 #include <stdbool.h>
@@ -77,5 +76,3 @@ void image_done(struct image *image);
 /* Decode and encode the time to live in an owner field. 0: the owner is not a time to live. */
 uint64_t image_ttl_ms(int64_t owner);
 int64_t image_owner_of_ttl(uint64_t ttl_ms);
-
-#endif

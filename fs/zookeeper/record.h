@@ -2,8 +2,7 @@
  *
  * Records that snapshots and logs of ZooKeeper share. One thread.
  */
-#ifndef QUORUMFS_ZOOKEEPER_RECORD_H
-#define QUORUMFS_ZOOKEEPER_RECORD_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -24,5 +23,3 @@ enum err record_take_acl(struct jute_in *in, struct scratch *scratch, struct jut
 /* The ACL of nodes that are open to everybody. */
 enum err record_open_acl(struct scratch *scratch, struct jute_bytes *out);
 void record_put_acl(struct jute_out *out, const struct buffer *acl);
-
-#endif

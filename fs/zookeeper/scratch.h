@@ -3,8 +3,7 @@
  * An arena for data that may not fit in memory. It is backed by an unlinked file in $TMPDIR (default: /var/tmp), which
  * the kernel caches as far as memory allows. One thread. A zeroed struct is an empty arena.
  */
-#ifndef QUORUMFS_ZOOKEEPER_SCRATCH_H
-#define QUORUMFS_ZOOKEEPER_SCRATCH_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -37,5 +36,3 @@ void scratch_use(struct scratch *scratch);
 size_t scratch_resident_bytes(const struct scratch *scratch);
 
 void scratch_done(struct scratch *scratch);
-
-#endif

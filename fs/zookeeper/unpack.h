@@ -2,8 +2,7 @@
  *
  * Reads files of a ZooKeeper server, which may be compressed (zookeeper.snapshot.compression.method). One thread.
  */
-#ifndef QUORUMFS_ZOOKEEPER_UNPACK_H
-#define QUORUMFS_ZOOKEEPER_UNPACK_H
+#pragma once
 
 #include "common/jute.h"
 #include "fs/zookeeper/scratch.h"
@@ -11,5 +10,3 @@
 /* Reads a plain, gzip or snappy file into the scratch, uncompressed. ERR_MALFORMED: the file is
  * damaged; ERR_MEMORY; disk errors and errors of scratch_take. */
 enum err unpack_file(const char *path, struct scratch *scratch, struct jute_bytes *out);
-
-#endif

@@ -3,8 +3,7 @@
  * The interface between a replica and its environment: identity, options and callbacks. A replica opens no socket
  * or file and reads no clock. The environment is server/host and server/net, or the simulator.
  */
-#ifndef QUORUMFS_SERVER_BASE_ENV_H
-#define QUORUMFS_SERVER_BASE_ENV_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -208,5 +207,3 @@ struct client_origin {
     char address[128];           /* for log and status */
     char subject[SUBJECT_BYTES]; /* subject of the client's certificate; "": none */
 };
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Finds the newest members in a data folder before consensus starts.
  */
-#ifndef QUORUMFS_SERVER_BASE_NEWEST_MEMBERS_H
-#define QUORUMFS_SERVER_BASE_NEWEST_MEMBERS_H
+#pragma once
 
 #include "server/base/env.h"
 #include "server/tree/tree.h"
@@ -34,5 +33,3 @@ bool newest_members_is_alone(const struct newest_members *newest, const struct l
 /* True if `identity` is the only voter of these members. */
 bool newest_members_is_only_voter(const struct raft_members *members,
                                   const struct replica_identity *identity);
-
-#endif

@@ -3,8 +3,7 @@
  * The state shared by all modules of a replica. replica.c changes it and calls the modules in order. The modules read
  * it and keep their private state in structs of their own. Loop thread only.
  */
-#ifndef QUORUMFS_SERVER_BASE_STATE_H
-#define QUORUMFS_SERVER_BASE_STATE_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/limits.h"
@@ -129,5 +128,3 @@ enum err replica_propose_entry(const struct replica *replica, struct raft_entry 
 enum err replica_propose_op(const struct replica *replica, Wire__Op *op);
 /* Gets the status of the core. Before replica_start, reports a follower with an empty log. */
 void replica_raft_status(const struct replica *replica, struct raft_status *out);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The metrics of a replica. Each module records its own work, and server/http shows the result.
  */
-#ifndef QUORUMFS_SERVER_BASE_STATS_H
-#define QUORUMFS_SERVER_BASE_STATS_H
+#pragma once
 
 #include <stdint.h>
 
@@ -56,5 +55,3 @@ static inline const struct stats_slow *stats_slow(const struct stats *stats, uin
 
 /* Records a directory's current number of children. */
 void stats_note_directory(struct stats *stats, uint64_t ino, uint64_t children);
-
-#endif

@@ -5,8 +5,7 @@
  * changes the tree through command.h, waits through wait.h, and gets the outcomes through the callbacks of struct
  * client_protocol. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_CLIENTS_CLIENT_H
-#define QUORUMFS_SERVER_CLIENTS_CLIENT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -126,5 +125,3 @@ void clients_end(struct replica *replica, const char *reason);
 void clients_end_key(struct replica *replica, uint64_t key);
 /* Call once per turn. Resumes reading from paused clients that have room again. */
 void clients_resume(struct replica *replica);
-
-#endif

@@ -3,8 +3,7 @@
  * Checks, numbers and packs the commands of clients for the log, and returns each outcome to the client's protocol.
  * Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_CLIENTS_COMMAND_H
-#define QUORUMFS_SERVER_CLIENTS_COMMAND_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -55,5 +54,3 @@ enum err command_kill(struct replica *replica, struct client *client, uint64_t c
 
 /* Reports an applied command to its client, if the client is connected to this replica. */
 void commands_applied(struct replica *replica, const struct tree_result *result);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Keeps the sessions of all replicas alive, and expires them. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_CLIENTS_LEASES_H
-#define QUORUMFS_SERVER_CLIENTS_LEASES_H
+#pragma once
 
 #include "server/base/state.h"
 
@@ -26,5 +25,3 @@ enum err leases_take_session(struct replica *replica, const struct tree_session 
 void leases_check_keys(struct replica *replica);
 /* Returns the time at which to call it again. */
 uint64_t leases_turn(struct replica *replica);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Membership changes that clients request. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_CLIENTS_MEMBER_REQUESTS_H
-#define QUORUMFS_SERVER_CLIENTS_MEMBER_REQUESTS_H
+#pragma once
 
 #include "server/base/state.h"
 
@@ -25,5 +24,3 @@ void member_requests_turn(struct replica *replica);
 enum err member_requests_take(struct replica *replica, uint64_t from, const Wire__MembersAsk *ask);
 /* Handles the leader's reply. */
 void member_requests_answered(struct replica *replica, const Wire__MembersTold *reply);
-
-#endif

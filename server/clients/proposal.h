@@ -4,8 +4,7 @@
  * offered to the leader again after every change of leader or connection; the tree applies each only once
  * (docs/consensus.md, "Exactly once"). Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_CLIENTS_PROPOSAL_H
-#define QUORUMFS_SERVER_CLIENTS_PROPOSAL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -89,5 +88,3 @@ void proposals_take_refusal(const struct replica *replica, uint64_t from,
  * those in flight, until the follower offers that command again. ERR_MALFORMED. */
 enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
                                 const Wire__Forward *forward);
-
-#endif

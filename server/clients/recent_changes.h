@@ -6,8 +6,7 @@
  *
  * The records of an entry have the same order and numbers on all replicas.
  */
-#ifndef QUORUMFS_SERVER_CLIENTS_RECENT_CHANGES_H
-#define QUORUMFS_SERVER_CLIENTS_RECENT_CHANGES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -69,5 +68,3 @@ const struct change_record *recent_changes_at(const struct recent_changes *recen
 
 size_t recent_changes_count(const struct recent_changes *recent);
 size_t recent_changes_bytes(const struct recent_changes *recent);
-
-#endif

@@ -4,8 +4,7 @@
  * each, which were heard from recently, and (on the leader) when each expires (docs/consensus.md, "Sessions"). Event
  * loop thread only.
  */
-#ifndef QUORUMFS_SERVER_CLIENTS_SESSION_H
-#define QUORUMFS_SERVER_CLIENTS_SESSION_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -85,5 +84,3 @@ void sessions_shift(struct sessions *sessions, uint64_t gap_ms);
  * if it proposed the close; the session is then marked. */
 void sessions_expired(struct sessions *sessions, uint64_t now_ms,
                       bool (*each)(void *arg, struct session *session), void *arg);
-
-#endif

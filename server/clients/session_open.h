@@ -3,8 +3,7 @@
  * Opens a new session for a client of any protocol, or attaches the client to its existing session, which it may
  * have used on another replica. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_CLIENTS_SESSION_OPEN_H
-#define QUORUMFS_SERVER_CLIENTS_SESSION_OPEN_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -43,5 +42,3 @@ enum err session_begin(struct replica *replica, struct client *client,
 /* Handles the applied open or attach of the client. */
 void session_opened(struct replica *replica, struct client *client,
                     const struct tree_result *result);
-
-#endif

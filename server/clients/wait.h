@@ -3,8 +3,7 @@
  * Lets a client wait until this replica has applied a given entry, or everything that the ensemble had committed at
  * the time of the request. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_CLIENTS_WAIT_H
-#define QUORUMFS_SERVER_CLIENTS_WAIT_H
+#pragma once
 
 #include <bsd/sys/tree.h>
 #include <stdbool.h>
@@ -74,5 +73,3 @@ size_t waits_count(const struct replica *replica);
 void waits_turn(struct replica *replica);
 /* Call once per turn. Retries the waits that had an obstacle. */
 void waits_recheck(struct replica *replica);
-
-#endif

@@ -6,8 +6,7 @@
  * A client whose key is bound to a directory may only see clients that have the same key. So if the client had a key,
  * the stored text ends with a zero byte and the id of that key. The same applies to user.znode.holder.
  */
-#ifndef QUORUMFS_SERVER_CLIENTS_WRITER_H
-#define QUORUMFS_SERVER_CLIENTS_WRITER_H
+#pragma once
 
 #include "common/buffer.h"
 #include "server/base/state.h"
@@ -27,5 +26,3 @@ size_t writer_mark(uint64_t key, char *text, size_t len);
 
 /* Returns the part of the stored text `stored` that `asker` may see. Points into `stored` or to a constant. */
 ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *stored);
-
-#endif

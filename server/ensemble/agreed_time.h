@@ -3,8 +3,7 @@
  * The wall-clock time for log entries. It follows a majority of the voters, so that one wrong clock, even the
  * leader's, changes no file time. Replicas send their clocks with every Raft message and in their reports.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_AGREED_TIME_H
-#define QUORUMFS_SERVER_ENSEMBLE_AGREED_TIME_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -47,5 +46,3 @@ int64_t agreed_time_now(struct agreed_time *time, const struct raft_members *mem
 /* Sets how far the clock of replica `id` is ahead of the agreed time. False if it has not sent its clock recently. */
 bool agreed_time_ahead(const struct agreed_time *time, uint64_t id, uint64_t now_ms,
                        int64_t *out_ms);
-
-#endif

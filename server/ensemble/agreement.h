@@ -3,8 +3,7 @@
  * Agreement outside the log: replicas compare the digests of their trees, and the highest feature level that all of
  * them know (docs/consensus.md, "Digests" and "Feature levels").
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_AGREEMENT_H
-#define QUORUMFS_SERVER_ENSEMBLE_AGREEMENT_H
+#pragma once
 
 #include "server/ensemble/peer.h"
 
@@ -28,5 +27,3 @@ uint32_t agreement_common_level(const struct replica *replica);
 /* Makes the next turn check levels and digests, even if that is not due. */
 void agreement_check(const struct replica *replica);
 void agreement_turn(const struct replica *replica);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Founds an ensemble, and lets an empty replica join one.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_FORMING_H
-#define QUORUMFS_SERVER_ENSEMBLE_FORMING_H
+#pragma once
 
 #include "server/base/state.h"
 
@@ -15,5 +14,3 @@ enum err forming_join(const struct replica *replica, const Wire__Form *form,
                       struct replica_identity *out);
 /* Sends a Form to the members that are empty. */
 void forming_turn(const struct replica *replica);
-
-#endif

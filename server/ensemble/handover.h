@@ -2,8 +2,7 @@
  *
  * A leader hands leadership over before it leaves, or when its disk is slow or full.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_HANDOVER_H
-#define QUORUMFS_SERVER_ENSEMBLE_HANDOVER_H
+#pragma once
 
 #include "server/base/state.h"
 
@@ -15,5 +14,3 @@ uint64_t handover_successor(const struct replica *replica, const struct raft_mem
 uint64_t handover_choice(const struct replica *replica, const struct raft_members *members);
 /* Hands leadership to the result of handover_choice, if there is one. */
 void handover(const struct replica *replica, const struct raft_members *members);
-
-#endif

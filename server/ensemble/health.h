@@ -3,8 +3,7 @@
  * The health of the ensemble as this replica sees it (docs/operations.md, "Health"). The page, quorumctl, the metrics,
  * /ready and the log all show this one verdict. Thread of the loop.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_HEALTH_H
-#define QUORUMFS_SERVER_ENSEMBLE_HEALTH_H
+#pragma once
 
 #include "server/base/state.h"
 
@@ -68,5 +67,3 @@ void health_evaluate(const struct replica *replica, struct health *out);
 /* Machine-readable names: "at_risk", "unreachable". */
 const char *health_state_name(enum health_state state);
 const char *health_risk_name(enum health_risk risk);
-
-#endif

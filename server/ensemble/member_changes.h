@@ -2,8 +2,7 @@
  *
  * Changes of the members, which only the leader makes.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_MEMBER_CHANGES_H
-#define QUORUMFS_SERVER_ENSEMBLE_MEMBER_CHANGES_H
+#pragma once
 
 #include "server/base/state.h"
 
@@ -15,5 +14,3 @@ enum err member_changes_execute(const struct replica *replica, Wire__MembersChan
                                 const Wire__Reconfig *reconfig);
 /* Takes the next step for a member that is becoming a voter. */
 void member_changes_turn(struct replica *replica);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The members of the ensemble, and the peers derived from them.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_MEMBERS_H
-#define QUORUMFS_SERVER_ENSEMBLE_MEMBERS_H
+#pragma once
 
 #include "server/ensemble/peer.h"
 
@@ -27,5 +26,3 @@ void members_take_hello(struct replica *replica, const struct replica_hello *hel
 void members_follow(struct replica *replica, uint64_t index);
 /* Follows changes of the core's members, and detects the removal of this replica. */
 void members_turn(struct replica *replica);
-
-#endif

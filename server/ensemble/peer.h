@@ -2,8 +2,7 @@
  *
  * The other replicas that this one talks to, with each module's state about them. members.c maintains the list.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_PEER_H
-#define QUORUMFS_SERVER_ENSEMBLE_PEER_H
+#pragma once
 
 #include "server/base/state.h"
 
@@ -70,5 +69,3 @@ struct peers {
 
 /* NULL: no such peer. */
 struct peer *peers_find(struct peers *peers, uint64_t id);
-
-#endif

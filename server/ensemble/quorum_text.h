@@ -10,8 +10,7 @@
  * when read. (ZooKeeper's own reader, which its clients share, refuses a line in which the two are the same.) Pure;
  * any thread.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_QUORUM_TEXT_H
-#define QUORUMFS_SERVER_ENSEMBLE_QUORUM_TEXT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -48,5 +47,3 @@ enum err quorum_text_read(const uint8_t *text, size_t len, struct quorum_servers
 /* Reads ids with commas between them into `out`, which has room for MEMBERS_MAX. Errors as above. */
 enum err quorum_text_read_ids(const uint8_t *text, size_t len, uint64_t *out, size_t *out_count,
                               struct buffer *error);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The leader removes empty containers, and nodes whose time to live has ended.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_REAP_H
-#define QUORUMFS_SERVER_ENSEMBLE_REAP_H
+#pragma once
 
 #include "server/base/state.h"
 
@@ -12,5 +11,3 @@ struct reaper;
 struct reaper *reaper_new(void); /* NULL: no memory */
 void reaper_free(struct reaper *reaper);
 void reaper_turn(const struct replica *replica);
-
-#endif

@@ -10,8 +10,7 @@
  *
  * Thread of the loop.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_RECONFIG_H
-#define QUORUMFS_SERVER_ENSEMBLE_RECONFIG_H
+#pragma once
 
 #include "server/base/state.h"
 #include "server/ensemble/quorum_text.h"
@@ -25,5 +24,3 @@ void reconfig_turn(struct replica *replica);
 /* On the leader: true if the text in the tree matches the current members. *out_version is the version of that
  * text. */
 bool reconfig_is_published(const struct replica *replica, uint64_t *out_version);
-
-#endif

@@ -3,8 +3,7 @@
  * Replicas report to each other once a second: version, disk and clock, and from the leader the progress of each
  * member. health.h judges the reports. Thread of the loop.
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_REPORTS_H
-#define QUORUMFS_SERVER_ENSEMBLE_REPORTS_H
+#pragma once
 
 #include "server/ensemble/peer.h"
 
@@ -43,5 +42,3 @@ struct absence reports_absence(const struct replica *replica, const struct peer 
 bool reports_progress(const struct replica *replica, uint64_t id, struct progress *out);
 /* True if the leader has had an entry for some seconds that no majority has saved. */
 bool reports_commits_hang(const struct replica *replica);
-
-#endif

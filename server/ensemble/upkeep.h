@@ -2,8 +2,7 @@
  *
  * Disk upkeep: compacts the log and reacts to a full or slow disk (docs/consensus.md, "Disk space").
  */
-#ifndef QUORUMFS_SERVER_ENSEMBLE_UPKEEP_H
-#define QUORUMFS_SERVER_ENSEMBLE_UPKEEP_H
+#pragma once
 
 #include "server/base/state.h"
 
@@ -20,5 +19,3 @@ bool upkeep_is_low(const struct replica *replica, uint64_t id);
 bool upkeep_refuses_growth(const struct replica *replica);
 /* True if the disk is full and committed entries have waited so long that clients must move to another replica. */
 bool upkeep_turn(struct replica *replica);
-
-#endif

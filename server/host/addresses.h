@@ -3,8 +3,7 @@
  * Finds errors in the configured addresses that only the resolver or the kernel can detect. Main thread only; the
  * functions block while names are resolved.
  */
-#ifndef QUORUMFS_SERVER_HOST_ADDRESSES_H
-#define QUORUMFS_SERVER_HOST_ADDRESSES_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/err.h"
@@ -15,5 +14,3 @@
 enum err addresses_check_overlap(const struct config *config, struct buffer *error);
 /* ERR_NO_NODE, with a sentence in `error`: the name of another member does not resolve. */
 enum err addresses_check_members(const struct config *config, struct buffer *error);
-
-#endif

@@ -3,8 +3,7 @@
  * The part of `quorumd --check` that finds problems which affect the systemd service but not root. Main thread only,
  * before any other thread starts.
  */
-#ifndef QUORUMFS_SERVER_HOST_AS_SERVICE_H
-#define QUORUMFS_SERVER_HOST_AS_SERVICE_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/err.h"
@@ -14,5 +13,3 @@
  * ERR_ACCESS: `error` gets the problem and its remedy. ERR_PERM: the process cannot become that user. */
 enum err as_service_check(const struct config *config, const char *config_path,
                           struct buffer *error);
-
-#endif

@@ -9,8 +9,7 @@
  *     be32(length of the key) be32(length of the value) key value        for each row of the store
  *     be32(0) be32(0) be64(number of rows)
  */
-#ifndef QUORUMFS_SERVER_HOST_BACKUP_H
-#define QUORUMFS_SERVER_HOST_BACKUP_H
+#pragma once
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -36,5 +35,3 @@ enum err backup_write(const struct backup_work *work);
  * already put are useless: ERR_CORRUPT, ERR_UNSUPPORTED (from a newer release), ERR_IO. */
 enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(void *arg), void *arg,
                      struct buffer *error);
-
-#endif

@@ -47,8 +47,7 @@
  * common/ini.h describes the syntax. Keys, sections and keywords are case-insensitive. Relative paths start
  * at the working directory. Thread: any.
  */
-#ifndef QUORUMFS_SERVER_HOST_CONFIG_H
-#define QUORUMFS_SERVER_HOST_CONFIG_H
+#pragma once
 
 #include <limits.h>
 #include <stdbool.h>
@@ -137,5 +136,3 @@ size_t config_list_ports(const struct config *config, struct config_port out[CON
 
 /* The size of a log segment. Compaction removes only whole segments. */
 size_t config_segment_bytes(const struct config *config);
-
-#endif

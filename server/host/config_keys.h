@@ -2,8 +2,7 @@
  *
  * The keys of the configuration file, and how each value is parsed. Thread: any.
  */
-#ifndef QUORUMFS_SERVER_HOST_CONFIG_KEYS_H
-#define QUORUMFS_SERVER_HOST_CONFIG_KEYS_H
+#pragma once
 
 #include "server/host/config.h"
 
@@ -35,5 +34,3 @@ void config_listen_as(const struct raft_member *member, struct config *config);
 bool config_is_any_host(const char *host);
 
 bool config_is_same_address(const struct config_address *a, const struct config_address *b);
-
-#endif

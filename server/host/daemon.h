@@ -3,8 +3,7 @@
  * The replica process: opens the data folder, log, store and sockets, runs the event loop, and shuts down cleanly.
  * Main thread only.
  */
-#ifndef QUORUMFS_SERVER_HOST_DAEMON_H
-#define QUORUMFS_SERVER_HOST_DAEMON_H
+#pragma once
 
 #include "server/host/config.h"
 
@@ -12,5 +11,3 @@
  * Startup errors are one line "quorumd: ..." on stderr. `path` is the configuration file, reread on SIGHUP; NULL:
  * none. */
 int daemon_run(const char *path, struct config *config);
-
-#endif

@@ -3,8 +3,7 @@
  * Opens and closes the on-disk state of a replica as one unit: identity, log and store. Event loop thread only,
  * before consensus starts and after it ends.
  */
-#ifndef QUORUMFS_SERVER_HOST_DATA_H
-#define QUORUMFS_SERVER_HOST_DATA_H
+#pragma once
 
 #include "server/host/config.h"
 #include "server/log/log.h"
@@ -31,5 +30,3 @@ enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct b
 enum err data_form(struct data *data, const struct replica_identity *identity,
                    struct buffer *error);
 void data_close(struct data *data);
-
-#endif

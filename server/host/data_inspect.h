@@ -2,8 +2,7 @@
  *
  * Inspects the data folder of a stopped replica. Thread: any.
  */
-#ifndef QUORUMFS_SERVER_HOST_DATA_INSPECT_H
-#define QUORUMFS_SERVER_HOST_DATA_INSPECT_H
+#pragma once
 
 #include "server/host/config.h"
 #include "server/tree/kv.h"
@@ -18,5 +17,3 @@ enum err data_inspect(const struct config *config, const struct replica_identity
 enum err data_inspect_vote(const char *folder, const struct replica_identity *identity,
                            const struct kv *rows, struct log *log, const struct log_state *state,
                            struct buffer *error);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Reports changes in the health of the ensemble to the log and to systemd. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_HOST_HEALTH_LOG_H
-#define QUORUMFS_SERVER_HOST_HEALTH_LOG_H
+#pragma once
 
 #include <stdint.h>
 
@@ -17,5 +16,3 @@ struct health_log {
 
 /* Call once a second. A state is reported only after two consecutive calls find it, so an election is not reported. */
 void health_log_update(struct health_log *health_log, const struct replica *replica);
-
-#endif

@@ -3,8 +3,7 @@
  * Describes the process and its machine, for the four-letter words. Event loop thread only. It queries the kernel
  * and scans two folders, which takes less than a millisecond with a few hundred files.
  */
-#ifndef QUORUMFS_SERVER_HOST_HOST_H
-#define QUORUMFS_SERVER_HOST_HOST_H
+#pragma once
 
 #include "server/host/config.h"
 #include "server/replica.h"
@@ -14,5 +13,3 @@ void host_find_user(void);
 
 /* Fills in `out`. Fields that cannot be determined stay unchanged. */
 void host_describe(const struct config *config, struct replica_host *out);
-
-#endif

@@ -11,8 +11,7 @@
  * The identity file is written to a temporary file, synced, renamed, and its folder synced. A folder with a log or a
  * store but without an identity is refused, because a new identity would forget a vote. Thread: any.
  */
-#ifndef QUORUMFS_SERVER_HOST_IDENTITY_H
-#define QUORUMFS_SERVER_HOST_IDENTITY_H
+#pragma once
 
 #include <stdint.h>
 
@@ -59,5 +58,3 @@ enum err identity_clear_diverged(const char *data, struct buffer *error);
 /* Replaces DATA/identity durably. */
 enum err identity_save(const char *data, const struct replica_identity *identity,
                        struct buffer *error);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Inspects the log of a stopped replica. Thread: any.
  */
-#ifndef QUORUMFS_SERVER_HOST_LOG_INSPECT_H
-#define QUORUMFS_SERVER_HOST_LOG_INSPECT_H
+#pragma once
 
 #include "server/host/config.h"
 #include "server/log/log.h"
@@ -12,5 +11,3 @@
  * log. Only one may be open at a time. */
 enum err log_inspect_open(const struct config *config, bool give_up_damaged, struct log **out,
                           struct log_state *state, struct buffer *error);
-
-#endif

@@ -3,8 +3,7 @@
  * SASL authentication of ZooKeeper clients: DIGEST-MD5 with a file of names and passwords, and GSSAPI (Kerberos)
  * with a keytab. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_HOST_LOGIN_H
-#define QUORUMFS_SERVER_HOST_LOGIN_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -24,5 +23,3 @@ enum err login_begin(const struct config *config, struct buffer *error);
 enum err login_step(void *context, struct login **login, const void *token, size_t len,
                     struct login_answer *out);
 void login_free(void *context, struct login *login);
-
-#endif

@@ -3,8 +3,7 @@
  * quorumd --give-to USER: makes the service's user the owner of the files that root has made for the replica. The
  * systemd units run it as root before each start and reload. Thread: any.
  */
-#ifndef QUORUMFS_SERVER_HOST_OWNER_H
-#define QUORUMFS_SERVER_HOST_OWNER_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/err.h"
@@ -34,5 +33,3 @@ bool owner_makes_folder(const char *data);
  * parent. ERR_IO: a chown failed. `error` gets a sentence. */
 enum err owner_give(const struct config *config, const char *config_path, const char *user,
                     struct buffer *error);
-
-#endif

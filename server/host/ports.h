@@ -2,8 +2,7 @@
  *
  * The listening sockets of a replica, of all kinds, in one table. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_HOST_PORTS_H
-#define QUORUMFS_SERVER_HOST_PORTS_H
+#pragma once
 
 #include <uv.h>
 
@@ -35,5 +34,3 @@ enum err ports_open(struct ports *ports, uv_loop_t *loop, const struct config *c
 enum err ports_start(struct ports *ports, enum port_kind kind, void (*ready)(void *arg, int fd),
                      void *arg);
 void ports_close(struct ports *ports);
-
-#endif

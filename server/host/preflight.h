@@ -2,8 +2,7 @@
  *
  * `quorumd --check`: finds the errors that would stop a start, without starting. Main thread only.
  */
-#ifndef QUORUMFS_SERVER_HOST_PREFLIGHT_H
-#define QUORUMFS_SERVER_HOST_PREFLIGHT_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -16,5 +15,3 @@
  * a restart stops it first. The errors and messages are those of a start. Before the ensemble has formed, a member
  * whose name does not resolve is an error too. */
 enum err preflight(const struct config *config, bool *out_is_running, struct buffer *error);
-
-#endif

@@ -16,8 +16,7 @@
  * A damaged log, which no start accepts, is truncated before the damage after step 1. This is also done if the
  * replica is already the only voter.
  */
-#ifndef QUORUMFS_SERVER_HOST_RECOVER_H
-#define QUORUMFS_SERVER_HOST_RECOVER_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -37,5 +36,3 @@ enum recover_result {
  * ERR_NO_SPACE, ERR_MEMORY: fix the cause and run it again. */
 enum err recover_alone(const struct config *config, bool yes, enum recover_result *out,
                        struct buffer *text, struct buffer *error);
-
-#endif

@@ -3,8 +3,7 @@
  * quorumd --restore FILE: loads the tree of a snapshot (backup.h) into an empty data folder, and makes the replica a
  * new ensemble of one. Works offline.
  */
-#ifndef QUORUMFS_SERVER_HOST_RESTORE_H
-#define QUORUMFS_SERVER_HOST_RESTORE_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/err.h"
@@ -14,5 +13,3 @@
  * the folder. `error` has one sentence. */
 enum err restore(const struct config *config, const char *path, struct buffer *text,
                  struct buffer *error);
-
-#endif

@@ -4,8 +4,7 @@
  * (backup.h), which the client fetches. One save at a time. Event loop thread only; the file is written on libuv's
  * pool.
  */
-#ifndef QUORUMFS_SERVER_HOST_SAVER_H
-#define QUORUMFS_SERVER_HOST_SAVER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -30,5 +29,3 @@ void saver_turn(struct saver *saver, uint64_t now_ms);
 /* Asks the writing thread to stop. The loop must run until it has. */
 void saver_stop(struct saver *saver);
 void saver_free(struct saver *saver);
-
-#endif

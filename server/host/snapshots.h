@@ -3,8 +3,7 @@
  * Snapshots of a running replica: connects the sending and the receiving side (net/) to the store, the replica and
  * the peers. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_HOST_SNAPSHOTS_H
-#define QUORUMFS_SERVER_HOST_SNAPSHOTS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -46,5 +45,3 @@ void snapshots_turn(struct snapshots *snapshots, uint64_t now_ms);
 /* Call before the peers are closed. Then run the loop until it ends, and call snapshots_free. */
 void snapshots_stop(struct snapshots *snapshots);
 void snapshots_free(struct snapshots *snapshots);
-
-#endif

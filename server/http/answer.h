@@ -3,8 +3,7 @@
  * The handlers of the HTTP pages, one function each. Requests are anonymous, so a reply must not reveal a node that
  * other users cannot reach. Event loop thread only; a handler blocks the replica, so it must be quick.
  */
-#ifndef QUORUMFS_HTTP_ANSWER_H
-#define QUORUMFS_HTTP_ANSWER_H
+#pragma once
 
 #include <jansson.h>
 
@@ -56,5 +55,3 @@ json_t *json_of_path(struct replica *replica, uint64_t ino);
  * hidden and its label is "(other)". ERR_MEMORY. */
 enum err metric_of_path(struct buffer *out, const char *name, const json_t *path, const char *state,
                         uint64_t value);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The metrics of the directories with a history.
  */
-#ifndef QUORUMFS_HTTP_HISTORIES_H
-#define QUORUMFS_HTTP_HISTORIES_H
+#pragma once
 
 #include "common/buffer.h"
 
@@ -11,5 +10,3 @@ struct replica;
 
 /* Appends the size of each history. ERR_MEMORY. */
 enum err histories_metrics(struct replica *replica, struct buffer *out);
-
-#endif

@@ -3,8 +3,7 @@
  * The HTTP port of a replica: metrics, health checks and a status page. It is read-only, and all requests are
  * anonymous. Event loop thread only.
  */
-#ifndef QUORUMFS_HTTP_HTTP_H
-#define QUORUMFS_HTTP_HTTP_H
+#pragma once
 
 #include <stdbool.h>
 #include <uv.h>
@@ -31,5 +30,3 @@ void http_free(struct http *http);
 /* True if a Host header names an IP address, localhost, or one of `names`. This prevents DNS rebinding, by which a
  * foreign web page could read ours. */
 bool http_host_is_known(const struct http_names *names, const char *host);
-
-#endif

@@ -3,8 +3,7 @@
  * The state of all rollouts, for the status page and the metrics. Counting thousands of hosts takes longer than a
  * request may, so a survey counts them in the background, one page in a turn. Event loop thread only.
  */
-#ifndef QUORUMFS_HTTP_ROLLOUT_SURVEY_H
-#define QUORUMFS_HTTP_ROLLOUT_SURVEY_H
+#pragma once
 
 #include <jansson.h>
 #include <stdint.h>
@@ -32,5 +31,3 @@ void rollout_survey_done(struct rollout_survey *survey);
 json_t *rollout_survey_json(const struct rollout_survey *survey);
 /* Appends the metrics of hosts and pins. ERR_MEMORY. */
 enum err rollout_survey_metrics(const struct rollout_survey *survey, struct buffer *out);
-
-#endif

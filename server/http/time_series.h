@@ -2,8 +2,7 @@
  *
  * Rates and latencies of the last minutes, for the plots of the status page.
  */
-#ifndef QUORUMFS_HTTP_TIME_SERIES_H
-#define QUORUMFS_HTTP_TIME_SERIES_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -33,5 +32,3 @@ struct time_series {
 
 /* Records a step. Call every TIME_SERIES_STEP_MS. */
 void time_series_take(struct time_series *series, const struct replica *replica);
-
-#endif

@@ -11,8 +11,7 @@
  * struct log is the synchronous part: one thread at a time (the log thread, or the simulator).
  * struct log_thread runs it on a thread of its own.
  */
-#ifndef QUORUMFS_LOG_H
-#define QUORUMFS_LOG_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -198,5 +197,3 @@ bool log_thread_poll(struct log_thread *thread, struct log_saved *out);
 
 /* Finishes all submitted work, except work blocked by a full disk, and ends the thread. The log stays open. */
 void log_thread_stop(struct log_thread *thread);
-
-#endif

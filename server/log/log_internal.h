@@ -34,8 +34,7 @@
  * A reset of the log makes a segment of the next generation. The newest generation in the folder is
  * the log; segments of older generations are left over from a crash during the reset.
  */
-#ifndef QUORUMFS_LOG_INTERNAL_H
-#define QUORUMFS_LOG_INTERNAL_H
+#pragma once
 
 #include <pthread.h>
 
@@ -296,5 +295,3 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
 
 /* Looks up the live entry `index`. ERR_NO_NODE. (log_read.c) */
 enum err log_position_of(struct log *log, uint64_t index, struct log_position *out);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The two records stored beside the segments: the vote, and a second record of where the log ends.
  */
-#ifndef QUORUMFS_LOG_RECORDS_H
-#define QUORUMFS_LOG_RECORDS_H
+#pragma once
 
 #include "server/log/log_internal.h"
 
@@ -39,5 +38,3 @@ enum err log_end_catch_up(struct log *log);
 enum err log_end_note(struct log *log);
 /* Call before removing all entries after `before`. ERR_NO_SPACE: try again. */
 enum err log_end_cut(struct log *log, const struct log_position *before);
-
-#endif

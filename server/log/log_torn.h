@@ -6,8 +6,7 @@
  *     be32  how many of its sectors are all zeros
  *     be32  24 bits of the XXH3-64 over these 12 bytes, then a byte that is not zero
  */
-#ifndef QUORUMFS_LOG_TORN_H
-#define QUORUMFS_LOG_TORN_H
+#pragma once
 
 #include "server/log/log_internal.h"
 
@@ -30,5 +29,3 @@ void log_rest_add(struct log_rest *rest, const uint8_t *bytes, size_t len);
 /* True if an interrupted write can have left `rest`; false if durable data has changed. The last intact group ends
  * at `offset` and has the checksum `chain`. No intact group may begin within `rest`. */
 bool log_rest_is_torn(const struct log_rest *rest, uint64_t offset, uint64_t chain);
-
-#endif

@@ -4,8 +4,7 @@
  * into each change, also inside a transaction, because the tree has no configuration and a client may claim
  * anything.
  */
-#ifndef QUORUMFS_COMPLETE_OP_H
-#define QUORUMFS_COMPLETE_OP_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/wire.h"
@@ -34,5 +33,3 @@ struct complete_op {
 enum err complete_op_init(struct complete_op *complete, const Wire__Op *op,
                           const struct op_context *context);
 void complete_op_done(struct complete_op *complete);
-
-#endif

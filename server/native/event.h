@@ -2,8 +2,7 @@
  *
  * Sends native clients the events of an applied entry: each change in order, then the granted locks.
  */
-#ifndef QUORUMFS_SERVER_NATIVE_EVENT_H
-#define QUORUMFS_SERVER_NATIVE_EVENT_H
+#pragma once
 
 #include <stdint.h>
 
@@ -18,5 +17,3 @@ uint64_t native_maker(struct replica *replica, const struct tree_result *result)
 void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker);
 /* Notifies the clients that were granted a lock for which they waited. */
 void native_grants(struct replica *replica, const struct tree_result *result);
-
-#endif

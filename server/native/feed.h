@@ -2,8 +2,7 @@
  *
  * The change streams ("feeds") that clients watch, each at its own pace.
  */
-#ifndef QUORUMFS_SERVER_NATIVE_FEED_H
-#define QUORUMFS_SERVER_NATIVE_FEED_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -27,5 +26,3 @@ void feeds_client_closed(struct replica *replica, struct client *client);
 bool feeds_turn(struct replica *replica);
 /* The time at which streams that wait for their pace need the next turn; UINT64_MAX: none wait. */
 uint64_t feeds_deadline_ms(const struct replica *replica);
-
-#endif

@@ -4,8 +4,7 @@
  * dispatches each message: requests to request.c and promise.c, change streams to feed.c. answer.c and status.c
  * build the answers, and event.c sends the changes of other clients. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_NATIVE_NATIVE_H
-#define QUORUMFS_SERVER_NATIVE_NATIVE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -116,5 +115,3 @@ void promises_forget(struct replica *replica, struct client *client, const Wire_
  * ERR_MALFORMED. */
 enum err promises_reclaim(struct replica *replica, struct client *client,
                           const Wire__Reclaim *reclaim);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Declarations that the handlers of reads share.
  */
-#ifndef QUORUMFS_SERVER_NATIVE_READ_H
-#define QUORUMFS_SERVER_NATIVE_READ_H
+#pragma once
 
 #include "server/base/state.h"
 #include "server/native/native.h"
@@ -42,5 +41,3 @@ void read_rollout(struct replica *replica, struct client *client, const Wire__Re
 
 void read_xattrs(struct replica *replica, struct client *client, const Wire__Request *request);
 void read_children(struct replica *replica, struct client *client, const Wire__Request *request);
-
-#endif

@@ -4,8 +4,7 @@
  * REMOVED_NODES_KEEP_MS, long enough for a mount to copy its data. This is not replicated state: a replica keeps only
  * nodes on which its own clients hold a promise, and a restart loses them. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_NATIVE_REMOVED_NODES_H
-#define QUORUMFS_SERVER_NATIVE_REMOVED_NODES_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -30,5 +29,3 @@ enum err removed_nodes_read(const struct removed_nodes *removed, uint64_t ino, u
 /* Advances the time to `now_ms`; call between two entries. Drops the nodes kept for REMOVED_NODES_KEEP_MS, and the
  * oldest nodes while the total exceeds REMOVED_NODES_BYTES_MAX. */
 void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms);
-
-#endif

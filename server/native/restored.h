@@ -4,8 +4,7 @@
  * the ensemble no longer has. Indexes and terms cannot show this, because both are reused. So a client remembers the
  * "mark" of the newest entry that it knows: a hash of its index, term and time.
  */
-#ifndef QUORUMFS_SERVER_NATIVE_RESTORED_H
-#define QUORUMFS_SERVER_NATIVE_RESTORED_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -20,5 +19,3 @@ uint64_t restored_mark(const struct replica *replica);
  * client requested. All entries that the client knew before are then committed and have a lower index. An entry that is
  * no longer in the log is assumed to match. */
 bool restored_lacks(const struct replica *replica, uint64_t zxid, uint64_t mark);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The health of the ensemble for a native client. Event loop thread only.
  */
-#ifndef QUORUMFS_SERVER_NATIVE_STATUS_HEALTH_H
-#define QUORUMFS_SERVER_NATIVE_STATUS_HEALTH_H
+#pragma once
 
 #include "server/clients/client.h"
 #include "server/ensemble/health.h"
@@ -21,5 +20,3 @@ struct status_health {
 /* A client whose key is bound to a directory gets the state, but nothing about the members. */
 void status_health_fill(const struct replica *replica, const struct client *client,
                         struct status_health *out);
-
-#endif

@@ -5,8 +5,7 @@
  * cancel a promise that was granted again while the FORGET was in flight (docs/consensus.md, "Promises"). Event loop
  * thread only.
  */
-#ifndef QUORUMFS_SERVER_NATIVE_WATCH_H
-#define QUORUMFS_SERVER_NATIVE_WATCH_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -53,5 +52,3 @@ void watch_each(struct watches *watches, const uint64_t *inos, size_t count,
                 void (*each)(void *arg, struct watcher *watcher), void *arg);
 
 size_t watches_count(const struct watches *watches);
-
-#endif

@@ -4,8 +4,7 @@
  * a four-letter word. This module passes incoming messages to the replica and writes the replies to the streams.
  * Event loop thread only.
  */
-#ifndef QUORUMFS_NET_CLIENT_CONN_H
-#define QUORUMFS_NET_CLIENT_CONN_H
+#pragma once
 
 #include <stdint.h>
 #include <uv.h>
@@ -43,5 +42,3 @@ void client_conn_send_bytes(struct client_conn *conn, const void *bytes, size_t 
 bool client_conn_has_room(const struct client_conn *conn, bool for_large);
 void client_conn_end(struct client_conn *conn, const char *reason);
 void client_conn_resume(struct client_conn *conn);
-
-#endif

@@ -12,8 +12,7 @@
  * A replica may know a second, older key, so that the key can be rotated host by host. It sends a proof for each
  * key, and both sides use the dialer's newest key that they share. Not thread safe.
  */
-#ifndef QUORUMFS_NET_HANDSHAKE_H
-#define QUORUMFS_NET_HANDSHAKE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -64,5 +63,3 @@ enum err handshake_take(struct handshake *handshake, const struct handshake_self
 /* The key for TLS on this connection, after the proofs. ERR_MEMORY. */
 enum err handshake_tls_key(const struct handshake *handshake, const struct handshake_self *self,
                            struct tls_psk *out);
-
-#endif

@@ -5,8 +5,7 @@
  * it. The remaining fields (the "rest") follow as a packet that refers to the pieces. The rest of a long transaction
  * is split too, into packets of whole parts; the type of all but the last has ZK_CONTINUES. Pure.
  */
-#ifndef QUORUMFS_NET_LARGE_REQUEST_H
-#define QUORUMFS_NET_LARGE_REQUEST_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -50,5 +49,3 @@ enum frame_state large_request_cut(struct large_request *request, const uint8_t 
                                    struct frame *out);
 
 void large_request_done(struct large_request *request);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * A listening socket, TCP or unix. Event loop thread only.
  */
-#ifndef QUORUMFS_NET_LISTENER_H
-#define QUORUMFS_NET_LISTENER_H
+#pragma once
 
 #include <stdint.h>
 #include <uv.h>
@@ -34,5 +33,3 @@ enum err listener_start(struct listener *listener, void (*ready)(void *arg, int 
 
 /* Stops listening, removes the socket file, and frees the listener in a later turn. Accepts NULL. */
 void listener_close(struct listener *listener);
-
-#endif

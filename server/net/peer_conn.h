@@ -4,8 +4,7 @@
  * receives on the connections that others dialed. A connection whose data goes unacknowledged is closed after
  * PEER_SILENT_MS. Event loop thread only.
  */
-#ifndef QUORUMFS_NET_PEER_CONN_H
-#define QUORUMFS_NET_PEER_CONN_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -75,5 +74,3 @@ void peer_conns_flush(struct peer_conns *conns);
 bool peer_conns_is_connected(struct peer_conns *conns, uint64_t replica);
 const char *peer_conns_trouble(struct peer_conns *conns, uint64_t replica);
 size_t peer_conns_unsent_bytes(struct peer_conns *conns, uint64_t replica);
-
-#endif

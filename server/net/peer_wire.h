@@ -7,8 +7,7 @@
  *
  * Pure; any thread.
  */
-#ifndef QUORUMFS_NET_PEER_WIRE_H
-#define QUORUMFS_NET_PEER_WIRE_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -26,5 +25,3 @@ enum err peer_wire_pack(const struct raft_message *message, struct buffer *out);
 enum err peer_wire_unpack(const Wire__Raft *raft, const uint8_t *raw, size_t raw_len,
                           struct raft_message *out);
 void peer_wire_free(struct raft_message *message);
-
-#endif

@@ -4,8 +4,7 @@
  * all of them into one packet of any length. This module passes it on in packets of bounded length as it arrives, so
  * that neither memory use nor the length of a loop turn grows with it. Pure.
  */
-#ifndef QUORUMFS_NET_SET_WATCHES_H
-#define QUORUMFS_NET_SET_WATCHES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -39,5 +38,3 @@ enum frame_state set_watches_cut(struct set_watches *all, const uint8_t *bytes, 
                                  struct frame *out);
 
 void set_watches_done(struct set_watches *all);
-
-#endif

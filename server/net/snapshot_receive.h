@@ -6,8 +6,7 @@
  *
  * Event loop thread only; files are written on libuv's pool.
  */
-#ifndef QUORUMFS_NET_SNAPSHOT_RECEIVE_H
-#define QUORUMFS_NET_SNAPSHOT_RECEIVE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -49,5 +48,3 @@ void snapshot_receiver_closed(struct snapshot_receiver *receiver, struct peer_co
 void snapshot_receiver_stop(struct snapshot_receiver *receiver);
 bool snapshot_receiver_is_idle(const struct snapshot_receiver *receiver);
 void snapshot_receiver_free(struct snapshot_receiver *receiver);
-
-#endif

@@ -4,8 +4,7 @@
  * offers it, and answers their reads at a limited rate. One checkpoint at a time serves any number of receivers. Event
  * loop thread only; files are read on libuv's pool.
  */
-#ifndef QUORUMFS_NET_SNAPSHOT_SEND_H
-#define QUORUMFS_NET_SNAPSHOT_SEND_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -57,5 +56,3 @@ void snapshot_sender_closed(struct snapshot_sender *sender, struct peer_conn *co
 void snapshot_sender_stop(struct snapshot_sender *sender);
 bool snapshot_sender_is_idle(const struct snapshot_sender *sender);
 void snapshot_sender_free(struct snapshot_sender *sender);
-
-#endif

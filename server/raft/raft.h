@@ -12,8 +12,7 @@
  *
  * Sources: Ongaro, "Consensus: Bridging Theory and Practice" (the dissertation), 3, 4, 6.4, 9.6; etcd's raft.
  */
-#ifndef QUORUMFS_RAFT_H
-#define QUORUMFS_RAFT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -296,5 +295,3 @@ void raft_status(const struct raft *raft, struct raft_status *out);
 const struct raft_members *raft_members(const struct raft *raft);
 /* The newest members that are known to be committed, and the index of their entry. */
 const struct raft_members *raft_members_committed(const struct raft *raft, uint64_t *out_index);
-
-#endif

@@ -5,8 +5,7 @@
  * An allocation that fails sets raft->no_memory; raft_step and raft_effects report it at their end
  * and the replica stops, so that the steps between need no error path of their own.
  */
-#ifndef QUORUMFS_RAFT_INTERNAL_H
-#define QUORUMFS_RAFT_INTERNAL_H
+#pragma once
 
 #include "common/check.h"
 #include "server/raft/raft_state.h"
@@ -187,5 +186,3 @@ void raft_reads_fail(struct raft *raft);
 void raft_reads_tick(struct raft *raft);
 void raft_reads_flush(struct raft *raft);
 uint64_t raft_reads_deadline(const struct raft *raft);
-
-#endif

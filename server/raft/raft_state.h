@@ -2,8 +2,7 @@
  *
  * The state of the core. Only for the files of this folder; outsiders include raft.h.
  */
-#ifndef QUORUMFS_RAFT_STATE_H
-#define QUORUMFS_RAFT_STATE_H
+#pragma once
 
 #include "server/raft/raft.h"
 
@@ -227,5 +226,3 @@ struct raft {
     uint64_t leader_reported;
     uint64_t term_reported;
 };
-
-#endif

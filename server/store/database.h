@@ -6,8 +6,7 @@
  *
  * A row is "cached" if it can be read without waiting for the disk, else "cold".
  */
-#ifndef QUORUMFS_STORE_DATABASE_H
-#define QUORUMFS_STORE_DATABASE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -71,5 +70,3 @@ void database_cursor_next(struct database_cursor *cursor);
 
 /* Logs an error line and ends the process with status 1. */
 _Noreturn void store_die(const char *event, const char *error);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Declarations shared by the database*.c files.
  */
-#ifndef QUORUMFS_STORE_DATABASE_INTERNAL_H
-#define QUORUMFS_STORE_DATABASE_INTERNAL_H
+#pragma once
 
 #include <rocksdb/c.h>
 
@@ -20,5 +19,3 @@ struct database {
 
 /* Maps an error text of RocksDB, whose C API has no error codes, to ERR_NO_SPACE or ERR_IO. */
 enum err database_error(const char *text);
-
-#endif

@@ -3,8 +3,7 @@
  * Prefetches rows that are only on disk. Worker threads read them, so that they are in memory when the loop asks
  * again.
  */
-#ifndef QUORUMFS_STORE_FETCH_H
-#define QUORUMFS_STORE_FETCH_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -22,5 +21,3 @@ void fetch_free(struct fetch *fetch);
 /* Requests a row that is not in memory or, with a prefix_len, a page of rows (database_read_page). True: the row
  * has been read, or cannot be fetched; go on, and block on the disk if necessary. False: ask again after `wake`. */
 bool fetch_row(struct fetch *fetch, const void *key, size_t key_len, size_t prefix_len);
-
-#endif

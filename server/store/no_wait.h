@@ -2,8 +2,7 @@
  *
  * Reads of files that do not wait for the disk.
  */
-#ifndef QUORUMFS_STORE_NO_WAIT_H
-#define QUORUMFS_STORE_NO_WAIT_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -16,5 +15,3 @@ bool no_wait_refuses(void);
 
 /* Ends the non-blocking mode. True if a read failed because it would have blocked. */
 bool no_wait_end(void);
-
-#endif

@@ -4,8 +4,7 @@
  * frozen ones that are on their way to disk. Only the loop changes it; while a map is frozen the
  * store thread reads it too.
  */
-#ifndef QUORUMFS_STORE_OVERLAY_H
-#define QUORUMFS_STORE_OVERLAY_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -62,5 +61,3 @@ void overlay_seek(const struct overlay *overlay, const void *key, size_t key_len
 const struct omap_entry *overlay_cursor_get(const struct overlay_cursor *cursor);
 
 void overlay_cursor_next(struct overlay_cursor *cursor);
-
-#endif

@@ -6,8 +6,7 @@
  * Invariant: a cached row equals the row in RocksDB, unless the overlay has a newer one. So readers ask the overlay
  * first, and each row is updated or dropped here before it leaves the overlay.
  */
-#ifndef QUORUMFS_STORE_ROW_CACHE_H
-#define QUORUMFS_STORE_ROW_CACHE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -47,5 +46,3 @@ void row_cache_update(struct row_cache *cache, const void *key, size_t key_len, 
                       size_t value_len);
 
 void row_cache_forget(struct row_cache *cache, const void *key, size_t key_len);
-
-#endif

@@ -16,8 +16,7 @@
  *
  * Thread: any, one at a time.
  */
-#ifndef QUORUMFS_SERVER_STORE_SNAPSHOT_H
-#define QUORUMFS_SERVER_STORE_SNAPSHOT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -63,5 +62,3 @@ enum err snapshot_install(const char *data, bool *out_installing, struct buffer 
 
 /* At the start, when the log fits the store: step 4. */
 enum err snapshot_install_end(const char *data);
-
-#endif

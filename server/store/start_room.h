@@ -2,8 +2,7 @@
  *
  * Space for the files that RocksDB writes when it is opened, so that a replica starts on a full disk.
  */
-#ifndef QUORUMFS_STORE_START_ROOM_H
-#define QUORUMFS_STORE_START_ROOM_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/err.h"
@@ -14,5 +13,3 @@ enum err start_room_release(const char *folder, struct buffer *error);
 
 /* Call after the open, even a failed one: reserves space for the next start, as far as it is free. */
 void start_room_keep(const char *folder);
-
-#endif

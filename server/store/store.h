@@ -8,8 +8,7 @@
  *
  * Call all functions from the loop unless noted. This is the only folder that includes <rocksdb/c.h>.
  */
-#ifndef QUORUMFS_STORE_H
-#define QUORUMFS_STORE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -75,5 +74,3 @@ uint64_t store_deadline_ms(const struct store *store);
 /* Bytes total and free of the file system that holds the folder; from memory, renewed by the store
  * thread after each write and once a second. */
 void store_disk_space(const struct store *store, uint64_t *out_total, uint64_t *out_free);
-
-#endif

@@ -3,8 +3,7 @@
  * The thread that writes frozen overlays to RocksDB, so that a RocksDB stall never delays votes and heartbeats. It
  * runs one job at a time. Call the functions from the loop unless noted.
  */
-#ifndef QUORUMFS_STORE_THREAD_H
-#define QUORUMFS_STORE_THREAD_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -56,5 +55,3 @@ void store_thread_dispose(struct store_thread *thread, struct omap *map);
 /* Any thread: the newest figures of the file system. */
 void store_thread_disk_space(const struct store_thread *thread, uint64_t *out_total,
                              uint64_t *out_free);
-
-#endif

@@ -3,8 +3,7 @@
  * Warms the page cache. After a reboot none of the tree is in memory, and most reads would block the loop. So a
  * thread reads the store's files once. It leaves the disk idle for half of the time.
  */
-#ifndef QUORUMFS_STORE_WARM_H
-#define QUORUMFS_STORE_WARM_H
+#pragma once
 
 struct store_warm;
 
@@ -14,5 +13,3 @@ struct store_warm *store_warm_begin(const char *folder);
 
 /* Stops reading, and frees it. NULL is fine. */
 void store_warm_end(struct store_warm *warm);
-
-#endif

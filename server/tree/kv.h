@@ -6,8 +6,7 @@
  * Single-threaded. The tree cannot continue after a failed read, so the implementation then logs and ends the process,
  * or fails the test.
  */
-#ifndef QUORUMFS_TREE_KV_H
-#define QUORUMFS_TREE_KV_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -46,5 +45,3 @@ struct kv {
                                  const uint8_t *value, size_t value_len),
                     void *arg);
 };
-
-#endif

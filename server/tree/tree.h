@@ -6,8 +6,7 @@
  * "turn" is one iteration of the event loop.
  * Call all functions from one thread. Names are bytes, not NUL-terminated.
  */
-#ifndef QUORUMFS_TREE_H
-#define QUORUMFS_TREE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -294,5 +293,3 @@ bool tree_session_get(struct tree *tree, uint64_t id, struct tree_session *out);
  * the tree. */
 void tree_sessions(struct tree *tree, uint64_t after,
                    bool (*each)(void *arg, const struct tree_session *session), void *arg);
-
-#endif

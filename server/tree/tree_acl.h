@@ -14,8 +14,7 @@
  *
  * Below FEATURE_GUARDS, and for clients with free_of_modes, rule 1 applies and everything else is allowed.
  */
-#ifndef QUORUMFS_TREE_ACL_H
-#define QUORUMFS_TREE_ACL_H
+#pragma once
 
 #include "common/acl.h"
 #include "server/tree/tree_types.h"
@@ -51,5 +50,3 @@ bool tree_guard_opens(const struct tree *tree, const struct tree_guard *guard,
 
 /* True if a node's mode, not an ACL, refused the last read or entry. *out_ino is then that node. */
 bool tree_refused_by_mode(const struct tree *tree, uint64_t *out_ino);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Saved answers: the stored results of a session's commands, which make retries harmless. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_ANSWER_H
-#define QUORUMFS_TREE_ANSWER_H
+#pragma once
 
 #include "server/tree/tree_internal.h"
 
@@ -37,5 +36,3 @@ void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_an
 void tree_answers_drop(struct tree *tree, uint64_t session);
 /* Fills in the result from a saved answer, with the node's current attributes. */
 void tree_answer_replay(struct apply *apply, const struct saved_answer *saved);
-
-#endif

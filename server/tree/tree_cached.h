@@ -2,8 +2,7 @@
  *
  * Tests whether a node is cached: readable without waiting for the disk.
  */
-#ifndef QUORUMFS_TREE_CACHED_H
-#define QUORUMFS_TREE_CACHED_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -23,5 +22,3 @@ struct tree_extra_rows {
  * Missing nodes and invalid addresses count as cached. */
 bool tree_is_cached(struct tree *tree, const struct tree_address *at,
                     const struct tree_extra_rows *rest);
-
-#endif

@@ -6,8 +6,7 @@
  * that directory, by any name. The path is resolved on every use, so the key applies to whichever directory has that
  * path at the time.
  */
-#ifndef QUORUMFS_TREE_CLIENT_KEY_H
-#define QUORUMFS_TREE_CLIENT_KEY_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -55,5 +54,3 @@ bool tree_scope_is_top(struct tree *tree, uint64_t key, uint64_t ino);
  * ancestor becomes the directory's path, which is valid until the next entry or the next call with another key. Returns
  * false if the change does not concern the key. */
 bool tree_scope_cut(struct tree *tree, uint64_t key, const uint8_t **path, size_t *len);
-
-#endif

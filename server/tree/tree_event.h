@@ -2,8 +2,7 @@
  *
  * The list of changes that an entry reports, and storage for the names in it. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_EVENT_H
-#define QUORUMFS_TREE_EVENT_H
+#pragma once
 
 #include "server/tree/tree_node.h"
 
@@ -24,5 +23,3 @@ void tree_event_add_each(struct apply *apply, enum change_kind kind, const struc
                          bool truncated);
 /* Updates the newest change of the node with the current attributes of the node and its parent. */
 void tree_event_amend(struct tree *tree, const struct node *node, const struct node *parent);
-
-#endif

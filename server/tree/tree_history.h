@@ -3,8 +3,7 @@
  * Reads the histories of directories. Nodes of the past are read with the functions of tree.h, by
  * an address with a zxid.
  */
-#ifndef QUORUMFS_TREE_HISTORY_H
-#define QUORUMFS_TREE_HISTORY_H
+#pragma once
 
 #include "server/tree/tree.h"
 
@@ -85,5 +84,3 @@ uint64_t tree_history_newest(struct tree *tree, const struct tree_history *histo
 /* For the leader: finds a history that needs an ExpireOp at this age of the ensemble. The search begins at `ino`
  * and wraps around. False: there is none. */
 bool tree_history_due(struct tree *tree, uint64_t ino, uint64_t age_ms, uint64_t *out_ino);
-
-#endif

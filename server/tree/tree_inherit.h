@@ -2,8 +2,7 @@
  *
  * A file that replaces a ZooKeeper application's node inherits its properties. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_INHERIT_H
-#define QUORUMFS_TREE_INHERIT_H
+#pragma once
 
 #include "server/tree/tree_internal.h"
 
@@ -23,5 +22,3 @@ void inherit_note_vacated(const struct apply *apply, const struct node_attr *att
                           struct node_name name);
 /* Forgets the name that a node has vacated, for example because the node is being removed. */
 void inherit_forget_vacated(struct tree *tree, const struct node_attr *attr);
-
-#endif

@@ -5,8 +5,7 @@
  * A function that returns an error has written nothing. Running out of memory would make this replica diverge from the
  * others, so it ends the process (CHECK).
  */
-#ifndef QUORUMFS_TREE_INTERNAL_H
-#define QUORUMFS_TREE_INTERNAL_H
+#pragma once
 
 #include "common/wire.h"
 #include "server/tree/tree.h"
@@ -272,5 +271,3 @@ void sessions_load(struct tree *tree);
 enum err tree_command_decode(const uint8_t *bytes, size_t len, uint32_t feature_level,
                              Wire__Command **out);
 void tree_state_store(struct tree *tree);
-
-#endif

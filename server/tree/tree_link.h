@@ -2,8 +2,7 @@
  *
  * Hard links: files with several names. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_LINK_H
-#define QUORUMFS_TREE_LINK_H
+#pragma once
 
 #include "server/tree/tree_node.h"
 
@@ -62,5 +61,3 @@ enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,
 /* Updates the session's count when a node gains a name, or loses a name other than its last. */
 void ephemeral_name_added(struct tree *tree, const struct node_attr *attr);
 void ephemeral_name_removed(struct tree *tree, const struct node_attr *attr);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Functions that the lock modules share, and their interface to the rest of the tree.
  */
-#ifndef QUORUMFS_TREE_LOCK_H
-#define QUORUMFS_TREE_LOCK_H
+#pragma once
 
 #include "server/tree/tree_internal.h"
 #include "server/tree/tree_lock_row.h"
@@ -75,5 +74,3 @@ bool tree_lock_undo(struct apply *apply, uint64_t ino, enum lock_space space, ui
 /* Releases the locks of an ending session and grants them to waiters. Returns true if locks remain for a later
  * entry. */
 bool tree_locks_drop(struct apply *apply, uint64_t session, bool waits_only);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The rows that store locks. Include it through tree_lock.h.
  */
-#ifndef QUORUMFS_TREE_LOCK_ROW_H
-#define QUORUMFS_TREE_LOCK_ROW_H
+#pragma once
 
 #include "server/tree/tree.h"
 
@@ -48,5 +47,3 @@ void lock_remove(struct tree *tree, struct lock_set set, enum lock_state state,
 void locks_load(struct tree *tree);
 /* The number of locks that the session holds or waits for. */
 uint64_t lock_count(struct tree *tree, uint64_t session);
-
-#endif

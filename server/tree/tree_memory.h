@@ -3,8 +3,7 @@
  * The memory that a tree reuses instead of allocating it for each request. Buffers with the same lifetime share a
  * struct. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_MEMORY_H
-#define QUORUMFS_TREE_MEMORY_H
+#pragma once
 
 #include <obstack.h>
 
@@ -54,5 +53,3 @@ struct zk_quota_memory {
     struct buffer names;   /* the components of a path */
     struct buffer charges; /* the quota charges of one change */
 };
-
-#endif

@@ -54,8 +54,7 @@
  *     'M' 'd'                              be64(directory) be64(cookie): children before the cookie are
  *                                          removed (tree_staging.c)
  */
-#ifndef QUORUMFS_TREE_NODE_H
-#define QUORUMFS_TREE_NODE_H
+#pragma once
 
 #include "server/tree/tree.h"
 
@@ -268,5 +267,3 @@ void data_patch_rest(struct data_patch *patch);
 bool data_patch_overlaps(const struct data_patch *patch, uint64_t from, uint64_t to);
 /* Writes the part of `data` that falls into the window. The whole range must lie within patch->bytes. */
 void data_patch_write(struct data_patch *patch, uint64_t offset, const uint8_t *data, size_t len);
-
-#endif

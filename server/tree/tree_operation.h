@@ -9,8 +9,7 @@
  *   3. its functions in a file of their own, declared below;
  *   4. its test.
  */
-#ifndef QUORUMFS_TREE_OPERATION_H
-#define QUORUMFS_TREE_OPERATION_H
+#pragma once
 
 #include "server/tree/tree_internal.h"
 
@@ -148,5 +147,3 @@ operation_check config_is_valid;
 operation_apply tree_config_set;
 operation_check level_is_valid;
 operation_apply tree_level_raise;
-
-#endif

@@ -6,8 +6,7 @@
  * entry also lists its changes and the kept rows in a journal (tree_journal.c). The oldest entries of the journal
  * expire with their rows (tree_expire.c). tree_history.c holds the settings.
  */
-#ifndef QUORUMFS_TREE_PAST_H
-#define QUORUMFS_TREE_PAST_H
+#pragma once
 
 #include "common/omap.h"
 #include "server/tree/tree_history.h"
@@ -124,5 +123,3 @@ bool journal_next_key(struct journal_part *part, struct row_key *out);
 
 /* Drops a batch of the oldest entries that have expired or do not fit. The caller stores the setting. */
 void expire_batch(const struct apply *apply, struct history *history);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Patches: applying one write to the data of a node. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_PATCH_H
-#define QUORUMFS_TREE_PATCH_H
+#pragma once
 
 #include "common/wire.h"
 #include "server/tree/tree_stage.h"
@@ -35,5 +34,3 @@ enum err file_check_first(struct apply *apply, const Wire__WriteOp *op, struct s
 bool patch_waits(const struct tree *tree);
 /* Discards the write that is in progress. */
 void patch_drop(struct tree *tree);
-
-#endif

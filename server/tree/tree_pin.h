@@ -3,8 +3,7 @@
  * A pin lets only selected hosts take new changes of a path. All other hosts stay at an earlier state. Private to
  * server/tree.
  */
-#ifndef QUORUMFS_TREE_PIN_H
-#define QUORUMFS_TREE_PIN_H
+#pragma once
 
 #include "server/tree/tree_history.h"
 #include "server/tree/tree_internal.h"
@@ -48,5 +47,3 @@ struct watched_path watched_path_in(uint64_t dir, struct node_name path, size_t 
 enum err watched_path_find(const struct apply *apply, const Wire__Address *at, enum access wanted,
                            struct watched_path *out);
 bool watched_path_equals(const struct watched_path *a, const struct watched_path *b);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Resolves addresses to nodes. A "place" is the result: a node and its parent. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_PLACE_H
-#define QUORUMFS_TREE_PLACE_H
+#pragma once
 
 #include "common/wire.h"
 #include "server/tree/tree_node.h"
@@ -64,5 +63,3 @@ bool address_is_valid(const Wire__Address *at);
 /* Like address_is_valid, but allows a zxid. */
 bool past_address_is_valid(const Wire__Address *at);
 struct tree_address address_from_wire(const Wire__Address *at);
-
-#endif

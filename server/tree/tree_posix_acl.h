@@ -7,8 +7,7 @@
  * The node's mode duplicates the ACL entries for owner, mask and others, and is authoritative. posix_acl_show() copies
  * the mode into a stored ACL, so chmod(2) need not touch the ACL.
  */
-#ifndef QUORUMFS_TREE_POSIX_ACL_H
-#define QUORUMFS_TREE_POSIX_ACL_H
+#pragma once
 
 #include "server/tree/tree.h"
 
@@ -29,5 +28,3 @@ void posix_acl_show(uint8_t *acl, size_t len, uint32_t mode, bool enters);
  * empty mask grants nothing to the entries that it covers. */
 bool posix_acl_grants(const uint8_t *acl, size_t len, uint32_t gid, const struct tree_identity *who,
                       unsigned wanted);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The age of the ensemble, and the nodes that expire by it. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_REAP_H
-#define QUORUMFS_TREE_REAP_H
+#pragma once
 
 #include "server/tree/tree.h"
 
@@ -16,5 +15,3 @@ void reapable_added(struct tree *tree, const struct node_attr *attr);
 void reapable_removed(struct tree *tree, const struct node_attr *attr);
 /* Restarts the node's time to live, if any, after its data was written or its mtime set. */
 void reapable_renew(struct tree *tree, const struct node_attr *attr);
-
-#endif

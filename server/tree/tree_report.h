@@ -2,8 +2,7 @@
  *
  * The reports of hosts about their reloads. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_REPORT_H
-#define QUORUMFS_TREE_REPORT_H
+#pragma once
 
 #include "server/tree/tree_pin.h"
 
@@ -46,5 +45,3 @@ bool report_host_is_valid(ProtobufCBinaryData host);
 bool reports_drop(struct tree *tree, uint64_t dir);
 /* Removes the pins and the first batch of reports when a history ends. Returns true if no reports are left. */
 bool rollouts_end(struct tree *tree, uint64_t dir);
-
-#endif

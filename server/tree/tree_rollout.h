@@ -7,8 +7,7 @@
  * is restricted. The reader sees the output if it may read all these files, or if the report was sent with the reader's
  * own key and uid.
  */
-#ifndef QUORUMFS_TREE_ROLLOUT_H
-#define QUORUMFS_TREE_ROLLOUT_H
+#pragma once
 
 #include "server/tree/tree.h"
 
@@ -37,5 +36,3 @@ enum err tree_rollout_read(struct tree *tree, const Wire__RolloutRead *read,
                            const struct tree_rollout_reader *reader,
                            struct tree_rollout_page **out);
 void tree_rollout_page_free(struct tree_rollout_page *page); /* accepts NULL */
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Cache of the most recently used client key and its directory. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_SCOPE_H
-#define QUORUMFS_TREE_SCOPE_H
+#pragma once
 
 #include "server/tree/tree.h"
 
@@ -19,5 +18,3 @@ struct key_scope {
 
 /* Invalidates the cache, before and after each entry. */
 void scope_forget(struct tree *tree);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Stages: writes that arrive in several parts. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_STAGE_H
-#define QUORUMFS_TREE_STAGE_H
+#pragma once
 
 #include "common/wire.h"
 #include "server/tree/tree_node.h"
@@ -44,5 +43,3 @@ struct node_name stage_bytes(struct tree *tree, const struct stage *stage, uint3
 void stage_drop(struct tree *tree, const struct stage *stage);
 /* Removes all stages of a session. */
 void tree_stages_drop(struct tree *tree, uint64_t session);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Removes subtrees, a batch of nodes with each entry. Private to server/tree.
  */
-#ifndef QUORUMFS_TREE_SUBTREE_H
-#define QUORUMFS_TREE_SUBTREE_H
+#pragma once
 
 #include "server/tree/tree_answer.h"
 
@@ -13,5 +12,3 @@ enum err subtree_remove(struct apply *apply, const Wire__Address *at);
 
 /* Fills in the result from a note that subtree_remove wrote. The result points into the note. */
 void subtree_note_read(struct node_name note, struct tree_result *out);
-
-#endif

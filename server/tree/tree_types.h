@@ -2,8 +2,7 @@
  *
  * Types for the nodes, changes and results of the replicated tree. Include it through tree.h.
  */
-#ifndef QUORUMFS_TREE_TYPES_H
-#define QUORUMFS_TREE_TYPES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -222,5 +221,3 @@ struct tree_result {
     size_t grant_count;
     const struct tree_grant *grants; /* valid until the next tree_apply */
 };
-
-#endif

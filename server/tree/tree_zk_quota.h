@@ -6,8 +6,7 @@
  * zookeeper_stats counts PATH and its subtree, except for nodes that a deeper quota counts. A "place" here is the ino
  * of a directory and a name in it.
  */
-#ifndef QUORUMFS_TREE_ZK_QUOTA_H
-#define QUORUMFS_TREE_ZK_QUOTA_H
+#pragma once
 
 #include "server/tree/tree_node.h"
 
@@ -57,5 +56,3 @@ void zk_quota_charge_data(struct apply *apply, const struct node *node, int64_t 
  * because one entry cannot recount a subtree. ERR_CROSS_QUOTA. */
 enum err zk_quota_check_move(struct tree *tree, const struct node *node, uint64_t to_dir,
                              struct node_name to_name);
-
-#endif

@@ -3,8 +3,7 @@
  * The parts of the tree that only ZooKeeper clients see, except ACLs: their zxids, names and sessions, and the member
  * list. Include it through tree.h.
  */
-#ifndef QUORUMFS_TREE_ZOOKEEPER_H
-#define QUORUMFS_TREE_ZOOKEEPER_H
+#pragma once
 
 #include "common/buffer.h"
 
@@ -26,5 +25,3 @@ bool tree_config_get(struct tree *tree, uint64_t *out_version, struct buffer *ou
 /* Replaces *out with the text of /zookeeper/config and returns the index of the entry that set it. Empty and 0 if no
  * list was set. */
 uint64_t tree_config_text(struct tree *tree, struct buffer *out);
-
-#endif

@@ -25,8 +25,7 @@
  *
  * All functions run on the event loop thread. A "turn" is one iteration of that loop.
  */
-#ifndef QUORUMFS_ZK_H
-#define QUORUMFS_ZK_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -102,5 +101,3 @@ bool zk_turn(struct replica *replica);
 /* True while applying entries must pause, for a few turns. Without the pause, a read of large data that keeps changing
  * would restart forever. */
 bool zk_blocks_apply(const struct zk *zk);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Statistics of ZooKeeper clients. Include it through zk_internal.h.
  */
-#ifndef QUORUMFS_ZK_COUNT_H
-#define QUORUMFS_ZK_COUNT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -67,5 +66,3 @@ const char *zk_last_operation(const struct zk_last *last);
  * connections; ERR_MEMORY. */
 enum err zk_address_take(struct zk *zk, struct client *client);
 void zk_address_release(struct zk *zk, struct zk_client *client);
-
-#endif

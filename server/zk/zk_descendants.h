@@ -2,8 +2,7 @@
  *
  * Counts the descendants of a path for getAllChildrenNumber, one page per turn.
  */
-#ifndef QUORUMFS_ZK_DESCENDANTS_H
-#define QUORUMFS_ZK_DESCENDANTS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -28,5 +27,3 @@ enum err zk_descendants_begin(struct replica *replica, struct client *client, co
 /* Counts for one turn. Sets *out_end when below->total is final. ERR_MEMORY. */
 enum err zk_descendants_continue(struct tree *tree, struct zk_descendants *below, bool *out_end);
 void zk_descendants_done(struct zk_descendants *below);
-
-#endif

@@ -3,8 +3,7 @@
  * Cache of the names in large directories, kept up to date and shared by all listings.
  * Include it through zk_internal.h.
  */
-#ifndef QUORUMFS_ZK_DIR_CACHE_H
-#define QUORUMFS_ZK_DIR_CACHE_H
+#pragma once
 
 #include <sys/queue.h>
 
@@ -47,5 +46,3 @@ bool zk_dir_cache_is_loading(const struct zk_dir_cache *dir_cache, uint64_t ino)
 
 /* Call once a turn: loads one page. Returns true if more work is ready. */
 bool zk_dir_cache_turn(struct replica *replica);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Access check for watch events: a client is notified only if it may read the node and traverse its path.
  */
-#ifndef QUORUMFS_SERVER_ZK_EVENT_ACCESS_H
-#define QUORUMFS_SERVER_ZK_EVENT_ACCESS_H
+#pragma once
 
 #include "server/zk/zk_internal.h"
 
@@ -24,5 +23,3 @@ struct zk_event_node {
 };
 
 bool zk_may_see_event(struct zk_event_node *subject, const struct zk_client *zk);
-
-#endif

@@ -6,8 +6,7 @@
  * zk_list.c (reads of several turns) and zk_reconfig.c (membership changes) execute them. A "call" is a request that is
  * not answered yet; a "listing" is any read of several turns.
  */
-#ifndef QUORUMFS_ZK_INTERNAL_H
-#define QUORUMFS_ZK_INTERNAL_H
+#pragma once
 
 #include <sys/queue.h>
 
@@ -292,5 +291,3 @@ enum err zk_auth_user_is(const struct zk_options *options, struct zk_client *zk,
 enum err zk_acl_take(struct jute_in *in, const struct zk_client *zk, struct buffer *out);
 /* The user of an id, as whoAmI shows it. */
 struct jute_bytes zk_auth_user(const struct acl_line *id);
-
-#endif

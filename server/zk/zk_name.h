@@ -9,8 +9,7 @@
  *
  * If a name already looks like an escaped name, its % is shown as %25, so that no two names look the same.
  */
-#ifndef QUORUMFS_ZK_NAME_H
-#define QUORUMFS_ZK_NAME_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -31,5 +30,3 @@ uint64_t zk_name_cookie(const uint8_t *name, size_t len);
 /* Unescapes a client's path. Returns `path` itself or bytes in `memory`, whose content it replaces. If memory runs out
  * it returns `path`, which names no node. */
 struct jute_bytes zk_path_unescaped(struct jute_bytes path, struct buffer *memory);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Reads a point-in-time list of the names in a directory of any size. Include it through zk_internal.h.
  */
-#ifndef QUORUMFS_ZK_NAMES_H
-#define QUORUMFS_ZK_NAMES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -50,5 +49,3 @@ struct zk_name_step {
 #define ZK_NAME_STEPS_MAX 4u
 size_t zk_name_steps(const struct tree_change *change,
                      struct zk_name_step out[static ZK_NAME_STEPS_MAX]);
-
-#endif

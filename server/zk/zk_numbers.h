@@ -2,8 +2,7 @@
  *
  * Constants of the ZooKeeper protocol: request types, answer codes and special xids. Private to server/zk.
  */
-#ifndef QUORUMFS_ZK_NUMBERS_H
-#define QUORUMFS_ZK_NUMBERS_H
+#pragma once
 
 /* ZooKeeper's ZooDefs.OpCode. */
 enum zk_type {
@@ -78,5 +77,3 @@ enum zk_xid {
     ZK_XID_PING = -2,
     ZK_XID_AUTH = -4,
 };
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Lists the paths of a session's ephemeral nodes for getEphemerals, one page per turn: there may be a million.
  */
-#ifndef QUORUMFS_ZK_OWNED_H
-#define QUORUMFS_ZK_OWNED_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -27,5 +26,3 @@ struct zk_owned {
  * ERR_MALFORMED, ERR_MEMORY. */
 enum err zk_owned_read(struct replica *replica, const struct client *client, const uint8_t *body,
                        size_t len, struct zk_owned *owned, struct jute_out *out, bool *out_end);
-
-#endif

@@ -3,8 +3,7 @@
  * The names of a directory in wire format. Names can be added and removed while views of older states are still being
  * sent. Pure.
  */
-#ifndef QUORUMFS_ZK_PACKED_H
-#define QUORUMFS_ZK_PACKED_H
+#pragma once
 
 #include "common/buffer.h"
 #include "common/err.h"
@@ -41,5 +40,3 @@ enum err zk_packed_view_open(const struct zk_packed *packed, struct zk_packed_vi
 const struct buffer *zk_packed_next(struct zk_packed_view *view);
 /* Accepts a zeroed struct. */
 void zk_packed_view_done(struct zk_packed_view *view);
-
-#endif

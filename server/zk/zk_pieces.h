@@ -3,8 +3,7 @@
  * Handles the input that precedes the last packet of a large request: long data (zk_piece) and the first parts of a
  * transaction. Include it through zk_internal.h.
  */
-#ifndef QUORUMFS_ZK_PIECES_H
-#define QUORUMFS_ZK_PIECES_H
+#pragma once
 
 #include <stdint.h>
 
@@ -64,5 +63,3 @@ enum err zk_parts_name(struct replica *replica, const struct client *client, con
                        enum err err);
 /* Ends the transaction, and drops its stage if it was refused. ERR_MEMORY. */
 enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused);
-
-#endif

@@ -3,8 +3,7 @@
  * Reports: answers to four-letter words with one line per connection or watch. There may be a million lines, so one
  * page is sent per turn. Each line shows the state when it is written. Include it through zk_internal.h.
  */
-#ifndef QUORUMFS_ZK_REPORT_H
-#define QUORUMFS_ZK_REPORT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -46,5 +45,3 @@ enum err zk_report_begin(struct replica *replica, struct client *client,
 void zk_reports_closed(struct replica *replica, const struct zk_client *zk);
 /* Call once a turn. Returns true if more work is ready. */
 bool zk_reports_turn(struct replica *replica);
-
-#endif

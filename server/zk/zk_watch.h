@@ -2,8 +2,7 @@
  *
  * Watches of ZooKeeper clients. Include it through zk_internal.h.
  */
-#ifndef QUORUMFS_ZK_WATCH_H
-#define QUORUMFS_ZK_WATCH_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -98,5 +97,3 @@ void zk_place_leave(struct zk_watch_place *place);
 /* `zxid` is the change's zxid as clients see it, or ZK_ZXID_UNKNOWN. */
 void zk_event_send(struct replica *replica, struct client *client, enum zk_event event,
                    uint64_t zxid, const uint8_t *path, size_t len);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Turns requests that change the tree into commands, and their results into answers. Include it through zk_internal.h.
  */
-#ifndef QUORUMFS_ZK_WRITE_H
-#define QUORUMFS_ZK_WRITE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -33,5 +32,3 @@ size_t zk_write_names_bytes(int32_t type, const uint8_t *body, size_t len);
 /* Builds the answer in zk->out. */
 struct jute_out zk_write_answer(struct replica *replica, const struct zk_call *call,
                                 const struct tree_result *result);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * ZooKeeper clients that talk to the replica of a test packet by packet. An error fails the cmocka test.
  */
-#ifndef QUORUMFS_TESTS_ASKER_H
-#define QUORUMFS_TESTS_ASKER_H
+#pragma once
 
 #include "common/jute.h"
 #include "server/zk/zk_numbers.h"
@@ -43,5 +42,3 @@ void asker_make_many_from(struct replica_fixture *fixture, struct client_conn *c
 void asker_turn_once(struct replica_fixture *fixture);
 /* Returns the error code of the first answer that the client received. */
 int32_t asker_code(const struct client_conn *conn);
-
-#endif

@@ -3,8 +3,7 @@
  * A replica with two clients: root on its host, and a client whose key is bound to /in. The fixture checks every
  * message to the bound client: a name, number or byte from outside /in fails the test.
  */
-#ifndef QUORUMFS_TESTS_BOUND_CLIENT_H
-#define QUORUMFS_TESTS_BOUND_CLIENT_H
+#pragma once
 
 #include "fs/client/request.h"
 #include "tests/lib/replica_fixture.h"
@@ -69,5 +68,3 @@ enum err bound_add_key(const char *name, const char *path, bool read_only);
 /* Reconnects the bound client with its key. */
 struct client_conn *bound_connect(void);
 void bound_open(struct client_conn *conn, const char nonce[static 16]);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * A client with fake replicas, for the tests of fs/client. A test program includes this file once.
  */
-#ifndef QUORUMFS_TESTS_CLIENT_BENCH_H
-#define QUORUMFS_TESTS_CLIENT_BENCH_H
+#pragma once
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -238,5 +237,3 @@ static inline void bench_free(struct bench *bench)
     assert_int_equal(0, rmdir(bench->folder));
     free(bench);
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The processor time of other processes, for benchmarks.
  */
-#ifndef QUORUMFS_TESTS_CPU_TIME_H
-#define QUORUMFS_TESTS_CPU_TIME_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -23,5 +22,3 @@ bool cpu_time_add(struct cpu_time *time, char *pids);
 
 /* Returns the CPU time of all threads of the added processes, which must still be running. */
 uint64_t cpu_time_ns(const struct cpu_time *time);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * For unit tests that `make ARCH=arm64 unit` cannot run.
  */
-#ifndef QUORUMFS_TESTS_EMULATOR_H
-#define QUORUMFS_TESTS_EMULATOR_H
+#pragma once
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,5 +20,3 @@ static inline void skip_if_emulated(void)
         skip();
     }
 }
-
-#endif

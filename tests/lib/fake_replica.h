@@ -3,8 +3,7 @@
  * A fake replica for the tests of fs/client. It listens on a unix socket on the test's loop, records requests, and
  * answers as its fields say.
  */
-#ifndef QUORUMFS_TESTS_FAKE_REPLICA_H
-#define QUORUMFS_TESTS_FAKE_REPLICA_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -92,5 +91,3 @@ void fake_event(struct fake_replica *fake, uint64_t zxid, uint64_t ino);
 void fake_reclaimed(struct fake_replica *fake, uint64_t batch);
 void fake_send(struct fake_replica *fake, const Wire__ToClient *message);
 void fake_bytes(struct fake_replica *fake, const void *bytes, size_t len);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Real files for tests. A failure ends the test program.
  */
-#ifndef QUORUMFS_TESTS_LIB_FILES_H
-#define QUORUMFS_TESTS_LIB_FILES_H
+#pragma once
 
 #include <ftw.h>
 #include <stdio.h>
@@ -34,5 +33,3 @@ static inline void test_folder_remove(const char *path)
 {
     CHECK(nftw(path, test_entry_remove, 8, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0);
 }
-
-#endif

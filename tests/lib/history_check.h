@@ -2,8 +2,7 @@
  *
  * Checks the rows of histories in the tree's fixture, without the tree's own code for them.
  */
-#ifndef QUORUMFS_TESTS_HISTORY_CHECK_H
-#define QUORUMFS_TESTS_HISTORY_CHECK_H
+#pragma once
 
 #include "tests/lib/tree_fixture.h"
 
@@ -13,5 +12,3 @@ struct omap *history_rows_copy(struct tree_fixture *fixture);
 void history_rows_expect_kept(struct tree_fixture *fixture, struct omap *before);
 /* Fails the test unless the journals list exactly the rows of the past, and the histories count their bytes. */
 void history_recount(struct tree_fixture *fixture);
-
-#endif

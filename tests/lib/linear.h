@@ -8,8 +8,7 @@
  * somewhere between s and f else (a backward zone). A history is linearizable if no two forward zones overlap, no
  * backward zone lies within a forward one, and nobody read a value before it was written.
  */
-#ifndef QUORUMFS_TESTS_LINEAR_H
-#define QUORUMFS_TESTS_LINEAR_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -29,5 +28,3 @@ struct linear_op {
  * The caller leaves out writes that certainly failed. Allocates one zone for each value, and CHECKs that this
  * succeeds and that no value is written twice. */
 bool linear_check(struct linear_op *ops, size_t count, char *why, size_t why_bytes);
-
-#endif

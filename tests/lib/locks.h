@@ -3,8 +3,7 @@
  * A file on a mount that programs lock, for the tests of fs/mount/locks. The test plays the replica and the kernel.
  * Replaces libfuse.
  */
-#ifndef QUORUMFS_TESTS_LOCKS_H
-#define QUORUMFS_TESTS_LOCKS_H
+#pragma once
 
 #include "fs/mount/files/handle.h"
 #include "fs/mount/locks/lock.h"
@@ -86,5 +85,3 @@ void locks_expect_give_back(size_t index);
 
 /* Runs the loop until the mount has made `count` calls. */
 void locks_wait_for_calls(size_t count);
-
-#endif

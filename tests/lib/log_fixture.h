@@ -3,8 +3,7 @@
  * A log on a simulated disk for tests/unit/test_log*.c. The bytes of an entry follow from its index, term and
  * length, so a test can check any entry without storing it. An error fails the cmocka test.
  */
-#ifndef QUORUMFS_TESTS_LOG_FIXTURE_H
-#define QUORUMFS_TESTS_LOG_FIXTURE_H
+#pragma once
 
 #include "server/log/log.h"
 #include "tests/lib/sim_disk.h"
@@ -52,5 +51,3 @@ void log_fixture_append(struct log_fixture *fixture, uint64_t index, size_t coun
 
 /* Reads this single entry and checks it, and that log_term agrees. */
 void log_fixture_check(struct log_fixture *fixture, uint64_t index, uint64_t term, size_t len);
-
-#endif

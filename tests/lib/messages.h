@@ -7,8 +7,7 @@
  *
  * Each is a pointer, valid until the end of the enclosing block. Bytes are not copied.
  */
-#ifndef QUORUMFS_TESTS_LIB_MESSAGES_H
-#define QUORUMFS_TESTS_LIB_MESSAGES_H
+#pragma once
 
 #include <string.h>
 
@@ -37,5 +36,3 @@
 #define STAGE_OP(...)   WIRE(StageOp, stage_op, __VA_ARGS__)
 #define WRITE_OP(...)   WIRE(WriteOp, write_op, __VA_ARGS__)
 #define XATTR_OP(...)   WIRE(XattrOp, xattr_op, __VA_ARGS__)
-
-#endif

@@ -3,8 +3,7 @@
  * A mount without kernel and replica, for the tests of fs/mount. The fixture records the messages to both, and the
  * test supplies the answers. Replaces fs/client, device.c and inval.c.
  */
-#ifndef QUORUMFS_TESTS_MOUNT_FIXTURE_H
-#define QUORUMFS_TESTS_MOUNT_FIXTURE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -107,5 +106,3 @@ void fixture_answer(struct mount_fixture *fixture, size_t index, enum err err,
 
 /* Counts the invalidations of this name that were sent to the kernel; name NULL: of the inode. */
 size_t fixture_count(const struct mount_fixture *fixture, uint64_t nodeid, const char *name);
-
-#endif

@@ -4,8 +4,7 @@
  * requests at full speed, then rests until the next turn. All programs share the turns, so their requests collide as
  * often as without rests.
  */
-#ifndef QUORUMFS_TESTS_LIB_PACE_H
-#define QUORUMFS_TESTS_LIB_PACE_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -16,5 +15,3 @@
 /* Counts a request of this program. Returns false if the request must wait for a later turn. With LOAD_STEADY=1 in
  * the environment, as in `make soak`, it always returns true. */
 bool pace_ask(void);
-
-#endif

@@ -5,8 +5,7 @@
  *
  * Each disk begins with entry 1, the members. All nodes are voters unless the test asks for learners.
  */
-#ifndef QUORUMFS_TESTS_RAFT_ENSEMBLE_H
-#define QUORUMFS_TESTS_RAFT_ENSEMBLE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -157,5 +156,3 @@ const char *ensemble_role_name(enum raft_role role);
 void ensemble_check_turn(struct ensemble *e, uint64_t id);
 void ensemble_check_packet(struct ensemble *e, const struct raft_message *message);
 void ensemble_check_logs(const struct ensemble *e);
-
-#endif

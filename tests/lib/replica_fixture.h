@@ -3,8 +3,7 @@
  * The replica of an ensemble of one, with clients, a log that becomes durable when the test says
  * so, and a clock that the test moves. An error fails the cmocka test.
  */
-#ifndef QUORUMFS_TESTS_REPLICA_FIXTURE_H
-#define QUORUMFS_TESTS_REPLICA_FIXTURE_H
+#pragma once
 
 #include "common/limits.h"
 #include "server/replica.h"
@@ -119,5 +118,3 @@ void replica_fixture_send_ping(struct replica_fixture *fixture, struct client_co
 /* Sends an operation of the client's session with this sequence number, and runs the replica's turns. */
 void replica_fixture_send_op(struct replica_fixture *fixture, struct client_conn *conn,
                              uint64_t sequence, Wire__Op *op);
-
-#endif

@@ -9,8 +9,7 @@
  *   - the N-th call fails, a failed write may have written its front part; the space may end.
  * Same seed and calls, same outcome. One thread at a time, unless the caller locks.
  */
-#ifndef QUORUMFS_TESTS_SIM_DISK_H
-#define QUORUMFS_TESTS_SIM_DISK_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -55,5 +54,3 @@ size_t sim_disk_open_count(const struct sim_disk *disk);
 uint64_t sim_disk_sync_count(const struct sim_disk *disk); /* fdatasync calls so far */
 /* The visible bytes, valid until the next write or crash; NULL: no such file. */
 const uint8_t *sim_disk_bytes(const struct sim_disk *disk, const char *path, uint64_t *out_len);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * A store in a temporary folder, with a way to wait for its wake callback. For the tests of server/store.
  */
-#ifndef QUORUMFS_TESTS_STORE_FIXTURE_H
-#define QUORUMFS_TESTS_STORE_FIXTURE_H
+#pragma once
 
 #include <pthread.h>
 #include <stdbool.h>
@@ -55,5 +54,3 @@ struct omap *store_fixture_copy(const struct omap *model);
 
 /* The value as a string, valid until the next call; NULL: no such row. */
 const char *store_fixture_get(struct store_fixture *fixture, const char *key);
-
-#endif

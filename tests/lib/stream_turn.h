@@ -2,8 +2,7 @@
  *
  * Runs turns of the loop of a fixture that has a `loop` and a `hub` of streams. An error fails the cmocka test.
  */
-#ifndef QUORUMFS_TESTS_STREAM_TURN_H
-#define QUORUMFS_TESTS_STREAM_TURN_H
+#pragma once
 
 #include "net/stream.h"
 
@@ -25,5 +24,3 @@ static inline void turn_streams(uv_loop_t *loop, struct stream_hub *hub)
         }                                                                 \
         assert_true(condition);                                           \
     } while (0)
-
-#endif

@@ -3,8 +3,7 @@
  * A tree over rows in memory, with short functions for its commands. Every command is packed, unpacked and applied,
  * as in a replica.
  */
-#ifndef QUORUMFS_TESTS_TREE_FIXTURE_H
-#define QUORUMFS_TESTS_TREE_FIXTURE_H
+#pragma once
 
 #include "common/omap.h"
 #include "common/wire.h"
@@ -107,5 +106,3 @@ void fixture_expect_path(struct tree_fixture *fixture, uint64_t ino, const char 
 
 /* xorshift64*: a seed gives the same numbers on every machine. *state must not be 0. */
 uint64_t fixture_random(uint64_t *state);
-
-#endif

@@ -3,8 +3,7 @@
  * The simplest possible model of the tree: an array of nodes with linear search. test_tree_model.c applies the same
  * operations to the model and to the tree.
  */
-#ifndef QUORUMFS_TESTS_TREE_MODEL_H
-#define QUORUMFS_TESTS_TREE_MODEL_H
+#pragma once
 
 #include "tests/lib/tree_fixture.h"
 
@@ -50,5 +49,3 @@ size_t model_links(const struct model *model, size_t node);
 bool model_is_kept(const struct model *model, size_t dir);
 void model_path(const struct model *model, size_t at, char *path);
 void model_set_data(struct model_node *node, const uint8_t *data, size_t len);
-
-#endif

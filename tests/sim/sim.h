@@ -10,8 +10,7 @@
  * the replicas · sim_restore.c older copies of all data folders · sim_damage.c a disk that returns other bytes than
  * were written.
  */
-#ifndef QUORUMFS_TESTS_SIM_H
-#define QUORUMFS_TESTS_SIM_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -149,5 +148,3 @@ void sim_new_leader(struct sim_node *node);
 /* A replica is asked to take over: it may pause, and take over after the others have moved on. */
 void sim_asked_to_lead(struct sim_node *node);
 void sim_check_end(struct sim *sim);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * A simulated client and its connection to a replica. Included by sim.h.
  */
-#ifndef QUORUMFS_TESTS_SIM_CLIENT_H
-#define QUORUMFS_TESTS_SIM_CLIENT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -201,5 +200,3 @@ void sim_lock_ask_again(struct sim_client *client);
 bool sim_lock_read_answered(struct sim_client *client, const Wire__Answer *answer);
 /* No two clients believe that they hold conflicting locks. */
 void sim_lock_check(struct sim_client *client);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The model of the log. Included by sim.h.
  */
-#ifndef QUORUMFS_TESTS_SIM_MODEL_H
-#define QUORUMFS_TESTS_SIM_MODEL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -76,5 +75,3 @@ void sim_locks_check(struct sim_node *node, const struct sim_locks *locks);
 enum err sim_keys_change(uint64_t keys[SIM_CLIENTS], uint64_t index, const Wire__KeyOp *op);
 /* The result of an operation outside the key's directory. */
 enum err sim_keys_outside(const uint64_t keys[SIM_CLIENTS], uint64_t key);
-
-#endif

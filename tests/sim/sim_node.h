@@ -2,8 +2,7 @@
  *
  * A simulated replica with its disk, its store and its connections to others. Included by sim.h.
  */
-#ifndef QUORUMFS_TESTS_SIM_NODE_H
-#define QUORUMFS_TESTS_SIM_NODE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -174,5 +173,3 @@ void sim_store_wipe(struct sim_node *node);
 /* ---- snapshots between nodes (sim_snapshot.c) ---- */
 
 void sim_snapshot_wanted(void *context, uint64_t to);
-
-#endif

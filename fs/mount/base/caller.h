@@ -3,8 +3,7 @@
  * The user on whose behalf the mount sends a request. Replicas need this identity if the host's key may not act as
  * root. Otherwise callers are NULL and all functions do nothing.
  */
-#ifndef QUORUMFS_CALLER_H
-#define QUORUMFS_CALLER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -37,5 +36,3 @@ void caller_unref(struct caller *caller);
  * writing. */
 bool caller_is_squashed_root(const struct caller *caller, const Wire__Attr *attr, bool reads,
                              bool writes);
-
-#endif

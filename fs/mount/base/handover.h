@@ -7,8 +7,7 @@
  *
  * Event loop thread only.
  */
-#ifndef QUORUMFS_HANDOVER_H
-#define QUORUMFS_HANDOVER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -95,5 +94,3 @@ struct handover_version *handover_version_of(const struct handover *handover,
                                              const struct handover_node *node);
 struct handover_file *handover_file_new(struct handover *handover, uint64_t nodeid);
 void handover_file_free(struct handover *handover, struct handover_file *file);
-
-#endif

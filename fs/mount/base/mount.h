@@ -3,8 +3,7 @@
  * One mounted tree: the state that all of fs/mount shares. Everything runs on the event loop thread, except the two
  * threads in inval.c.
  */
-#ifndef QUORUMFS_MOUNT_H
-#define QUORUMFS_MOUNT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -136,5 +135,3 @@ bool mount_is_without_replica(struct mount *mount);
 
 /* Call this with the outcome of every call: it sets the flags that the two functions above test. */
 void mount_note_outage(struct mount *mount, enum err err);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The command line of quorumfs, in the style of NFS and FUSE. Pure, except that it reads the working directory.
  */
-#ifndef QUORUMFS_MOUNT_OPTIONS_H
-#define QUORUMFS_MOUNT_OPTIONS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -62,5 +61,3 @@ void mount_options_done(struct mount_options *options);
 
 /* The text of --help; at most 80 columns. */
 extern const char mount_options_help[];
-
-#endif

@@ -3,8 +3,7 @@
  * Uses a helper thread for system calls that might block on this mount itself. The event loop goes on without the
  * result if a call takes too long.
  */
-#ifndef QUORUMFS_OFFLOAD_H
-#define QUORUMFS_OFFLOAD_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -15,5 +14,3 @@
 /* Calls run() on a copy of the job, waits for it and copies the result back to *job. Returns false, with *job
  * unchanged, if run() has slept for 10 ms or takes longer than OFFLOAD_MS, or if memory runs out. Any thread. */
 bool offload_run(void (*run)(void *job), void *job, size_t job_bytes);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * A "blocked" thread waits for a reply from this mount. "Needs ptrace access" refers to the checks of ptrace(2).
  */
-#ifndef QUORUMFS_PROCESS_H
-#define QUORUMFS_PROCESS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -116,5 +115,3 @@ struct author {
 void process_author(pid_t tid, uint32_t uid, struct author *author);
 /* Adds the author to the request, which then points into *author. `author` may be NULL. */
 void process_set_author(const struct author *author, Wire__Request *request);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Timers of the loop that run only while there is something to do.
  */
-#ifndef QUORUMFS_TIMER_H
-#define QUORUMFS_TIMER_H
+#pragma once
 
 #include <stdint.h>
 
@@ -22,5 +21,3 @@ void timer_stop(struct timer *timer);
 
 /* The loop frees the timer, so it must run once more. Accepts NULL. */
 void timer_free(struct timer *timer);
-
-#endif

@@ -11,8 +11,7 @@
  * One change consumes a condition. If another thread or a child consumed it, the condition still applies for a while to
  * the thread that set it, because the other change may have been unrelated.
  */
-#ifndef QUORUMFS_CONDITION_H
-#define QUORUMFS_CONDITION_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -38,5 +37,3 @@ enum condition_found condition_take(struct mount *mount, const struct inode *ino
 
 /* Call at unmount. */
 void condition_free_all(struct mount *mount);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The state of open files, including the processes that opened them and wrote through them.
  */
-#ifndef QUORUMFS_HANDLE_H
-#define QUORUMFS_HANDLE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -126,5 +125,3 @@ void handle_changes_dropped(struct inode *inode, enum err err, enum err lost);
 /* Returns the error to report to the program now. A failed publish is reported once. A lost content is reported until
  * the file is truncated to 0. */
 enum err handle_take_error(struct handle *handle);
-
-#endif

@@ -3,8 +3,7 @@
  * Files with writable mappings. The kernel does not report writes to a mapping: it writes dirty pages back at a time
  * of its choice, or when they are invalidated.
  */
-#ifndef QUORUMFS_MAPPED_H
-#define QUORUMFS_MAPPED_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -40,5 +39,3 @@ void mapped_is_published(struct inode *inode);
 bool mapped_forget(struct mount *mount, struct inode *inode);
 bool mapped_write_back_of(struct mount *mount, struct inode *inode);
 void mapped_write_back(struct mount *mount);
-
-#endif

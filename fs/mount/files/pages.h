@@ -7,8 +7,7 @@
  *
  * A zeroed struct pages is empty. Not thread safe.
  */
-#ifndef QUORUMFS_PAGES_H
-#define QUORUMFS_PAGES_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -36,5 +35,3 @@ enum err pages_write_back(struct pages *pages, uint64_t offset, const void *byte
                           enum err (*changed)(void *arg, uint64_t offset, const void *bytes,
                                               size_t len),
                           void *arg);
-
-#endif

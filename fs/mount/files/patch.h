@@ -8,8 +8,7 @@
  *
  * A zeroed struct patch is empty. Not thread safe.
  */
-#ifndef QUORUMFS_PATCH_H
-#define QUORUMFS_PATCH_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -98,5 +97,3 @@ struct patch_cursor {
 enum err patch_part(const struct patch *patch, struct patch_cursor *cursor, size_t bytes_max,
                     Wire__StageOp *op);
 void patch_part_done(Wire__StageOp *op);
-
-#endif

@@ -7,8 +7,7 @@
  *
  * A conditional change requires a version of the data (writer.h).
  */
-#ifndef QUORUMFS_PUBLISH_H
-#define QUORUMFS_PUBLISH_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -200,5 +199,3 @@ void publishes_free(struct publishes *publishes);
 
 /* Drops all unpublished changes. */
 void publish_done(struct mount *mount);
-
-#endif

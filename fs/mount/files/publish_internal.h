@@ -2,8 +2,7 @@
  *
  * The unpublished changes of one inode; private to publish*.c and their helpers.
  */
-#ifndef QUORUMFS_PUBLISH_INTERNAL_H
-#define QUORUMFS_PUBLISH_INTERNAL_H
+#pragma once
 
 #include "fs/mount/base/process.h"
 #include "fs/mount/files/publish.h"
@@ -73,5 +72,3 @@ void publish_forget_pending(struct publish *publish, enum err err, enum err lost
 
 /* Invalidates the cached view. */
 void publish_view_drop(struct publish *publish);
-
-#endif

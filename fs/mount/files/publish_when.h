@@ -8,8 +8,7 @@
  * the file to a child as output may close it before the child writes. The file is then complete when the last copy is
  * closed.
  */
-#ifndef QUORUMFS_PUBLISH_WHEN_H
-#define QUORUMFS_PUBLISH_WHEN_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -28,5 +27,3 @@ struct publish_question {
 
 /* True: publish now, within the FLUSH. False: at RELEASE at the latest. */
 bool publish_at_flush(const struct publish_question *question);
-
-#endif

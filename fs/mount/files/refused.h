@@ -8,8 +8,7 @@
  *
  * A zeroed struct refused means that nothing is missing.
  */
-#ifndef QUORUMFS_REFUSED_H
-#define QUORUMFS_REFUSED_H
+#pragma once
 
 #include <stdint.h>
 
@@ -30,5 +29,3 @@ void refused_length(struct refused *refused, enum err err);
 /* These record accepted changes. */
 void refused_is_written(struct refused *refused, uint64_t offset, uint64_t bytes);
 void refused_is_truncated(struct refused *refused, uint64_t length);
-
-#endif

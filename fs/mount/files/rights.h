@@ -6,8 +6,7 @@
  * Until then other hosts check access against the rights that the file was created with. So a change may wait only
  * if it takes no permission away: anybody who can open the file elsewhere could also do so with the new rights.
  */
-#ifndef QUORUMFS_RIGHTS_H
-#define QUORUMFS_RIGHTS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -71,5 +70,3 @@ void rights_check(struct publish *publish);
 
 /* Call when the file has been removed. Applies the deferred rights to the local inode. */
 void rights_apply_locally(struct inode *inode);
-
-#endif

@@ -3,8 +3,7 @@
  * Sends a patch to the log. Up to FILE_BYTES_MAX bytes are sent as one entry. A larger patch is sent as invisible parts
  * (a "stage"), followed by an entry that applies them to the file (wire.proto, StageOp).
  */
-#ifndef QUORUMFS_SEND_H
-#define QUORUMFS_SEND_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -37,5 +36,3 @@ struct sending {
 
 /* ERR_OK: `done` will be called, possibly by client_close. After an error (those of client_call) it will not. */
 enum err send_patch(struct mount *mount, const struct sending *sending);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Builds the result of stat(2) from this host's view of a node.
  */
-#ifndef QUORUMFS_SHOWN_H
-#define QUORUMFS_SHOWN_H
+#pragma once
 
 #include "fs/mount/nodes/inode.h"
 
@@ -14,5 +13,3 @@ void shown_stat(const struct mount *mount, const struct inode *inode, enum face 
  * Returns how long the kernel may cache them, in seconds. */
 double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodeid,
                   struct stat *out);
-
-#endif

@@ -6,8 +6,7 @@
  * readers on other hosts wait for it. The first publish clears the mark. Without a publish, the creating mount
  * clears it when the program locks or closes the file, or after a second at the latest.
  */
-#ifndef QUORUMFS_UNFINISHED_H
-#define QUORUMFS_UNFINISHED_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -24,5 +23,3 @@ bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode)
 
 enum err unfinished_new(struct mount *mount); /* ERR_MEMORY */
 void unfinished_free(struct mount *mount);
-
-#endif

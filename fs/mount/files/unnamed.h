@@ -10,8 +10,7 @@
  *                         |   ^               |
  *                      forgotten +--- refused --+
  */
-#ifndef QUORUMFS_UNNAMED_H
-#define QUORUMFS_UNNAMED_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -55,5 +54,3 @@ enum err unnamed_became(struct publish *publish, const Wire__Answer *answer);
 /* Call when the creation failed. The sent changes become pending again. */
 void unnamed_refused(struct publish *publish);
 void unnamed_free(struct unnamed *unnamed); /* NULL is fine */
-
-#endif

@@ -9,8 +9,7 @@
  * Open files that write or have requested a lock follow the file instead: they see every change. `tail -f` also follows
  * the file once it has read its whole version and the file has been replaced.
  */
-#ifndef QUORUMFS_FILES_VERSION_H
-#define QUORUMFS_FILES_VERSION_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -57,5 +56,3 @@ bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid);
 
 /* True if a program reads a version that the next mount program could not find in the tree. */
 bool version_is_any_old(const struct mount *mount);
-
-#endif

@@ -8,8 +8,7 @@
  * - It is dropped, and refused from then on, when another writer makes an unconditional change.
  * - Until it is committed, it is visible only through the open file that made it (publish_view.c).
  */
-#ifndef QUORUMFS_WRITER_H
-#define QUORUMFS_WRITER_H
+#pragma once
 
 #include <sys/types.h>
 
@@ -30,5 +29,3 @@ void writer_is_late(struct inode *inode, pid_t tid);
 
 /* Call before this thread publishes the handle's changes. Applies a condition that was set after the changes. */
 void writer_publishes(struct mount *mount, struct handle *handle, pid_t tid);
-
-#endif

@@ -3,8 +3,7 @@
  * The connection to the kernel: polls /dev/fuse on the event loop and adds protocol features that libfuse 3.14
  * lacks.
  */
-#ifndef QUORUMFS_DEVICE_H
-#define QUORUMFS_DEVICE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -79,5 +78,3 @@ void device_mark_stream(struct device *device);
 
 /* True if the current request asks to clear suid and sgid. */
 bool device_kills_privilege(const struct device *device);
-
-#endif

@@ -6,8 +6,7 @@
  *
  * Call all functions from the loop thread. None waits for the kernel.
  */
-#ifndef QUORUMFS_INVAL_H
-#define QUORUMFS_INVAL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -63,5 +62,3 @@ void inval_names_drop(struct inval *inval);
 uint64_t inval_names_dir(struct inval *inval);
 /* Pauses name invalidations until this time (clock_monotonic_ms); 0 resumes them. */
 void inval_names_pause(struct inval *inval, uint64_t until_ms);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * Measures how long the kernel waits for replies, by request kind. Loop thread only.
  */
-#ifndef QUORUMFS_LATENCY_H
-#define QUORUMFS_LATENCY_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -34,5 +33,3 @@ const struct latency_kind *latency_of(const struct latency *latency, uint32_t ki
 const char *latency_name(uint32_t kind);
 /* The number of waiting requests. */
 size_t latency_waiting(const struct latency *latency);
-
-#endif

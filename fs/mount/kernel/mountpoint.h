@@ -2,8 +2,7 @@
  *
  * The mount point: checking it, finding a mount on it, and unmounting.
  */
-#ifndef QUORUMFS_MOUNTPOINT_H
-#define QUORUMFS_MOUNTPOINT_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -31,5 +30,3 @@ void mountpoint_detach(const char *path, bool force);
  * mountpoint_minor right after mounting; with 0 (unknown) the abort does nothing. */
 unsigned mountpoint_minor(const char *path);
 void mountpoint_abort(unsigned minor);
-
-#endif

@@ -5,8 +5,7 @@
  *
  * Loop thread only.
  */
-#ifndef QUORUMFS_OPENED_H
-#define QUORUMFS_OPENED_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -37,5 +36,3 @@ void opened_answered(struct opened *opened, uint64_t unique, bool taken);
 /* True if no open, close, or creation or removal of a name or attribute is in flight. The next process could not tell
  * whether such a request was executed. */
 bool opened_is_idle(const struct opened *opened);
-
-#endif

@@ -38,8 +38,7 @@
  * No thread waits for the lock of a node or directory with a page locked: a thread that needs both takes the page
  * last. tests/mount/mapped.py has calls for each row.
  */
-#ifndef QUORUMFS_ORDER_H
-#define QUORUMFS_ORDER_H
+#pragma once
 
 #include "common/err.h"
 #include "fs/mount/base/mount.h"
@@ -98,5 +97,3 @@ bool order_inode_waits(const struct mount *mount, uint64_t nodeid);
 
 /* The kernel does not reference this nodeid any more. */
 void order_forgotten(struct mount *mount, uint64_t nodeid);
-
-#endif

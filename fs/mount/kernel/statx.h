@@ -3,8 +3,7 @@
  * FUSE_STATX, with which Linux 6.6 and later ask for the birth time. libfuse 3.14 does not know it, so the request is
  * passed on as a GETATTR, which has the same first fields. The reply is converted to a STATX reply.
  */
-#ifndef QUORUMFS_STATX_H
-#define QUORUMFS_STATX_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -26,5 +25,3 @@ bool statx_answer(struct statx_asked **asked, int fd, const struct iovec *iov, i
 
 /* Frees the requests that will never be answered. */
 void statx_done(struct statx_asked **asked);
-
-#endif

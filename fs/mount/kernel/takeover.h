@@ -3,8 +3,7 @@
  * Takes over the FUSE connection of the previous mount process. The kernel sends INIT only once, so libfuse is given
  * the INIT that the previous process saved. This process has to agree to the same flags.
  */
-#ifndef QUORUMFS_TAKEOVER_H
-#define QUORUMFS_TAKEOVER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -44,5 +43,3 @@ bool takeover_agrees(const struct takeover *takeover, const struct fuse_init_out
  * process would execute them as real changes. The worker has been killed and exits on any reply. False if `takeover` is
  * NULL. */
 bool takeover_is_old_worker(const struct takeover *takeover, pid_t pid);
-
-#endif

@@ -8,8 +8,7 @@
  * outcome is unknown. A newly opened file works as usual. A file that only waits for a lock is not affected either, and
  * can wait as long as the session lasts.
  */
-#ifndef QUORUMFS_LEASE_H
-#define QUORUMFS_LEASE_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -54,5 +53,3 @@ struct lease {
 };
 enum err lease_new(struct mount *mount); /* ERR_MEMORY; ERR_LIMIT: no descriptor is left */
 void lease_free(struct lease *lease);
-
-#endif

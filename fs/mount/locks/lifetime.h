@@ -7,8 +7,7 @@
  * All such nodes are ephemerals of the mount's session, so the ensemble removes them when the mount is gone. This
  * module only removes them earlier.
  */
-#ifndef QUORUMFS_LIFETIME_H
-#define QUORUMFS_LIFETIME_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -71,5 +70,3 @@ void lifetimes_free(struct lifetimes *lifetimes);
 
 /* Call at unmount, after all calls have ended. */
 void lifetime_done(struct mount *mount);
-
-#endif

@@ -3,8 +3,7 @@
  * flock and fcntl locks of the programs of this host. They apply to all hosts and belong to the mount's session
  * (docs/filesystem.md, "Locks"). lease.h says what happens to their descriptors when the session ends.
  */
-#ifndef QUORUMFS_LOCK_H
-#define QUORUMFS_LOCK_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -50,5 +49,3 @@ void lock_ask_again(struct mount *mount);
 
 /* Resumes requests that waited for an unlock to be sent or answered. */
 void lock_go_on(struct mount *mount);
-
-#endif

@@ -3,8 +3,7 @@
  * Records which lock owners may hold locks through which open files. Such a record is a "note". The kernel
  * identifies an owner, a process or an open file, by a number.
  */
-#ifndef QUORUMFS_OWNER_H
-#define QUORUMFS_OWNER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -54,5 +53,3 @@ bool owner_release(struct inode *inode, uint64_t owner, struct task *task);
 
 /* Releases all locks taken through the handle (RELEASE), after publishing all writes. */
 void owner_release_handle(struct handle *handle);
-
-#endif

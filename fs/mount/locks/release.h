@@ -3,8 +3,7 @@
  * Sends unlocks ("releases") to the ensemble. An unlock is retried until it succeeds or the session ends, even if
  * the program was killed.
  */
-#ifndef QUORUMFS_RELEASE_H
-#define QUORUMFS_RELEASE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -112,5 +111,3 @@ void locks_free(struct locks *locks);
 
 /* Call at unmount, after all calls have ended. */
 void release_done(struct mount *mount);
-
-#endif

@@ -3,8 +3,7 @@
  * Publishes everything that programs of this host have written, in all files and through mappings too,
  * before a lock is released. So the next owner of the lock sees those writes on any host.
  */
-#ifndef QUORUMFS_UNLOCK_FLUSH_H
-#define QUORUMFS_UNLOCK_FLUSH_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -37,5 +36,3 @@ void unlock_flush_cancel(struct unlock_flush *flush);
 
 /* Loop time of the last progress of the awaited publishes; 0: there are none. */
 uint64_t unlock_flush_progress_ms(const struct unlock_flush *flush);
-
-#endif

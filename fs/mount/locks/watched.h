@@ -2,8 +2,7 @@
  *
  * Watches local processes for their exit. Each process is watched once, however many watchers it has.
  */
-#ifndef QUORUMFS_WATCHED_H
-#define QUORUMFS_WATCHED_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -39,5 +38,3 @@ pid_t watched_tgid(const struct watcher *watcher);
 
 /* The number of watched processes. */
 uint64_t watched_count(const struct mount *mount);
-
-#endif

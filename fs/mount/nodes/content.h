@@ -5,8 +5,7 @@
  * The inode holds the newest committed version of its file; the option cache= bounds their total size. Readers keep the
  * version that they started with (files/version.h).
  */
-#ifndef QUORUMFS_CONTENT_H
-#define QUORUMFS_CONTENT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -59,5 +58,3 @@ struct fetch_waiter {
 };
 enum err content_fetch(struct mount *mount, struct inode *inode, struct fetch_waiter *waiter);
 void content_fetch_cancel(struct fetch_waiter *waiter);
-
-#endif

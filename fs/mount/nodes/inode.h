@@ -6,8 +6,7 @@
  * nodeid = (ino << 1) + face. The root of the mount is nodeid 1, whatever its ino. The file face may have further
  * nodeids (kinode.h).
  */
-#ifndef QUORUMFS_INODE_H
-#define QUORUMFS_INODE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -158,5 +157,3 @@ double inode_attr_timeout(const struct mount *mount, const struct inode *inode);
 
 /* Frees all inodes at exit. No file may be open any more. */
 void inode_free_all(struct mount *mount);
-
-#endif

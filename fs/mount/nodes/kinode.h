@@ -15,8 +15,7 @@
  * nodeid, which it keeps as a further kinode when it gets a name. Temporary nodeids with the face of a directory belong
  * to the view of the past (view/view.h).
  */
-#ifndef QUORUMFS_KINODE_H
-#define QUORUMFS_KINODE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -137,5 +136,3 @@ bool kinode_is_record(const struct handover_node *record);
 uint64_t kinode_record_ino(const struct handover_node *record);
 /* Takes over a further kinode from the previous process. ERR_MEMORY. */
 enum err kinode_adopt(struct mount *mount, struct inode *inode, struct handover_node *record);
-
-#endif

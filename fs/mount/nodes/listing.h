@@ -7,8 +7,7 @@
  * child, and drops the page (changes.c). Dropping a page releases the promises on children that have not been looked
  * up.
  */
-#ifndef QUORUMFS_LISTING_H
-#define QUORUMFS_LISTING_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -74,5 +73,3 @@ bool listing_ended(struct inode *inode);
 /* True if a name changed during a recent listing. The mount then sends entries without attributes: they could be stale
  * by the time the reading thread runs, and the kernel would still cache them as fresh. */
 bool listing_is_changing(const struct inode *inode);
-
-#endif

@@ -3,8 +3,7 @@
  * Names that other hosts have recently removed or renamed. The kernel may still have resolved such a name for a
  * program. That program's writes would be lost, and its lock would exclude nobody.
  */
-#ifndef QUORUMFS_MOVED_H
-#define QUORUMFS_MOVED_H
+#pragma once
 
 #include "fs/mount/nodes/inode.h"
 
@@ -23,5 +22,3 @@ bool moved_often_above(struct mount *mount, struct inode *inode);
  * The open happened at `opened_mark` (mount->change_count) and `opened_ms` (loop time). */
 bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened_mark,
                        uint64_t opened_ms);
-
-#endif

@@ -6,8 +6,7 @@
  * The promise on a directory covers its names, including missing ones. Code that learns of a change must forget the
  * name here. The cache holds at most NAMES_KNOWN_MAX names and evicts the oldest.
  */
-#ifndef QUORUMFS_NAMES_H
-#define QUORUMFS_NAMES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -35,5 +34,3 @@ void names_forget_all(struct inode *dir);
 
 enum err names_new(struct mount *mount); /* ERR_MEMORY */
 void names_free(struct names *names);
-
-#endif

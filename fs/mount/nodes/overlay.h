@@ -6,8 +6,7 @@
  * to another kinode. So a mount with a layer never invalidates all names at once (an "epoch"), and each file below a
  * layer has only one kinode.
  */
-#ifndef QUORUMFS_MOUNT_OVERLAY_H
-#define QUORUMFS_MOUNT_OVERLAY_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -18,5 +17,3 @@ void overlay_add_layer(struct mount *mount, struct inode *dir);
 
 /* True if the node is a layer or is below one. */
 bool overlay_has(struct mount *mount, const struct inode *inode);
-
-#endif

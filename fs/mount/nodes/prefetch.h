@@ -4,8 +4,7 @@
  * names instead of one per name. The kernel asks for attributes only with the first page of a listing, and not at all
  * while it has the listing cached.
  */
-#ifndef QUORUMFS_PREFETCH_H
-#define QUORUMFS_PREFETCH_H
+#pragma once
 
 #include "fs/mount/nodes/inode.h"
 
@@ -16,5 +15,3 @@ enum err prefetches_new(struct mount *mount); /* ERR_MEMORY */
 /* Call after all calls to the replica have ended. */
 void prefetches_end(struct mount *mount);
 void prefetches_free(struct prefetches *prefetches);
-
-#endif

@@ -7,8 +7,7 @@
  * them along with their names. The data of the others is copied into this process's memory and is lost when the process
  * ends.
  */
-#ifndef QUORUMFS_REMOVED_H
-#define QUORUMFS_REMOVED_H
+#pragma once
 
 #include "fs/mount/nodes/inode.h"
 
@@ -20,5 +19,3 @@ void removed_done(struct mount *mount);
 
 enum err removals_new(struct mount *mount); /* ERR_MEMORY */
 void removals_free(struct removals *removals);
-
-#endif

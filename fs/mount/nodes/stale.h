@@ -2,8 +2,7 @@
  *
  * Invalidates the cached state of a changed node, in this mount's tables and in the kernel.
  */
-#ifndef QUORUMFS_STALE_H
-#define QUORUMFS_STALE_H
+#pragma once
 
 #include "fs/mount/nodes/inode.h"
 
@@ -26,5 +25,3 @@ void stale_data_name(struct mount *mount, struct inode *inode);
 /* Call after this host has changed an inode through `face`. Invalidates the other face, and DATA_NAME if the data has
  * become empty or non-empty (`had_data`: the state before). */
 void stale_other_face(struct mount *mount, struct inode *inode, enum face face, bool had_data);
-
-#endif

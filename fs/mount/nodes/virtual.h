@@ -3,8 +3,7 @@
  * The attributes `user.znode` and `user.znode.*`: a node's metadata as text. They are readable by name but never
  * listed, so that cp -a, tar and rsync do not copy them. Pure.
  */
-#ifndef QUORUMFS_VIRTUAL_H
-#define QUORUMFS_VIRTUAL_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -32,5 +31,3 @@ bool virtual_is_asked(const char *name);
  * ERR_XATTR_NONE: this node has none; ERR_MEMORY. */
 enum err virtual_write(const char *name, const Wire__Attr *attr, const Wire__Answer *asked,
                        struct buffer *out);
-
-#endif

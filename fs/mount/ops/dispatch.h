@@ -2,8 +2,7 @@
  *
  * Routes kernel requests to their handlers.
  */
-#ifndef QUORUMFS_DISPATCH_H
-#define QUORUMFS_DISPATCH_H
+#pragma once
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
@@ -16,5 +15,3 @@ extern const struct fuse_lowlevel_ops dispatch_table;
 
 /* The birth time of the node with this nodeid; 0: unknown. libfuse has no operation that reports it. */
 int64_t dispatch_birth_ns(struct mount *mount, uint64_t nodeid);
-
-#endif

@@ -9,8 +9,7 @@
  * Terms: a "face" is the view of a node as a file or as a directory (inode.h). Referencing an entry raises its FUSE
  * lookup count. "Rights" are owner, group and mode (rights.h).
  */
-#ifndef QUORUMFS_OPS_H
-#define QUORUMFS_OPS_H
+#pragma once
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
@@ -209,5 +208,3 @@ bool ops_rights_wait(struct task *task, const struct rights *wanted);
 /* ops_unnamed.c: true if the ensemble is known to have this feature level. Otherwise asks again, at most once a
  * second, because the replicas may have been upgraded. */
 bool ops_has_level(struct mount *mount, uint32_t level);
-
-#endif

@@ -16,12 +16,9 @@
  * answer. Each open file has a transaction of its own; it ends with
  * `commit`, `abort` or the last close. Each command is checked against the caller's permissions.
  */
-#ifndef QUORUMFS_CTL_H
-#define QUORUMFS_CTL_H
+#pragma once
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
 
 extern const struct fuse_lowlevel_ops ctl_operations;
-
-#endif

@@ -2,8 +2,7 @@
  *
  * State shared by ctl.c, which reads lines, and ctl_change.c, which executes the lines that change the tree.
  */
-#ifndef QUORUMFS_CTL_INTERNAL_H
-#define QUORUMFS_CTL_INTERNAL_H
+#pragma once
 
 #include "fs/mount/own/ctl_line.h"
 #include "fs/mount/tasks/task.h"
@@ -44,5 +43,3 @@ void ctl_lines_clear(struct ctl *ctl);
 
 /* Executes lines until one has to wait or fails, or all are done. */
 void ctl_go_on(struct ctl *ctl);
-
-#endif

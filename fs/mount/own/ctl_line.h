@@ -9,8 +9,7 @@
  * PATH and NEW begin with `/` and are relative to the mount's root; DATA is the rest of the line. In both
  * \xNN stands for a byte, \n for the end of a line and \\ for a backslash; a blank in a path is \x20.
  */
-#ifndef QUORUMFS_CTL_LINE_H
-#define QUORUMFS_CTL_LINE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -89,5 +88,3 @@ void ctl_line_part(const struct ctl_line *line, const struct ctl_maker *maker,
 
 /* True if the line changes or checks a node, and so becomes a part of a transaction. */
 bool ctl_line_has_part(const struct ctl_line *line);
-
-#endif

@@ -2,11 +2,8 @@
  *
  * The file `.quorumfs/metrics`: figures of this mount for Prometheus.
  */
-#ifndef QUORUMFS_METRICS_H
-#define QUORUMFS_METRICS_H
+#pragma once
 
 #include "fs/mount/tasks/task.h"
 
 void metrics_text(struct task *task);
-
-#endif

@@ -3,8 +3,7 @@
  * The mount's own files: the folder OWN_NAME in its root, which no listing shows (docs/filesystem.md, "The
  * mount's own files").
  */
-#ifndef QUORUMFS_OWN_H
-#define QUORUMFS_OWN_H
+#pragma once
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
@@ -25,5 +24,3 @@ fuse_ino_t own_folder(uint64_t number);
 
 /* Replies to the OPEN of a text file with this text, or with the error. Takes ownership of the text. */
 void own_reply_text(struct task *task, struct buffer *text, enum err err);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * The texts of `.quorumfs/status` and `.quorumfs/members`. Each function replies to the OPEN with own_reply_text.
  */
-#ifndef QUORUMFS_STATUS_H
-#define QUORUMFS_STATUS_H
+#pragma once
 
 #include "fs/mount/tasks/task.h"
 
@@ -15,5 +14,3 @@ void members_text(struct task *task);
 
 /* Counts the files with content that no replica has yet. */
 uint64_t status_unpublished(const struct mount *mount);
-
-#endif

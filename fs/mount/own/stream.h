@@ -7,8 +7,7 @@
  * A read blocks until the next line, without a timeout. A slow reader holds one batch of lines in memory and
  * eventually gets a line that reports the gap.
  */
-#ifndef QUORUMFS_STREAM_H
-#define QUORUMFS_STREAM_H
+#pragma once
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
@@ -19,5 +18,3 @@ extern const struct fuse_lowlevel_ops stream_operations;
 
 /* Ends all watches; task_fail_all fails the waiting readers. Call after client_close and before its `done`. */
 void stream_end_all(struct mount *mount);
-
-#endif

@@ -3,8 +3,7 @@
  * The current path of the mount's root in the tree. The mount shows a node, not a path: others may rename the node
  * or an ancestor, and create another node at the old path.
  */
-#ifndef QUORUMFS_SUBTREE_H
-#define QUORUMFS_SUBTREE_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -18,5 +17,3 @@ bool subtree_is_whole(const struct mount *mount);
  * call fails with ERR_STALE if the root was removed. Without an answer, or with one from an old replica, returns
  * the path at mount time. */
 ProtobufCBinaryData subtree_path(const struct mount *mount, const Wire__Answer *answer);
-
-#endif

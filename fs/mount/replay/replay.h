@@ -10,8 +10,7 @@
  *
  * Event loop thread only. On a mount without replay the functions do nothing.
  */
-#ifndef QUORUMFS_REPLAY_H
-#define QUORUMFS_REPLAY_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -140,5 +139,3 @@ struct replay_stats {
     size_t waiting;
 };
 struct replay_stats replay_stats(const struct mount *mount);
-
-#endif

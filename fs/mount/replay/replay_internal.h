@@ -3,8 +3,7 @@
  * State shared by the replay files: replay.c has the queue, replay_worker.c the processes, and replay_event.c turns
  * events into operations. Private to fs/mount/replay.
  */
-#ifndef QUORUMFS_REPLAY_INTERNAL_H
-#define QUORUMFS_REPLAY_INTERNAL_H
+#pragma once
 
 #include "common/table.h"
 #include "fs/mount/base/process.h"
@@ -160,5 +159,3 @@ void replay_workers_open(struct replay *replay);
 /* Gives each idle worker an operation that may start. */
 void replay_workers_start(struct replay *replay);
 void replay_workers_close(struct replay *replay);
-
-#endif

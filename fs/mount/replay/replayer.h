@@ -5,8 +5,7 @@
  * them ever holds the FUSE device. Threads would not do: a thread of a killed daemon would hang for ever in its own
  * mount. The processes live as long as the daemon.
  */
-#ifndef QUORUMFS_REPLAYER_H
-#define QUORUMFS_REPLAYER_H
+#pragma once
 
 #include <limits.h>
 #include <stdbool.h>
@@ -82,5 +81,3 @@ bool replayer_send(int socket, int descriptor);
 
 /* Waits for the next descriptor and returns it. -1: the peer is gone, or the message had none. */
 int replayer_receive(int socket);
-
-#endif

@@ -6,8 +6,7 @@
  * Only a replica knows the usage. The mount asks when a patch first makes the file longer, and again before it refuses
  * a write. It never asks in a tree without quotas.
  */
-#ifndef QUORUMFS_MOUNT_QUOTA_H
-#define QUORUMFS_MOUNT_QUOTA_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -22,5 +21,3 @@ bool quota_may_be_full(struct mount *mount, const struct inode *inode, uint64_t 
 /* Asks a replica how much room task->inode has. The loop calls `known` later, even if no replica answered; the room
  * is then unlimited. A signal fails the task. */
 void quota_ask(struct task *task, void (*known)(struct task *task));
-
-#endif

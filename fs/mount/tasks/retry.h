@@ -4,8 +4,7 @@
  * per system call. The mount uses this second try to lead a program to another file or kinode, and must not answer
  * it with ESTALE again. The calling thread identifies the tries of one system call.
  */
-#ifndef QUORUMFS_RETRY_H
-#define QUORUMFS_RETRY_H
+#pragma once
 
 #include "fs/mount/nodes/kinode.h"
 #include "fs/mount/tasks/task.h"
@@ -36,5 +35,3 @@ enum purpose retry_look_up(struct mount *mount, pid_t tid);
 enum attempt retry_take(struct mount *mount, pid_t tid);
 
 void retries_free(struct mount *mount);
-
-#endif

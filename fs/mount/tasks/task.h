@@ -9,8 +9,7 @@
  * An open file is "dead" when it has lost the state that it had in the session (lease.h). Its tasks are then "lost":
  * they are answered with EIO at once, and live on without a request until their calls have ended.
  */
-#ifndef QUORUMFS_TASK_H
-#define QUORUMFS_TASK_H
+#pragma once
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
@@ -181,5 +180,3 @@ void task_fail_all(struct mount *mount);
 
 enum err tasks_new(struct mount *mount); /* ERR_MEMORY */
 void tasks_free(struct tasks *tasks);
-
-#endif

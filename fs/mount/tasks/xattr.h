@@ -2,8 +2,7 @@
  *
  * Replies to GETXATTR and LISTXATTR.
  */
-#ifndef QUORUMFS_XATTR_H
-#define QUORUMFS_XATTR_H
+#pragma once
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
@@ -18,5 +17,3 @@ void xattr_reply(fuse_req_t req, size_t size, const void *bytes, size_t len);
 
 /* Appends a name and its NUL to a list, unless the caller may not see the name. ERR_MEMORY. */
 enum err xattr_list_add(fuse_req_t req, struct buffer *list, const void *name, size_t len);
-
-#endif

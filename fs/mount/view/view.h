@@ -3,8 +3,7 @@
  * The view of the past: DIR/.quorumfs/at/MOMENT/... in each directory to which a history applies (docs/history.md,
  * "The past in a mount"). It is read-only, and no listing of the tree shows it.
  */
-#ifndef QUORUMFS_VIEW_H
-#define QUORUMFS_VIEW_H
+#pragma once
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
@@ -21,5 +20,3 @@ extern const struct fuse_lowlevel_ops view_operations;
  * directory. For the root of the mount it is VIEW_MOMENTS_NAME, among the mount's own files. ENOENT: no history
  * applies. */
 void view_enter(fuse_req_t req, fuse_ino_t dir);
-
-#endif

@@ -6,8 +6,7 @@
  * recently. The kernel then gets ESTALE for their nodeids and looks the path up again, as it does after a restart of
  * the mount process. No nodeid is ever used twice on one FUSE connection.
  */
-#ifndef QUORUMFS_VIEW_NODE_H
-#define QUORUMFS_VIEW_NODE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -78,5 +77,3 @@ uint64_t view_node_st_ino(const struct view_node *node, uint64_t ino, enum face 
 
 /* The generation of all entries. It ensures that NFS file handles from an earlier FUSE connection get ESTALE. */
 uint32_t view_node_generation(const struct mount *mount);
-
-#endif

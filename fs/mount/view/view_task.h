@@ -5,8 +5,7 @@
  *
  * The mount caches nothing of the past, and the replica grants no promises for it. So no answer waits for invalidations.
  */
-#ifndef QUORUMFS_VIEW_TASK_H
-#define QUORUMFS_VIEW_TASK_H
+#pragma once
 
 #include "fs/mount/tasks/task.h"
 #include "fs/mount/view/view.h"
@@ -101,5 +100,3 @@ void view_past_list(struct view_task *view);
 
 void view_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size);
 void view_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size);
-
-#endif
