@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "common/buffer.h"
 #include "common/err.h"
@@ -45,10 +46,23 @@ enum err wire_frame(const ProtobufCMessage *message, const void *raw, size_t raw
 #define WIRE(type, name, ...) \
     (&(Wire__##type){.base = PROTOBUF_C_MESSAGE_INIT(&wire__##name##__descriptor), __VA_ARGS__})
 
+/* The messages with a oneof, likewise: WIRE_TO_CLIENT(PONG, .pong = pong). */
+#define WIRE_OP(kind, ...) WIRE(Op, op, .body_case = WIRE__OP__BODY_##kind, __VA_ARGS__)
+#define WIRE_TO_CLIENT(kind, ...) \
+    WIRE(ToClient, to_client, .body_case = WIRE__TO_CLIENT__BODY_##kind, __VA_ARGS__)
+#define WIRE_TO_PEER(kind, ...) \
+    WIRE(PeerMessage, peer_message, .body_case = WIRE__PEER_MESSAGE__BODY_##kind, __VA_ARGS__)
+
 /* A bytes field that points at memory of the caller (not copied, not freed by wire_free: only for
  * packing). */
 static inline ProtobufCBinaryData wire_bytes(const void *data, size_t len)
 {
     ProtobufCBinaryData bytes = {.len = len, .data = (uint8_t *)(uintptr_t)data};
     return bytes;
+}
+
+/* Like wire_bytes, for a string without its NUL. */
+static inline ProtobufCBinaryData wire_text(const char *text)
+{
+    return wire_bytes(text, strlen(text));
 }
