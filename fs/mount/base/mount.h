@@ -103,7 +103,7 @@ struct mount {
         uint64_t until_ms;
     } retry_pause;
 
-    /* ops_unnamed.c */
+    /* ops.c */
     uint32_t feature_level; /* the ensemble's, as far as is known */
     uint64_t level_due_ms;  /* earliest time to ask for the level again */
 

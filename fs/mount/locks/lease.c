@@ -26,7 +26,7 @@
 #define MS_PER_S  1000u
 #define NS_PER_MS 1000000u
 
-/* A time that has passed: the timer fires in the next turn. */
+/* A time in the past, which makes the timer fire in the next turn of the loop. */
 #define AT_ONCE_MS 1u
 
 static bool depends_on_session(const struct handle *handle)
@@ -105,7 +105,7 @@ bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid)
             continue;
         }
         tgid = tgid == 0 ? process_tgid(tid) : tgid;
-        /* For a read-only handle only the opening thread is known. */
+        /* A read-only handle records only the thread that opened it, not the process. */
         if (tgid != 0 && (handle->opener.tgid == tgid || handle->opener_tid == tid)) {
             if (!handle->dead) {
                 return false;
@@ -134,10 +134,8 @@ void lease_refused(struct mount *mount, const struct inode *inode, uint64_t fenc
 
 bool lease_forbids_page_cache(const struct inode *inode)
 {
-    const struct handle *handle = inode->handles;
-    while (handle != NULL && !handle->dead) {
-        handle = handle->next;
-    }
+    const struct handle *handle = NULL;
+    DL_SEARCH_SCALAR(inode->handles, handle, dead, true);
     return handle != NULL;
 }
 
@@ -180,8 +178,7 @@ static void on_timer(uv_poll_t *poll, int uv_status, int events)
     struct mount *mount = poll->data;
     struct client_status status;
     uint64_t count = 0;
-    (void)uv_status;
-    (void)events;
+    (void)uv_status, (void)events;
     CHECK(read(mount->lease->fd, &count, sizeof count) == sizeof count || errno == EAGAIN);
     if (mount->client == NULL) {
         return; /* The mount is being closed. */

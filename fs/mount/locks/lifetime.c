@@ -6,8 +6,8 @@
  *                      |                                          |
  *                      +---- removed by somebody, session lost ---+----------> (none)
  *
- * Invariant: inode->owned exists while the node is living or ending, and holds a reference. That keeps the node's
- * promise, so the mount hears of any removal.
+ * Invariant: inode->owned exists while the node is living or ending, and holds a reference. The reference keeps
+ * the node's promise, so the replica reports any removal.
  */
 #include "fs/mount/locks/lifetime.h"
 
@@ -32,12 +32,11 @@
 /* A node that is removed when its owner ends. */
 struct owned {
     struct mount *mount;
-    struct inode *inode; /* one reference; NULL: being created */
-    struct watcher
-        process; /* the owner; none if an open file owns the node or the process has exited */
-    bool ended;  /* the process exited before the node was created */
-    struct handle *handle; /* the owning open file */
-    struct owned **list;   /* mount->lifetimes->living, mount->lifetimes->ending, or NULL */
+    struct inode *inode;    /* one reference; NULL: being created */
+    struct watcher process; /* watches the owning process, if there is one */
+    bool ended;             /* the process exited before the node was created */
+    struct handle *handle;  /* the owning open file */
+    struct owned **list;    /* mount->lifetimes->living, mount->lifetimes->ending, or NULL */
     struct owned *previous;
     struct owned *next;
 };
@@ -82,12 +81,6 @@ static void owned_free(struct mount *mount, struct owned *owned)
     }
 }
 
-static void owned_end(struct mount *mount, struct owned *owned)
-{
-    detach(owned);
-    enter_list(owned, &mount->lifetimes->ending);
-}
-
 /* ---- removals ---- */
 
 static void send_removals(struct mount *mount);
@@ -105,19 +98,6 @@ static void removed(void *arg, enum err err, const Wire__Answer *answer)
     send_removals(mount);
 }
 
-static enum err send_removal(struct mount *mount, uint64_t ino)
-{
-    struct call_options options = {
-        .timeout_ms = 0 /* as long as the session lives */, .done = removed, .arg = mount};
-    Wire__Request *request = REQUEST_REMOVE(AT_INO(ino), .owned = true);
-    enum err err = ERR_OK;
-    /* The kernel did not request this removal, so it needs an event as for a remote change. */
-    request->tell_me = true;
-    mount->lifetimes->removals +=
-        client_call(mount->client, request, &options, &err) != NULL ? 1 : 0;
-    return err;
-}
-
 static void on_retry(void *arg)
 {
     struct mount *mount = arg;
@@ -127,44 +107,56 @@ static void on_retry(void *arg)
 
 static void send_removals(struct mount *mount)
 {
-    while (mount->lifetimes->ending != NULL && mount->lifetimes->removals < REMOVALS_MAX) {
-        enum err err = send_removal(mount, mount->lifetimes->ending->inode->ino);
-        if (err != ERR_OK) {
+    struct lifetimes *lifetimes = mount->lifetimes;
+    const struct call_options options = {
+        .timeout_ms = 0 /* as long as the session lives */, .done = removed, .arg = mount};
+    while (lifetimes->ending != NULL && lifetimes->removals < REMOVALS_MAX) {
+        Wire__Request *request =
+            REQUEST_REMOVE(AT_INO(lifetimes->ending->inode->ino), .owned = true);
+        /* The kernel did not request this removal, so it needs an event as for a remote change. */
+        request->tell_me = true;
+        enum err err = ERR_OK;
+        if (client_call(mount->client, request, &options, &err) == NULL) {
             if (err != ERR_CLOSED) {
-                timer_start(mount->lifetimes->retry, RETRY_MS);
+                timer_start(lifetimes->retry, RETRY_MS);
             }
             return;
         }
-        owned_free(mount, mount->lifetimes->ending);
+        lifetimes->removals++;
+        owned_free(mount, lifetimes->ending);
     }
 }
 
-/* ---- ends ---- */
+/* ---- the end of an owner ---- */
+
+/* Removes the node, because its owner has ended. May free `owned`. */
+static void owned_end(struct mount *mount, struct owned *owned)
+{
+    detach(owned);
+    enter_list(owned, &mount->lifetimes->ending);
+    send_removals(mount);
+}
 
 static void process_ended(struct watcher *watcher)
 {
     struct owned *owned = (void *)((char *)watcher - offsetof(struct owned, process));
     if (owned->inode == NULL) {
         owned->ended = true; /* lifetime_made removes the node. */
-        return;
+    } else {
+        owned_end(owned->mount, owned);
     }
-    owned_end(owned->mount, owned);
-    send_removals(owned->mount);
 }
 
 void lifetime_closed(struct mount *mount, struct handle *handle)
 {
     if (handle->owned != NULL) {
         owned_end(mount, handle->owned);
-        send_removals(mount);
     }
 }
 
 void lifetime_forget(struct mount *mount, struct inode *inode)
 {
-    if (inode->owned != NULL) {
-        owned_free(mount, inode->owned);
-    }
+    lifetime_drop(mount, inode->owned);
 }
 
 /* If the node had a promise, the event of its removal has arrived before the operation's answer. */
@@ -196,7 +188,7 @@ void lifetime_drop(struct mount *mount, struct owned *owned)
     }
 }
 
-/* ---- beginnings ---- */
+/* ---- new nodes ---- */
 
 static enum process_relative relative_of(Wire__Lifetime policy)
 {
@@ -212,7 +204,7 @@ static bool is_of_process(Wire__Lifetime policy)
            policy == WIRE__LIFETIME__LIFETIME_PARENT || policy == WIRE__LIFETIME__LIFETIME_GROUP;
 }
 
-/* The process cannot be watched, so the node lives as long as the session. Logged once. */
+/* Warns, once, that a process cannot be watched. Its nodes then live as long as the session. */
 static void note_foreign(struct mount *mount, Wire__Lifetime policy)
 {
     if (!mount->lifetimes->foreign_logged) {
@@ -272,7 +264,6 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
     mount->lifetimes->owned_nodes++;
     if (owned->ended) {
         owned_end(mount, owned);
-        send_removals(mount);
     } else if (owned->process.process != NULL) {
         enter_list(owned, &mount->lifetimes->living);
     } /* Else lifetime_opened sets the owner. */
@@ -290,11 +281,10 @@ void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *ha
         lease_watch(mount);
     } else {
         owned_end(mount, owned);
-        send_removals(mount);
     }
 }
 
-/* ---- all ---- */
+/* ---- the end of the session or the mount ---- */
 
 /* Forgets the living and the ending nodes; returns the number of living ones. */
 static uint64_t forget_all(struct mount *mount)

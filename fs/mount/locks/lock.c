@@ -14,14 +14,8 @@
  */
 #include "fs/mount/locks/lock.h"
 
-#include <errno.h>
-#include <stddef.h>
-#include <stdlib.h>
-
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/logging.h"
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/files/version.h"
 #include "fs/mount/locks/lease.h"
@@ -42,19 +36,6 @@ static enum err note(const struct lock_task *lock)
 static void drop_note(const struct lock_task *lock)
 {
     release_free(owner_take(lock->task.handle, lock->wanted.space, lock->wanted.owner));
-}
-
-/* Marks the lock as held, just before the program is told. */
-static void note_granted(const struct lock_task *lock)
-{
-    struct release *noted = note_of(lock);
-    if (noted != NULL) { /* A close by another thread may have released the lock. */
-        noted->state = OWNER_GRANTED;
-        noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
-        noted->fence = lock->zxid;
-        noted->lock.holder = lock->wanted.holder;
-        lease_watch(lock->task.mount);
-    }
 }
 
 /* ---- turns ---- */
@@ -81,8 +62,8 @@ static bool owner_is_busy(const struct lock_task *lock)
 }
 
 /* True if the request need not wait for an unlock. An unlock of the same owner must finish first, or it would release
- * the new lock too. Unlocks of other owners must be sent first, because their files are already closed. A query is not
- * ordered with sent writes, so it waits until all unlocks are answered. */
+ * the new lock too. Unlocks of other owners must be sent first, because their files are already closed. A query could
+ * overtake an unlock that was sent, so it waits until all unlocks are answered. */
 static bool has_turn(const struct lock_task *lock)
 {
     const struct task *task = &lock->task;
@@ -95,17 +76,17 @@ static bool has_turn(const struct lock_task *lock)
 static struct lock_task *next_in_turn(const struct mount *mount)
 {
     struct lock_task *lock = mount->locks->tasks;
-    while (lock != NULL && (!lock->is_in_turn || !has_turn(lock))) {
+    while (lock != NULL && (!lock->awaits_turn || !has_turn(lock))) {
         lock = lock->next;
     }
     return lock;
 }
 
-void lock_go_on(struct mount *mount)
+void lock_resume(struct mount *mount)
 {
     struct lock_task *lock = NULL;
     while (mount->client != NULL && (lock = next_in_turn(mount)) != NULL) {
-        lock->is_in_turn = false;
+        lock->awaits_turn = false;
         lock->task.deadline_ms = 0;
         lock->task.then(&lock->task);
     }
@@ -119,7 +100,7 @@ static void take_turn(struct lock_task *lock, void (*then)(struct task *task))
         then(&lock->task);
         return;
     }
-    lock->is_in_turn = true;
+    lock->awaits_turn = true;
     if (!lock->wanted.wait) {
         task_limit_wait(&lock->task);
     }
@@ -127,8 +108,9 @@ static void take_turn(struct lock_task *lock, void (*then)(struct task *task))
 
 /* ---- waiting ---- */
 
-static void ask_about_ticket(struct lock_task *lock);
+static void query_ticket(struct lock_task *lock);
 
+/* True if the request is queued in the ensemble, and has no call or reply in progress. */
 static bool waits(const struct lock_task *lock)
 {
     return lock->ticket != 0 && lock->task.call == NULL && lock->task.turn.list == NULL;
@@ -155,12 +137,22 @@ static void reply_granted(struct task *task)
     struct client_status status;
     client_status(task->mount->client, &status);
     bool is_same = lock->session == status.session;
-    if (is_same && status.lease_valid) {
-        note_granted(lock);
-        task_reply_ok(task);
-    } else if (!is_same || lock->ticket == 0) {
+    if (!is_same || (!status.lease_valid && lock->ticket == 0)) {
         task_lose(task);
-    } /* Else lock_attached asks again. */
+        return;
+    }
+    if (!status.lease_valid) {
+        return; /* lock_attached queries the ticket again. */
+    }
+    struct release *noted = note_of(lock);
+    if (noted != NULL) { /* A close by another thread may have released the lock. */
+        noted->state = OWNER_GRANTED;
+        noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
+        noted->fence = lock->zxid;
+        noted->lock.holder = lock->wanted.holder;
+        lease_watch(task->mount);
+    }
+    task_reply_ok(task);
 }
 
 /* Releases a lock that was granted after the task had been answered with EIO. The owner keeps its other locks. */
@@ -194,14 +186,14 @@ static void on_granted(struct lock_task *lock)
 static void give_up(struct task *task)
 {
     task->gave_up = true;
-    ask_about_ticket((void *)task);
+    query_ticket((void *)task);
 }
 
 /* Undoes the request of a task that has been answered with EIO and has no call in flight. */
 static void lose(struct task *task)
 {
     struct lock_task *lock = (void *)task;
-    lock->is_in_turn = false;
+    lock->awaits_turn = false;
     if (lock->ticket != 0) {
         give_up(task);
     } else if (task->has_lock) {
@@ -213,10 +205,8 @@ static void lose(struct task *task)
 
 void lock_granted(struct mount *mount, const Wire__Event *event)
 {
-    struct lock_task *lock = mount->locks->tasks;
-    while (lock != NULL && lock->ticket != event->ticket) {
-        lock = lock->next;
-    }
+    struct lock_task *lock = NULL;
+    DL_SEARCH_SCALAR(mount->locks->tasks, lock, ticket, event->ticket);
     if (lock != NULL && waits(lock)) {
         on_granted(lock); /* A task that is cancelling learns of the grant from the answer. */
     }
@@ -233,7 +223,7 @@ static void ticket_answered(struct task *task, enum err err, const Wire__Answer 
     }
 }
 
-static void gave_up(struct task *task, enum err err, const Wire__Answer *answer)
+static void cancel_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     (void)answer;
     if (err == ERR_OK) {
@@ -244,7 +234,7 @@ static void gave_up(struct task *task, enum err err, const Wire__Answer *answer)
 }
 
 /* Asks whether the ticket is still queued, or cancels it if the task gave up. */
-static void ask_about_ticket(struct lock_task *lock)
+static void query_ticket(struct lock_task *lock)
 {
     struct task *task = &lock->task;
     uint64_t ino = task->inode->ino;
@@ -253,45 +243,39 @@ static void ask_about_ticket(struct lock_task *lock)
                                  ? REQUEST_LOCK(ino, .space = space, .cancel = lock->ticket)
                                  : REQUEST_LOCK_READ(ino, .space = space, .ticket = lock->ticket);
     task->has_no_deadline = true;
-    lock->is_unasked =
-        task_try_call(task, request, task->gave_up ? gave_up : ticket_answered) != ERR_OK;
-    if (lock->is_unasked) {
+    lock->query_is_due =
+        task_try_call(task, request, task->gave_up ? cancel_answered : ticket_answered) != ERR_OK;
+    if (lock->query_is_due) {
         release_try_later(task->mount);
+    }
+}
+
+void lock_query_tickets(struct mount *mount, bool only_due)
+{
+    struct lock_task *lock = NULL;
+    DL_FOREACH2(mount->locks->tasks, lock, next)
+    {
+        if (waits(lock) && (lock->query_is_due || !only_due)) {
+            query_ticket(lock);
+        }
     }
 }
 
 void lock_attached(struct mount *mount)
 {
-    struct lock_task *lock = NULL;
-    DL_FOREACH2(mount->locks->tasks, lock, next)
-    {
-        if (waits(lock)) {
-            ask_about_ticket(lock);
-        }
-    }
+    lock_query_tickets(mount, false /* only_due */);
 }
 
-void lock_ask_again(struct mount *mount)
-{
-    struct lock_task *lock = NULL;
-    DL_FOREACH2(mount->locks->tasks, lock, next)
-    {
-        if (lock->is_unasked && waits(lock)) {
-            ask_about_ticket(lock);
-        }
-    }
-}
-
-/* ---- asking ---- */
+/* ---- sending a lock request ---- */
 
 static void changed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct lock_task *lock = (void *)task;
-    struct client_status status;
     if (err != ERR_OK) {
         task_fail(task, err);
         return;
     }
+    struct client_status status;
     client_status(task->mount->client, &status);
     lock->session = status.session;
     lock->zxid = answer->zxid;
@@ -313,14 +297,14 @@ static void ask(struct task *task)
         /* flock first releases a lock of the other type, even if the new one is refused. */
         owner_forget_fence(task->mount, task->inode, wanted->space, wanted->owner);
     }
-    task->has_no_deadline = wanted->wait; /* A wait has no deadline. */
+    task->has_no_deadline = wanted->wait;
     task_call(task, LOCK_REQUEST(task->inode->ino, wanted), changed);
 }
 
 /* ---- explicit unlocks ---- */
 
 /* True if another request of this owner wants a lock, and may have got it after the unlock. */
-static bool is_asked_for(const struct lock_task *lock)
+static bool is_requested_again(const struct lock_task *lock)
 {
     const struct lock_task *other = NULL;
     DL_FOREACH2(lock->task.mount->locks->tasks, other, next)
@@ -341,7 +325,7 @@ static void unlocked(struct task *task, enum err err)
         task_fail(task, err);
         return;
     }
-    if (wanted->start == 0 && wanted->end == UINT64_MAX && !is_asked_for(lock)) {
+    if (wanted->start == 0 && wanted->end == UINT64_MAX && !is_requested_again(lock)) {
         drop_note(lock);
     }
     task_reply(task, task_reply_ok);
@@ -381,9 +365,9 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
 
 /* ---- requests ---- */
 
-/* True if the owner may still hold the lock after the task ends, and nothing else would release it. This happens if an
- * unlock gave up waiting for a publish. It also happens if the outcome of a lock request is unknown and a close has
- * removed its note. A lost lock has already been released with its handle or its session. */
+/* True if the owner may still hold the lock after the task ends, and nothing else would release it. There are two
+ * cases: an unlock has stopped waiting for a publish, or a close has removed the note of a request whose outcome is
+ * unknown. A lost lock has already been released with its handle or its session. */
 static bool may_leave_lock(const struct lock_task *lock)
 {
     return lock->task.req != NULL && lock->task.err != ERR_SESSION_EXPIRED &&
@@ -407,7 +391,7 @@ static void note_failure(const struct lock_task *lock)
     }
     if (!is_refusal(lock->task.err)) {
         noted->state = OWNER_UNKNOWN;
-    } else if (!is_asked_for(lock)) {
+    } else if (!is_requested_again(lock)) {
         drop_note(lock);
     }
 }
@@ -428,7 +412,7 @@ static void ended(struct task *task)
         release_free(release);
     }
     if (task->req == NULL) {
-        lock_go_on(task->mount); /* The task was already answered with EIO. */
+        lock_resume(task->mount); /* The task was already answered with EIO. */
     } else if (task->err != ERR_OK && lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE) {
         note_failure(lock);
     }
@@ -446,8 +430,8 @@ static struct lock_task *lock_task_new(fuse_req_t req, const struct fuse_file_in
     return lock;
 }
 
-void lock_look(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted,
-               void (*then)(struct task *task))
+void lock_query(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted,
+                void (*then)(struct task *task))
 {
     struct lock_task *lock = lock_task_new(req, fi, wanted);
     if (lock != NULL) {
@@ -456,7 +440,7 @@ void lock_look(fuse_req_t req, const struct fuse_file_info *fi, const struct loc
 }
 
 /* Prepares a lock request, which is sent after earlier unlocks. */
-static enum err begin(struct lock_task *lock)
+static enum err prepare(struct lock_task *lock)
 {
     struct task *task = &lock->task;
     if (lock->wanted.space == WIRE__LOCK_SPACE__LOCK_SPACE_RANGE) {
@@ -489,7 +473,7 @@ static void change(struct lock_task *lock)
         unlock(task);
         return;
     }
-    enum err err = begin(lock);
+    enum err err = prepare(lock);
     if (err != ERR_OK) {
         task_fail(task, err);
     } else {
@@ -517,8 +501,7 @@ static void synced(struct task *task, enum err err, const Wire__Answer *answer)
     if (err != ERR_OK) {
         task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err); /* A sync changes nothing. */
     } else {
-        task_reply(task,
-                   check_names); /* After a reconnect, this waits until the mount has caught up. */
+        task_reply(task, check_names); /* After a reconnect, waits for missed changes. */
     }
 }
 

@@ -18,20 +18,20 @@ struct lock_task {
     struct lock_task *previous; /* in mount->locks->tasks */
     struct lock_task *next;
     struct lock_wanted wanted;
-    bool asks;        /* locks or unlocks; false: only queries */
-    bool is_in_turn;  /* waits for earlier unlocks */
-    bool is_unasked;  /* a ticket query is due, but the client's queue was full */
-    uint64_t ticket;  /* ticket of the queued request; 0: none */
-    uint64_t session; /* the session that owns the ticket */
-    uint64_t zxid;    /* zxid of the entry that requested the lock */
+    bool asks;         /* locks or unlocks; false: only queries */
+    bool awaits_turn;  /* waits for earlier unlocks */
+    bool query_is_due; /* a ticket query is due, but the client's queue was full */
+    uint64_t ticket;   /* ticket of the queued request; 0: none */
+    uint64_t session;  /* the session that owns the ticket */
+    uint64_t zxid;     /* zxid of the entry that requested the lock */
 };
 
 /* Takes or releases a lock, and replies to the kernel. */
 void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted);
 
 /* Calls `then` with a struct lock_task once this host's unlocks of the file have completed. */
-void lock_look(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted,
-               void (*then)(struct task *task));
+void lock_query(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted,
+                void (*then)(struct task *task));
 
 /* Handles a LOCK_GRANTED event. */
 void lock_granted(struct mount *mount, const Wire__Event *event);
@@ -44,8 +44,9 @@ void lock_session_lost(struct mount *mount);
 
 /* ---- for release.c ---- */
 
-/* Retries ticket queries for which the client's queue had no room. */
-void lock_ask_again(struct mount *mount);
+/* Queries the tickets of waiting requests. With `only_due`, repeats only the queries that did not fit into the client's
+ * queue. */
+void lock_query_tickets(struct mount *mount, bool only_due);
 
 /* Resumes requests that waited for an unlock to be sent or answered. */
-void lock_go_on(struct mount *mount);
+void lock_resume(struct mount *mount);

@@ -40,10 +40,10 @@ static void process_ended(struct watcher *watcher)
 
 enum err owner_note(struct mount *mount, struct handle *handle, const struct lock_wanted *wanted)
 {
-    struct lock_wanted all = *wanted;
-    if (owner_find(handle, all.space, all.owner) != NULL) {
+    if (owner_find(handle, wanted->space, wanted->owner) != NULL) {
         return ERR_OK;
     }
+    struct lock_wanted all = *wanted;
     all.start = 0;
     all.end = UINT64_MAX;
     struct release *noted = release_new(mount, handle->inode, &all);
@@ -57,10 +57,8 @@ enum err owner_note(struct mount *mount, struct handle *handle, const struct loc
 
 bool owner_holds(const struct handle *handle)
 {
-    const struct release *noted = handle->locks;
-    while (noted != NULL && noted->state != OWNER_GRANTED) {
-        noted = noted->next;
-    }
+    const struct release *noted = NULL;
+    DL_SEARCH_SCALAR(handle->locks, noted, state, OWNER_GRANTED);
     return noted != NULL;
 }
 
@@ -78,25 +76,19 @@ static uint64_t newest_fence(const struct handle *handle, pid_t process)
     return newest;
 }
 
-static uint64_t owner_fence(const struct handle *handle)
-{
-    const struct inode *inode = handle->inode;
-    const struct handle *other = NULL;
-    uint64_t newest = newest_fence(handle, 0);
-    if (newest != 0 || !inode->has_range_locks || handle->opener.tgid == 0) {
-        return newest;
-    }
-    DL_FOREACH2(inode->handles, other, next)
-    {
-        uint64_t fence = newest_fence(other, handle->opener.tgid);
-        newest = fence > newest ? fence : newest;
-    }
-    return newest;
-}
-
 void owner_guard(const struct handle *handle)
 {
-    publish_guard(handle->inode, owner_fence(handle));
+    struct inode *inode = handle->inode;
+    uint64_t newest = newest_fence(handle, 0);
+    if (newest == 0 && inode->has_range_locks && handle->opener.tgid != 0) {
+        const struct handle *other = NULL;
+        DL_FOREACH2(inode->handles, other, next)
+        {
+            uint64_t fence = newest_fence(other, handle->opener.tgid);
+            newest = fence > newest ? fence : newest;
+        }
+    }
+    publish_guard(inode, newest);
 }
 
 void owner_guard_pages(const struct inode *inode)
@@ -152,17 +144,17 @@ void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, 
     }
 }
 
-/* If the earlier process could not be watched, its pid is checked instead. That check skips the asker's own handle.
- * There the owner may be the open file itself, which a child can inherit and use after the process has exited. */
-void owner_end_gone(const struct handle *asker, uint64_t owner)
+/* If the earlier process could not be watched, its pid is checked instead, but not on the requester's own handle. A
+ * lock on that handle may belong to the open file itself, which a child can use after the process has exited. */
+void owner_end_gone(const struct handle *requester, uint64_t owner)
 {
     const struct handle *handle = NULL;
-    DL_FOREACH2(asker->inode->handles, handle, next)
+    DL_FOREACH2(requester->inode->handles, handle, next)
     {
         const struct release *noted = owner_find(handle, WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, owner);
         if (noted != NULL && (watched_is_gone(&noted->process) ||
-                              (handle != asker && process_has_ended((pid_t)noted->lock.pid)))) {
-            (void)owner_release(asker->inode, owner, NULL);
+                              (handle != requester && process_has_ended((pid_t)noted->lock.pid)))) {
+            (void)owner_release(requester->inode, owner, NULL);
             return;
         }
     }

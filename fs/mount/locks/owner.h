@@ -42,7 +42,7 @@ void owner_watch(const struct handle *handle, const struct lock_wanted *wanted, 
 
 /* Call before requesting a byte-range lock. Releases the locks of an exited process with the same owner number: the
  * kernel may reuse the number before the loop sees the exit. */
-void owner_end_gone(const struct handle *asker, uint64_t owner);
+void owner_end_gone(const struct handle *requester, uint64_t owner);
 
 /* True if this owner holds or has requested byte-range locks on the inode. */
 bool owner_has_locks(const struct inode *inode, uint64_t owner);

@@ -27,9 +27,7 @@ struct release *release_new(struct mount *mount, struct inode *inode,
     if (release == NULL) {
         return NULL;
     }
-    release->mount = mount;
-    release->inode = inode;
-    release->lock = *lock;
+    *release = (struct release){.mount = mount, .inode = inode, .lock = *lock};
     release->lock.type = WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
     release->lock.wait = false;
     inode_ref(inode);
@@ -57,7 +55,7 @@ static void release_end(struct release *release, enum err err)
         task->deadline_ms = 0;
         task->done(task, err);
     }
-    lock_go_on(mount);
+    lock_resume(mount);
 }
 
 static void answered(void *arg, enum err err, const Wire__Answer *answer)
@@ -82,9 +80,8 @@ static bool release_send(struct release *release)
     enum err err = ERR_OK;
     client_status(mount->client, &status);
     if (release->only_publishes || status.session != release->session) {
-        release_end(release, release->only_publishes
-                                 ? ERR_OK
-                                 : ERR_SESSION_EXPIRED /* the lock ended too */);
+        /* A lock of an earlier session has ended with that session. */
+        release_end(release, release->only_publishes ? ERR_OK : ERR_SESSION_EXPIRED);
         return false;
     }
     if (release->behind_writes) {
@@ -109,12 +106,12 @@ static void on_retry(void *arg)
     struct release *release = mount->locks->releases;
     while (release != NULL) {
         bool is_ready = !release->sent && release->flush.mount == NULL;
-        bool is_there = !is_ready || release_send(release);
-        /* Other releases may have ended too. */
-        release = is_there ? release->next : mount->locks->releases;
+        bool has_ended = is_ready && !release_send(release);
+        /* Restart if the release has ended, because other releases may have ended with it. */
+        release = has_ended ? mount->locks->releases : release->next;
     }
-    lock_ask_again(mount);
-    lock_go_on(mount);
+    lock_query_tickets(mount, true /* only_due */);
+    lock_resume(mount);
 }
 
 void release_try_later(struct mount *mount)
@@ -124,11 +121,10 @@ void release_try_later(struct mount *mount)
 
 static void flushed(struct unlock_flush *flush)
 {
-    struct release *release =
-        (struct release *)(void *)((char *)flush - offsetof(struct release, flush));
+    struct release *release = (void *)((char *)flush - offsetof(struct release, flush));
     struct mount *mount = release->mount;
     if (release_send(release)) {
-        lock_go_on(mount);
+        lock_resume(mount);
     }
 }
 
@@ -218,23 +214,22 @@ void locks_free(struct locks *locks)
     free(locks);
 }
 
-void release_done(struct mount *mount)
+static void free_all(struct release **list)
 {
-    struct release *release = NULL;
-    struct release *next = NULL;
-    DL_FOREACH_SAFE2(mount->locks->releases, release, next, next)
-    {
+    while (*list != NULL) {
+        struct release *release = *list;
         unlock_flush_cancel(&release->flush);
-        DL_DELETE2(mount->locks->releases, release, previous, next);
+        DL_DELETE2(*list, release, previous, next);
         release_free(release);
     }
+}
+
+void release_done(struct mount *mount)
+{
+    free_all(&mount->locks->releases);
     struct handle *handle = NULL;
     DL_FOREACH2(mount->handles, handle, all_next)
     {
-        while (handle->locks != NULL) {
-            release = handle->locks;
-            DL_DELETE2(handle->locks, release, previous, next);
-            release_free(release);
-        }
+        free_all(&handle->locks);
     }
 }

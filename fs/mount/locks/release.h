@@ -46,9 +46,8 @@ enum owner_state {
  */
 struct release {
     struct mount *mount;
-    struct inode *inode; /* one reference */
-    struct release
-        *previous; /* in the handle's locks while it is ready, then in mount->locks->releases */
+    struct inode *inode;      /* one reference */
+    struct release *previous; /* in handle->locks, later in mount->locks->releases */
     struct release *next;
     struct lock_wanted lock; /* the unlock to send; its type is NONE */
     enum owner_state state;  /* lock.c: valid until the release begins */

@@ -12,7 +12,7 @@
  *
  * Two kinds of changes stay unpublished, because their writers are not finished and the lock does not cover them:
  * - a new content that another program is writing, as no reader may see half of it;
- * - a change that is conditional on a version, or has a missing part.
+ * - a change that is conditional on a version, or of which a write was refused.
  *
  * Invariant 1: a patch is sent as soon as this module decides to publish it. If the patch had to wait for a publish in
  * flight, a program could start writing a new content into it meanwhile. So this module first awaits the publish in
@@ -31,19 +31,12 @@
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish_internal.h"
 
-enum phase {
-    PHASE_WRITES,
-    PHASE_PAGES,
-    PHASE_ALL,
-    PHASE_DONE
-};
-
 /* The wait for one file. */
 struct unlock_flush_file {
     struct publish_waiter waiter;
     struct unlock_flush *flush;
     struct inode *inode; /* one reference */
-    bool looks_again;    /* examine the pending patch when the wait ends */
+    bool publishes_next; /* the pending patch is next, once the publish in flight has ended */
     struct unlock_flush_file *prev;
     struct unlock_flush_file *next;
 };
@@ -86,6 +79,7 @@ static enum writers writers_through(const struct handle *handle,
     return found;
 }
 
+/* True if the file has living writers, and none of them is a relative of the lock's holder. */
 static bool is_of_others(const struct inode *inode, const struct process_family *holder)
 {
     const struct handle *handle = NULL;
@@ -115,7 +109,7 @@ static bool stays_unpublished(const struct unlock_flush *flush, const struct pub
 
 /* ---- phases ---- */
 
-static void go_on(struct unlock_flush *flush);
+static void resume(struct unlock_flush *flush);
 
 static void file_free(struct unlock_flush_file *file)
 {
@@ -135,21 +129,21 @@ static bool file_publish(struct unlock_flush_file *file)
     if (stays_unpublished(file->flush, publish)) {
         return false;
     }
-    file->looks_again = false;
+    file->publishes_next = false;
     mapped_is_published(file->inode);
     return publish_now(file->inode, &file->waiter);
 }
 
 static void file_done(struct publish_waiter *waiter, enum err err)
 {
-    struct unlock_flush_file *file = (struct unlock_flush_file *)(void *)waiter;
+    struct unlock_flush_file *file = (void *)waiter;
     struct unlock_flush *flush = file->flush;
-    bool looks_again = file->looks_again;
-    (void)err;                 /* The writer gets the error. */
-    file->looks_again = false; /* Writes from before the unlock are in flight now. */
-    if (!looks_again || !file_publish(file)) {
+    bool publishes_next = file->publishes_next;
+    (void)err;                    /* The writer gets the error. */
+    file->publishes_next = false; /* Writes from before the unlock are in flight now. */
+    if (!publishes_next || !file_publish(file)) {
         file_free(file);
-        go_on(flush);
+        resume(flush);
     }
 }
 
@@ -158,10 +152,10 @@ static void wait_for(struct unlock_flush *flush, struct inode *inode, bool publi
 {
     struct unlock_flush_file *file = calloc(1, sizeof *file);
     CHECK(file != NULL); /* An early unlock would lose other programs' data. */
-    file->flush = flush;
-    file->inode = inode;
-    file->looks_again = publishes;
-    file->waiter = (struct publish_waiter){.done = file_done, .ignores_error = true};
+    *file = (struct unlock_flush_file){.waiter = {.done = file_done, .ignores_error = true},
+                                       .flush = flush,
+                                       .inode = inode,
+                                       .publishes_next = publishes};
     inode_ref(inode);
     DL_APPEND(flush->files, file);
     if (publishes ? !file_publish(file) : !publish_await(inode, &file->waiter)) {
@@ -169,6 +163,7 @@ static void wait_for(struct unlock_flush *flush, struct inode *inode, bool publi
     }
 }
 
+/* True if the publish is large enough to be sent in several parts. */
 static bool is_staged(const struct publish *publish)
 {
     return patch_bytes(&publish->pending.patch) > FILE_BYTES_MAX ||
@@ -202,7 +197,7 @@ static void publish_rest(struct unlock_flush *flush)
 
 static void pages_written_back(struct order_waiter *waiter)
 {
-    go_on((struct unlock_flush *)(void *)((char *)waiter - offsetof(struct unlock_flush, pages)));
+    resume((void *)((char *)waiter - offsetof(struct unlock_flush, pages)));
 }
 
 static bool waits(const struct unlock_flush *flush)
@@ -215,7 +210,7 @@ static bool run(struct unlock_flush *flush)
 {
     flush->runs = true;
     while (!waits(flush) && flush->phase != PHASE_DONE) {
-        switch ((enum phase)flush->phase++) {
+        switch (flush->phase++) {
         case PHASE_WRITES:
             publish_writes(flush);
             break;
@@ -231,14 +226,16 @@ static bool run(struct unlock_flush *flush)
         }
     }
     flush->runs = false;
-    return !waits(flush);
+    if (!waits(flush)) {
+        flush->mount = NULL;
+    }
+    return flush->mount == NULL;
 }
 
-static void go_on(struct unlock_flush *flush)
+static void resume(struct unlock_flush *flush)
 {
     /* A publish may complete inside the call that starts it; `runs` prevents re-entry. */
     if (!flush->runs && run(flush)) {
-        flush->mount = NULL;
         flush->done(flush);
     }
 }
@@ -250,10 +247,7 @@ bool unlock_flush_begin(struct unlock_flush *flush, struct mount *mount,
     flush->holder = holder;
     flush->phase = PHASE_WRITES;
     flush->pages.done = pages_written_back;
-    if (run(flush)) {
-        flush->mount = NULL;
-    }
-    return flush->mount != NULL;
+    return !run(flush);
 }
 
 bool unlock_flush_await_sent(struct unlock_flush *flush, struct mount *mount, struct inode *inode)
@@ -261,10 +255,7 @@ bool unlock_flush_await_sent(struct unlock_flush *flush, struct mount *mount, st
     flush->mount = mount;
     flush->phase = PHASE_DONE;
     wait_for(flush, inode, false /* publishes */);
-    if (!waits(flush)) {
-        flush->mount = NULL;
-    }
-    return flush->mount != NULL;
+    return !run(flush);
 }
 
 void unlock_flush_cancel(struct unlock_flush *flush)

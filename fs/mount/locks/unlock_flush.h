@@ -15,12 +15,20 @@
 
 struct unlock_flush_file;
 
+/* The next step of a flush; unlock_flush.c describes the steps. */
+enum unlock_flush_phase {
+    PHASE_WRITES,
+    PHASE_PAGES,
+    PHASE_ALL,
+    PHASE_DONE
+};
+
 /* Embedded by the caller; lives until `done` or unlock_flush_cancel. */
 struct unlock_flush {
     void (*done)(struct unlock_flush *flush);
     struct mount *mount; /* this and the following are private; NULL: not waiting */
     struct process_family holder;
-    int phase;
+    enum unlock_flush_phase phase;
     bool runs;
     struct order_waiter pages;
     struct unlock_flush_file *files; /* the publishes being awaited */

@@ -36,6 +36,7 @@ static void leave(struct watcher *watcher)
     watcher->process = NULL;
 }
 
+/* Stops polling the process, and calls the remaining watchers. */
 static void end(struct watched *watched)
 {
     HASH_DEL(watched->mount->watched, watched);
@@ -51,8 +52,7 @@ static void end(struct watched *watched)
 static void on_ended(uv_poll_t *poll, int status, int events)
 {
     struct watched *watched = poll->data;
-    (void)status;
-    (void)events;
+    (void)status, (void)events;
     if (process_is_gone(&watched->process)) {
         end(watched);
     }
@@ -62,11 +62,8 @@ static void on_ended(uv_poll_t *poll, int status, int events)
 static enum err watched_new(struct mount *mount, struct process *process, struct watched **out)
 {
     struct watched *watched = calloc(1, sizeof *watched);
-    enum err err = watched == NULL ? ERR_MEMORY : ERR_OK;
-    if (err == ERR_OK && uv_poll_init(mount->loop, &watched->poll, process->pidfd) != 0) {
-        err = ERR_LIMIT;
-    }
-    if (err != ERR_OK) {
+    if (watched == NULL || uv_poll_init(mount->loop, &watched->poll, process->pidfd) != 0) {
+        enum err err = watched == NULL ? ERR_MEMORY : ERR_LIMIT;
         free(watched);
         process_close(process);
         return err;
@@ -122,8 +119,7 @@ void watched_leave(struct watcher *watcher)
     }
     leave(watcher);
     if (watched->watchers == NULL && !watched->ended) {
-        HASH_DEL(watched->mount->watched, watched);
-        uv_close((uv_handle_t *)&watched->poll, on_closed);
+        end(watched);
     }
 }
 

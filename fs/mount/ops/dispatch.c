@@ -6,11 +6,11 @@
  *   ops_replayer     requests of a replay worker (ops_replay.c)
  *   own_files        requests about the mount's own files (own/own.c)
  *   ops_unnamed      requests about a file that has no name yet (ops_unnamed.c)
- *   ops_tree         all other requests
+ *   ops_OPERATION    all other requests (ops.h)
  *
  * The first matching table that implements the operation gets the request. Nodes of the view and the mount's own files
- * are an exception: if their table lacks the operation, the request is refused. So no handler has to check who a
- * request is for, or whether the mount is read-only.
+ * are an exception: if their table lacks the operation, the request is refused. So no handler has to check for these
+ * special cases, or for a read-only mount.
  */
 #include "fs/mount/ops/dispatch.h"
 
@@ -76,7 +76,7 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
      : inode_is_own(nodeid)                              ? OF_OWN(op)         \
      : IS_FOR_WORKER(op)                                 ? ops_replayer.op    \
      : ops_unnamed.op != NULL && is_unnamed(req, nodeid) ? ops_unnamed.op     \
-                                                         : ops_tree.op)
+                                                         : ops_##op)
 
 /* An operation on a name in `parent`. Replay workers are checked before the mount's own files, because workers also use
  * names in that folder. */
@@ -84,7 +84,7 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
     (view_has(parent)       ? view_operations.op \
      : IS_FOR_WORKER(op)    ? ops_replayer.op    \
      : inode_is_own(parent) ? own_files.op       \
-                            : ops_tree.op)
+                            : ops_##op)
 
 /* The error for an operation that the chosen table lacks. */
 #define BY_NODE_REFUSAL (view_has(nodeid) ? EROFS : EPERM)
@@ -94,84 +94,64 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 #define READS   true
 #define CHANGES (is_worker(req) || ops_may_change(req))
 
-/* Defines on_OP for libfuse: an operation that READS or CHANGES the tree, on a node (BY_NODE) or a name in a directory
- * (BY_NAME), with these parameters and arguments. */
-#define HAND_ON(op, does, who, parameters, ...)       \
-    static void on_##op parameters                    \
-    {                                                 \
-        __typeof__(ops_tree.op) answer = who(op);     \
-        if (!does) {                                  \
-            return;                                   \
-        }                                             \
-        if (answer != NULL) {                         \
-            answer(req, __VA_ARGS__);                 \
-        } else {                                      \
-            (void)fuse_reply_err(req, who##_REFUSAL); \
-        }                                             \
+/* Defines on_OP, which passes a request to its handler. `is_allowed` is READS or CHANGES. `choose` is BY_NODE or
+ * BY_NAME. The parameter list of on_OP follows, and then the arguments for the handler. */
+#define DISPATCH(op, is_allowed, choose, parameters, ...)   \
+    static void on_##op parameters                          \
+    {                                                       \
+        __typeof__(dispatch_table.op) handler = choose(op); \
+        if (!is_allowed) {                                  \
+            return;                                         \
+        }                                                   \
+        if (handler != NULL) {                              \
+            handler(req, __VA_ARGS__);                      \
+        } else {                                            \
+            (void)fuse_reply_err(req, choose##_REFUSAL);    \
+        }                                                   \
     }
 
-#define NODE(...) (fuse_req_t req, fuse_ino_t nodeid, __VA_ARGS__, struct fuse_file_info * fi)
-#define FILE_ONLY (fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info * fi)
-#define NAME_ONLY (fuse_req_t req, fuse_ino_t parent, const char *name)
+/* Parameter lists. */
+#define NODE(...) (fuse_req_t req, fuse_ino_t nodeid, __VA_ARGS__)
+#define NAME(...) (fuse_req_t req, fuse_ino_t parent, __VA_ARGS__)
+#define FI        struct fuse_file_info *fi
 
-HAND_ON(getattr, READS, BY_NODE, FILE_ONLY, nodeid, fi)
-HAND_ON(open, READS, BY_NODE, FILE_ONLY, nodeid, fi)
-HAND_ON(flush, READS, BY_NODE, FILE_ONLY, nodeid, fi)
-HAND_ON(release, READS, BY_NODE, FILE_ONLY, nodeid, fi)
-HAND_ON(setattr, CHANGES, BY_NODE, NODE(struct stat *attr, int valid), nodeid, attr, valid, fi)
-HAND_ON(read, READS, BY_NODE, NODE(size_t size, off_t offset), nodeid, size, offset, fi)
-HAND_ON(readdir, READS, BY_NODE, NODE(size_t size, off_t offset), nodeid, size, offset, fi)
-HAND_ON(readdirplus, READS, BY_NODE, NODE(size_t size, off_t offset), nodeid, size, offset, fi)
-HAND_ON(write, READS, BY_NODE, NODE(const char *bytes, size_t size, off_t offset), nodeid, bytes,
-        size, offset, fi)
-HAND_ON(fallocate, READS, BY_NODE, NODE(int mode, off_t offset, off_t length), nodeid, mode, offset,
-        length, fi)
-HAND_ON(fsync, READS, BY_NODE, NODE(int datasync), nodeid, datasync, fi)
-HAND_ON(fsyncdir, READS, BY_NODE, NODE(int datasync), nodeid, datasync, fi)
-HAND_ON(flock, READS, BY_NODE,
-        (fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int operation), nodeid, fi,
-        operation)
-HAND_ON(setlk, READS, BY_NODE,
-        (fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock,
-         int sleep),
-        nodeid, fi, lock, sleep)
-HAND_ON(getlk, READS, BY_NODE,
-        (fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock), nodeid,
-        fi, lock)
-HAND_ON(poll, READS, BY_NODE,
-        (fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-         struct fuse_pollhandle *handle),
-        nodeid, fi, handle)
-HAND_ON(getxattr, READS, BY_NODE,
-        (fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size), nodeid, name, size)
-HAND_ON(listxattr, READS, BY_NODE, (fuse_req_t req, fuse_ino_t nodeid, size_t size), nodeid, size)
-HAND_ON(setxattr, CHANGES, BY_NODE,
-        (fuse_req_t req, fuse_ino_t nodeid, const char *name, const char *value, size_t size,
-         int flags),
-        nodeid, name, value, size, flags)
-HAND_ON(removexattr, CHANGES, BY_NODE, (fuse_req_t req, fuse_ino_t nodeid, const char *name),
-        nodeid, name)
-HAND_ON(unlink, CHANGES, BY_NAME, NAME_ONLY, parent, name)
-HAND_ON(rmdir, CHANGES, BY_NAME, NAME_ONLY, parent, name)
-HAND_ON(mkdir, CHANGES, BY_NAME, (fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode),
-        parent, name, mode)
-HAND_ON(mknod, CHANGES, BY_NAME,
-        (fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev), parent,
-        name, mode, rdev)
-HAND_ON(symlink, CHANGES, BY_NAME,
-        (fuse_req_t req, const char *target, fuse_ino_t parent, const char *name), target, parent,
-        name)
-HAND_ON(rename, CHANGES, BY_NAME,
-        (fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent,
-         const char *to_name, unsigned int flags),
-        parent, name, to_parent, to_name, flags)
-HAND_ON(link, CHANGES, BY_NAME,
-        (fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *name), nodeid, parent,
-        name)
-HAND_ON(create, CHANGES, BY_NAME,
-        (fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
-         struct fuse_file_info *fi),
-        parent, name, mode, fi)
+DISPATCH(getattr, READS, BY_NODE, NODE(FI), nodeid, fi)
+DISPATCH(open, READS, BY_NODE, NODE(FI), nodeid, fi)
+DISPATCH(flush, READS, BY_NODE, NODE(FI), nodeid, fi)
+DISPATCH(release, READS, BY_NODE, NODE(FI), nodeid, fi)
+DISPATCH(setattr, CHANGES, BY_NODE, NODE(struct stat *attr, int valid, FI), nodeid, attr, valid, fi)
+DISPATCH(read, READS, BY_NODE, NODE(size_t size, off_t offset, FI), nodeid, size, offset, fi)
+DISPATCH(readdir, READS, BY_NODE, NODE(size_t size, off_t offset, FI), nodeid, size, offset, fi)
+DISPATCH(readdirplus, READS, BY_NODE, NODE(size_t size, off_t offset, FI), nodeid, size, offset, fi)
+DISPATCH(write, READS, BY_NODE, NODE(const char *bytes, size_t size, off_t offset, FI), nodeid,
+         bytes, size, offset, fi)
+DISPATCH(fallocate, READS, BY_NODE, NODE(int mode, off_t offset, off_t length, FI), nodeid, mode,
+         offset, length, fi)
+DISPATCH(fsync, READS, BY_NODE, NODE(int datasync, FI), nodeid, datasync, fi)
+DISPATCH(fsyncdir, READS, BY_NODE, NODE(int datasync, FI), nodeid, datasync, fi)
+DISPATCH(flock, READS, BY_NODE, NODE(FI, int operation), nodeid, fi, operation)
+DISPATCH(setlk, READS, BY_NODE, NODE(FI, struct flock *lock, int sleep), nodeid, fi, lock, sleep)
+DISPATCH(getlk, READS, BY_NODE, NODE(FI, struct flock *lock), nodeid, fi, lock)
+DISPATCH(poll, READS, BY_NODE, NODE(FI, struct fuse_pollhandle *handle), nodeid, fi, handle)
+DISPATCH(getxattr, READS, BY_NODE, NODE(const char *name, size_t size), nodeid, name, size)
+DISPATCH(listxattr, READS, BY_NODE, NODE(size_t size), nodeid, size)
+DISPATCH(setxattr, CHANGES, BY_NODE,
+         NODE(const char *name, const char *value, size_t size, int flags), nodeid, name, value,
+         size, flags)
+DISPATCH(removexattr, CHANGES, BY_NODE, NODE(const char *name), nodeid, name)
+DISPATCH(unlink, CHANGES, BY_NAME, NAME(const char *name), parent, name)
+DISPATCH(rmdir, CHANGES, BY_NAME, NAME(const char *name), parent, name)
+DISPATCH(mkdir, CHANGES, BY_NAME, NAME(const char *name, mode_t mode), parent, name, mode)
+DISPATCH(mknod, CHANGES, BY_NAME, NAME(const char *name, mode_t mode, dev_t rdev), parent, name,
+         mode, rdev)
+DISPATCH(symlink, CHANGES, BY_NAME,
+         (fuse_req_t req, const char *target, fuse_ino_t parent, const char *name), target, parent,
+         name)
+DISPATCH(rename, CHANGES, BY_NAME,
+         NAME(const char *name, fuse_ino_t to_parent, const char *to_name, unsigned int flags),
+         parent, name, to_parent, to_name, flags)
+DISPATCH(link, CHANGES, BY_NAME, NODE(fuse_ino_t parent, const char *name), nodeid, parent, name)
+DISPATCH(create, CHANGES, BY_NAME, NAME(const char *name, mode_t mode, FI), parent, name, mode, fi)
 
 static void on_create_or_tmpfile(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
                                  struct fuse_file_info *fi)

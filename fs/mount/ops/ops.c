@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The operations on the tree, and their shared helpers.
+ * Helpers that the handlers of FUSE requests share.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -10,41 +10,13 @@
 #include "common/limits.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/stale.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 #include "fs/mount/view/view_node.h"
 
-const struct fuse_lowlevel_ops ops_tree = {
-    .getattr = ops_getattr,
-    .setattr = ops_setattr,
-    .readlink = ops_readlink,
-    .mknod = ops_mknod,
-    .mkdir = ops_mkdir,
-    .unlink = ops_unlink,
-    .rmdir = ops_rmdir,
-    .symlink = ops_symlink,
-    .rename = ops_rename,
-    .link = ops_link,
-    .open = ops_open,
-    .read = ops_read,
-    .write = ops_write,
-    .fallocate = ops_fallocate,
-    .flush = ops_flush,
-    .release = ops_release,
-    .fsync = ops_fsync,
-    .flock = ops_flock,
-    .setlk = ops_setlk,
-    .getlk = ops_getlk,
-    .poll = ops_poll,
-    .readdir = ops_readdir,
-    .readdirplus = ops_readdirplus,
-    .fsyncdir = ops_fsyncdir,
-    .getxattr = ops_getxattr,
-    .listxattr = ops_listxattr,
-    .setxattr = ops_setxattr,
-    .removexattr = ops_removexattr,
-    .create = ops_create,
-};
+/* The interval between queries of the feature level: replicas may be upgraded while the mount runs. */
+#define LEVEL_MS 1000u
 
 struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)
 {
@@ -86,6 +58,48 @@ bool ops_may_change(fuse_req_t req)
         return false;
     }
     return true;
+}
+
+struct inode *ops_take_answer(const struct task *task, const Wire__Answer *answer)
+{
+    return answer != NULL ? task_take_answer(task->mount, answer, false /* make */) : NULL;
+}
+
+void ops_finish(struct task *task, enum err err, void (*reply)(struct task *task))
+{
+    if (err != ERR_OK) {
+        task_fail_in_order(task, err);
+    } else {
+        task_reply(task, reply);
+    }
+}
+
+void ops_take_level(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct mount *mount = arg;
+    if (err == ERR_OK && answer->status != NULL) {
+        mount->feature_level = answer->status->feature_level;
+    }
+}
+
+bool ops_has_level(struct mount *mount, uint32_t level)
+{
+    uint64_t now_ms = uv_now(mount->loop);
+    if (mount->feature_level >= level || mount->level_due_ms > now_ms) {
+        return mount->feature_level >= level;
+    }
+    mount->level_due_ms = now_ms + LEVEL_MS;
+    struct call_options options = {
+        .timeout_ms = mount->options->timeo_ms, .done = ops_take_level, .arg = mount};
+    enum err err = ERR_OK;
+    (void)client_call(mount->client, REQUEST_STATUS(), &options, &err);
+    return false;
+}
+
+void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len)
+{
+    stale_name(mount, parent, name, len);
+    replay_touch(mount, parent->ino, name, len);
 }
 
 void ops_name_ended(struct task *task)
@@ -174,7 +188,7 @@ static void reply_no_entry(struct named_task *named)
     struct task *task = &named->task;
     const struct fuse_entry_param entry = {.entry_timeout = learn_name(named)};
     /* If this request was a retry after ESTALE, the retry is over. */
-    (void)retry_take(task->mount, fuse_req_ctx(task->req)->pid);
+    (void)retry_take(task->mount, ops_tid(task));
     if (entry.entry_timeout <= 0.0) {
         task_fail(task, ERR_NO_NODE);
         return;
@@ -193,7 +207,7 @@ void ops_reply_entry(struct task *task)
     struct inode *inode = task->inode;
     enum face face = named->is_data ? FACE_FILE : inode_face(&inode->attr);
     enum purpose purpose = inode_type(&inode->attr, face) == S_IFREG
-                               ? retry_look_up(task->mount, fuse_req_ctx(task->req)->pid)
+                               ? retry_look_up(task->mount, ops_tid(task))
                                : FOR_ANYTHING;
     struct fuse_entry_param entry;
     ops_fill_entry(named, ops_nodeid_of_name(task->mount, inode, face, purpose), &entry);

@@ -18,9 +18,7 @@
 #include "fs/mount/replay/replayer.h"
 #include "fs/mount/tasks/task.h"
 
-/* The tables that dispatch.c chooses from. `ops_tree` is the default; the other two contain only the operations that
- * they override. */
-extern const struct fuse_lowlevel_ops ops_tree;
+/* The operations that differ for a file without a name, and for a replay worker. */
 extern const struct fuse_lowlevel_ops ops_unnamed;
 extern const struct fuse_lowlevel_ops ops_replayer;
 
@@ -33,8 +31,8 @@ struct named_task {
     unsigned pauses; /* ops_moved.c: how often the task has paused */
     bool no_node;    /* the name is known not to exist */
     bool is_data;    /* the name is DATA_NAME, and task.inode == parent */
-    void (*known)(struct named_task
-                      *named); /* ops_data.c: called once the directory's attributes are known */
+    /* ops_data.c: the next step, once the directory's attributes are known */
+    void (*known)(struct named_task *named);
 };
 
 struct rename_task {
@@ -44,6 +42,24 @@ struct rename_task {
     char to_name[NAME_BYTES_SHOWN + 1];
     unsigned flags;
 };
+
+/* The thread that made the task's request. */
+static inline pid_t ops_tid(const struct task *task)
+{
+    return fuse_req_ctx(task->req)->pid;
+}
+
+/* Updates the known inodes from an answer, which may be NULL. Returns the inode of its main node, or NULL. */
+struct inode *ops_take_answer(const struct task *task, const Wire__Answer *answer);
+
+/* Fails the task with `err`, or calls `reply` if that is ERR_OK. Both keep the order of answers (order.h). */
+void ops_finish(struct task *task, enum err err, void (*reply)(struct task *task));
+
+/* True if the ensemble is known to have this feature level. Otherwise asks again, at most once a second, because the
+ * replicas may have been upgraded. */
+bool ops_has_level(struct mount *mount, uint32_t level);
+/* Stores the feature level of a status answer in `arg`, the mount. */
+void ops_take_level(void *arg, enum err err, const Wire__Answer *answer);
 
 /* Returns the inode of a request. NULL: the request was answered with ESTALE (unknown nodeid), EPERM (one of the
  * mount's own files) or EROFS (a node of the past). */
@@ -67,6 +83,9 @@ bool ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t node
  * report it to their watchers. */
 void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
                               uint64_t nodeid);
+
+/* Call after a local operation has changed which node a name refers to. */
+void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len);
 
 /* True if the name is not too long. Otherwise answers ENAMETOOLONG. */
 bool ops_name_fits(fuse_req_t req, const char *name);
@@ -118,17 +137,10 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name);
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name);
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent,
                 const char *to_name, unsigned int flags);
-
-/* ops_link.c */
 void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *name);
 
-/* ops_unnamed.c: ops_tmpfile creates a file with O_TMPFILE. ops_unnamed_link handles LINK of such a file
- * (task.inode). */
+/* ops_unnamed.c: creates a file with O_TMPFILE. */
 void ops_tmpfile(fuse_req_t req, fuse_ino_t parent, mode_t mode, struct fuse_file_info *fi);
-void ops_unnamed_link(struct named_task *named);
-
-/* Call after a local operation has changed which node a name refers to. */
-void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len);
 
 /* ops_data.c: operations on the name DATA_NAME in a directory, which shows the directory's data as a file. */
 bool ops_data_is_name(const char *name);
@@ -138,21 +150,23 @@ void ops_data_unlink(fuse_req_t req, fuse_ino_t parent);
 /* A rename from or to DATA_NAME. */
 void ops_data_rename(struct rename_task *rename);
 
-/* ops_file.c */
-void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
+/* ops_read.c */
 void ops_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
               struct fuse_file_info *fi);
+/* Handles GETATTR of a kinode whose version is not current. */
+void ops_version_getattr(fuse_req_t req, struct inode *inode, uint64_t nodeid,
+                         const struct fuse_file_info *fi);
+
+/* ops_write.c */
 void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size, off_t offset,
                struct fuse_file_info *fi);
-
-/* ops_allocate.c */
 void ops_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, off_t length,
                    struct fuse_file_info *fi);
-
-/* ops_copy.c */
 void ops_copy_file_range(fuse_req_t req, fuse_ino_t nodeid_from, off_t offset_from,
                          struct fuse_file_info *fi_from, fuse_ino_t nodeid_to, off_t offset_to,
                          struct fuse_file_info *fi_to, size_t len, int flags);
+/* Records the author and the lock of a change through an open file. `kills_privilege` clears suid and sgid. */
+void ops_note_change(fuse_req_t req, struct handle *handle, bool kills_privilege);
 
 /* ops_close.c */
 void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
@@ -162,17 +176,13 @@ void ops_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
 void ops_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi);
 void ops_fsyncdir(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi);
 
-/* ops_open.c: fetches the content that a program must see when it opens task->inode with task->fi. */
+/* ops_open.c */
+void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
+/* Fetches the content that a program must see when it opens task->inode with task->fi. */
 void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err err));
-
 enum purpose ops_open_purpose(const struct task *task);
 /* Creates the open file and stores its handle in task->fi. Errors: ERR_MEMORY and the errors of a truncate. */
 enum err ops_file_open(struct task *task, bool created);
-
-/* ops_version.c: GETATTR of a kinode whose version is not current, and READ of a version. */
-void ops_version_getattr(fuse_req_t req, struct inode *inode, uint64_t nodeid,
-                         const struct fuse_file_info *fi);
-void ops_version_read(fuse_req_t req, size_t size, off_t offset, const struct fuse_file_info *fi);
 
 /* ops_lock.c */
 void ops_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int operation);
@@ -194,17 +204,12 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                  struct fuse_file_info *fi);
+/* Tries to defer the rights that the caller sets. True: they will be published with the file's content
+ * (rights.h). */
+bool ops_rights_wait(struct task *task, const struct rights *wanted);
 
 /* ops_statfs.c: answered from mount->statfs_cache, which is fetched at the start and refreshed now and then. */
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid);
 void ops_refresh_statfs(struct mount *mount);
 enum err statfs_cache_new(struct mount *mount); /* ERR_MEMORY */
 void statfs_cache_free(struct statfs_cache *statfs_cache);
-
-/* ops_attr.c: tries to defer the rights that the caller sets. True: they will be published with the file's content
- * (rights.h). */
-bool ops_rights_wait(struct task *task, const struct rights *wanted);
-
-/* ops_unnamed.c: true if the ensemble is known to have this feature level. Otherwise asks again, at most once a
- * second, because the replicas may have been upgraded. */
-bool ops_has_level(struct mount *mount, uint32_t level);

@@ -66,7 +66,7 @@ static void getattr_reply(struct task *task)
 
 /* The kernel applies the result of SETATTR when the caller next runs, even after a newer invalidation. So the result
  * must not be cached. */
-static void attr_reply(struct task *task)
+static void setattr_reply(struct task *task)
 {
     reply(task->req, task->inode, ((struct attr_task *)(void *)task)->nodeid,
           false /* may_cache */);
@@ -75,9 +75,7 @@ static void attr_reply(struct task *task)
 
 static void getattr_done(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    if (answer != NULL) {
-        (void)task_take_answer(task->mount, answer, false /* make */);
-    }
+    (void)ops_take_answer(task, answer);
     if (err == ERR_STALE || err == ERR_NO_NODE) {
         removed_note(task->mount, task->inode);
         err = ERR_OK;
@@ -92,18 +90,17 @@ static void getattr_done(struct task *task, enum err err, const Wire__Answer *an
 void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
-    enum face face = FACE_FILE;
-    if (fi != NULL && task_is_refused(req, task_handle(fi))) {
+    struct handle *handle = fi != NULL ? task_handle(fi) : NULL;
+    if (handle != NULL && task_is_refused(req, handle)) {
         return;
     }
-    struct inode *inode = ops_inode(req, nodeid, &face);
+    struct inode *inode = ops_inode(req, nodeid, NULL);
     if (inode == NULL) {
         return;
     }
     struct kinode *kinode = kinode_find(inode, nodeid);
     if (kinode != NULL) {
-        version_note_getattr(inode, kinode, fi != NULL ? task_handle(fi) : NULL,
-                             fuse_req_ctx(req)->pid);
+        version_note_getattr(inode, kinode, handle, fuse_req_ctx(req)->pid);
     }
     if (kinode != NULL && !kinode_is_current(kinode)) {
         ops_version_getattr(req, inode, nodeid, fi);
@@ -133,8 +130,8 @@ static bool sets(const struct attr_task *set, int flags)
     return (set->valid & flags) != 0;
 }
 
-/* Avoids ESTALE for a call by path: the kernel would retry the call, with the condition of user.znode.if-version
- * already used up. */
+/* A call by path must not get ESTALE. The kernel would repeat the call, and the second try would succeed, because the
+ * first has consumed the condition of user.znode.if-version. */
 static enum err error_by_path(const struct task *task, enum err err)
 {
     return task->handle == NULL && err == ERR_BAD_VERSION ? ERR_BUSY : err;
@@ -142,25 +139,20 @@ static enum err error_by_path(const struct task *task, enum err err)
 
 static void setattr_published(struct task *task, enum err err)
 {
-    if (err != ERR_OK) {
-        task_fail_in_order(task, error_by_path(task, err));
-        return;
-    }
-    task_reply(task, attr_reply);
+    ops_finish(task, error_by_path(task, err), setattr_reply);
 }
 
 /* A program that has lost its lock on a file must not change the file by path: it could overwrite the next holder's
  * data. */
 static bool is_lock_lost(const struct task *task)
 {
-    return task->handle == NULL &&
-           lease_is_lost_to(task->mount, task->inode, fuse_req_ctx(task->req)->pid);
+    return task->handle == NULL && lease_is_lost_to(task->mount, task->inode, ops_tid(task));
 }
 
 static void setattr_size(struct task *task);
 
 /* Continues after the quota check. */
-static void setattr_size_asked(struct task *task)
+static void setattr_size_within_quota(struct task *task)
 {
     struct attr_task *set = (void *)task;
     if (quota_may_be_full(task->mount, task->inode, (uint64_t)set->stat.st_size)) {
@@ -178,7 +170,7 @@ static void setattr_size(struct task *task)
     struct mount *mount = task->mount;
     struct inode *inode = task->inode;
     if (task->handle != NULL && quota_may_be_full(mount, inode, (uint64_t)set->stat.st_size)) {
-        quota_ask(task, setattr_size_asked);
+        quota_ask(task, setattr_size_within_quota);
         return;
     }
     enum err err = task->handle != NULL ? handle_resize(task->handle, set->stat.st_size) : ERR_OK;
@@ -186,7 +178,7 @@ static void setattr_size(struct task *task)
         err = ERR_LOCK_LOST;
     }
     if (err == ERR_OK) {
-        err = writer_begin(mount, inode, task->handle, fuse_req_ctx(task->req)->pid);
+        err = writer_begin(mount, inode, task->handle, ops_tid(task));
     }
     if (err == ERR_OK) {
         struct kinode *kinode = kinode_find(inode, set->nodeid);
@@ -200,20 +192,16 @@ static void setattr_size(struct task *task)
         task_fail_in_order(task, error_by_path(task, err));
         return;
     }
+    if (task->handle != NULL) {
+        ops_note_change(task->req, task->handle, task->kills_privilege);
+        setattr_reply(task);
+        return;
+    }
     if (task->kills_privilege) {
         publish_kill_suid_sgid(inode);
     }
-    if (task->handle != NULL) {
-        handle_note_write(task->handle, fuse_req_ctx(task->req)->pid);
-        owner_guard(task->handle);
-        publish_made_by(inode, task->handle->caller, fuse_req_ctx(task->req)->pid,
-                        fuse_req_ctx(task->req)->uid);
-        attr_reply(task);
-        return;
-    }
-    owner_guard_path(inode, fuse_req_ctx(task->req)->pid);
-    publish_made_by(inode, task->caller, fuse_req_ctx(task->req)->pid,
-                    fuse_req_ctx(task->req)->uid);
+    owner_guard_path(inode, ops_tid(task));
+    publish_made_by(inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
     task->uninterruptible = true; /* EINTR would say that nothing has happened. */
     task_publish(task, setattr_published);
 }
@@ -226,7 +214,7 @@ static void setattr_size_ended(struct task *task)
     }
 }
 
-/* Changes the attributes in memory only: no other host knows a file without a name. */
+/* Changes the attributes of a file without a name. They change in memory only, as no other host knows the file. */
 static void setattr_gone(struct task *task)
 {
     const struct attr_task *set = (void *)task;
@@ -258,16 +246,14 @@ static void setattr_gone(struct task *task)
     if (sets(set, FUSE_SET_ATTR_SIZE)) {
         setattr_size(task);
     } else {
-        attr_reply(task);
+        setattr_reply(task);
     }
 }
 
 static void setattr_done(struct task *task, enum err err, const Wire__Answer *answer)
 {
     const struct attr_task *set = (void *)task;
-    if (answer != NULL) {
-        (void)task_take_answer(task->mount, answer, false /* make */);
-    }
+    (void)ops_take_answer(task, answer);
     if (set->face == FACE_FILE && (err == ERR_STALE || err == ERR_NO_NODE)) {
         removed_note(task->mount, task->inode); /* Another host removed the file first. */
         setattr_gone(task);
@@ -288,7 +274,7 @@ static void setattr_done(struct task *task, enum err err, const Wire__Answer *an
         setattr_size(task);
         return;
     }
-    task_reply(task, attr_reply);
+    task_reply(task, setattr_reply);
 }
 
 /* chown(2) clears set-user-ID and set-group-ID, even if the owner stays the same. Without group execute permission,
@@ -331,7 +317,7 @@ static void call_behind_rights(struct task *task, Wire__SetattrOp *setattr)
 static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
 {
     const struct task *task = &set->task;
-    struct handle *handle = handle_find_unwritten(task->inode, fuse_req_ctx(task->req)->pid);
+    struct handle *handle = handle_find_unwritten(task->inode, ops_tid(task));
     set->is_touch = handle != NULL && sets(set, TIMES);
     if (set->is_touch && ops_has_level(task->mount, FEATURE_NEW_FILES)) {
         setattr->finishes = true;
@@ -379,7 +365,7 @@ static void setattr_call(struct task *task, enum err published)
 bool ops_rights_wait(struct task *task, const struct rights *wanted)
 {
     return ops_has_level(task->mount, FEATURE_RIGHTS) &&
-           rights_wait(task->mount, task->inode, fuse_req_ctx(task->req)->pid, wanted);
+           rights_wait(task->mount, task->inode, ops_tid(task), wanted);
 }
 
 /* Defers owner and mode of a new file until its content is published, if that is allowed. */
@@ -413,7 +399,7 @@ static void setattr_times_to_patch(const struct attr_task *set)
     }
 }
 
-/* Timestamps of a local filesystem are no finer than this. */
+/* The resolution of timestamps on a local filesystem. */
 #define TICK_MS 10u
 
 /* True if the file was created within the last tick, is still open, and has not changed since. */
@@ -424,8 +410,8 @@ static bool is_just_made(const struct mount *mount, const struct inode *inode)
            clock_realtime_ns() - inode->attr.ctime_ns < (int64_t)TICK_MS * 1000000;
 }
 
-/* rsync(1) begins each file with mkstemp(3) and an fchmod(2) to the mode that the file already has. The only visible
- * effect would be on ctime, which is still within the same tick. */
+/* True if the request can be skipped. rsync(1) begins each file with mkstemp(3) and an fchmod(2) to the mode that the
+ * file already has. Such a call would change only ctime, and by less than a tick. */
 static bool changes_nothing(const struct attr_task *set)
 {
     const struct task *task = &set->task;
@@ -444,7 +430,7 @@ static void setattr_begin(struct task *task)
     struct mount *mount = task->mount;
     struct inode *inode = task->inode;
     if (changes_nothing(set)) {
-        attr_reply(task);
+        setattr_reply(task);
         return;
     }
     bool kills = task->kills_privilege && !sets(set, FUSE_SET_ATTR_SIZE) && set->face == FACE_FILE;
@@ -454,11 +440,10 @@ static void setattr_begin(struct task *task)
     }
     if (sets(set, FUSE_SET_ATTR_SIZE)) {
         task->ended = setattr_size_ended;
-        bool is_shut_out =
-            task->handle == NULL &&
-            caller_is_squashed_root(task->caller, &inode->attr, false, true /* writes */);
-        if (is_shut_out || mount_is_without_leader(mount)) {
-            task_fail(task, is_shut_out ? ERR_ACCESS : ERR_NO_LEADER);
+        bool is_denied = task->handle == NULL && caller_is_squashed_root(task->caller, &inode->attr,
+                                                                         false, true /* writes */);
+        if (is_denied || mount_is_without_leader(mount)) {
+            task_fail(task, is_denied ? ERR_ACCESS : ERR_NO_LEADER);
             return;
         }
         /* Changing the length sets mtime anyway. */
@@ -479,7 +464,7 @@ static void setattr_begin(struct task *task)
     } else if (sets(set, FUSE_SET_ATTR_SIZE)) {
         setattr_size(task);
     } else {
-        attr_reply(task);
+        setattr_reply(task);
     }
 }
 
@@ -490,9 +475,9 @@ static bool avoids_readers(struct attr_task *set)
     struct task *task = &set->task;
     const struct kinode *kinode = kinode_find(task->inode, set->nodeid);
     return sets(set, FUSE_SET_ATTR_SIZE) && task->handle == NULL &&
-           retry_take(task->mount, fuse_req_ctx(task->req)->pid) <= ATTEMPT_UNKNOWN &&
-           kinode != NULL && kinode->readers > 0 &&
-           !process_serves_nfs(fuse_req_ctx(task->req)->pid) && retry_ask(task, FOR_WRITING);
+           retry_take(task->mount, ops_tid(task)) <= ATTEMPT_UNKNOWN && kinode != NULL &&
+           kinode->readers > 0 && !process_serves_nfs(ops_tid(task)) &&
+           retry_ask(task, FOR_WRITING);
 }
 
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,

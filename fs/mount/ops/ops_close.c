@@ -32,13 +32,9 @@ static void published(struct task *task, enum err err)
 {
     if (err == ERR_OK && !task->publish.ignores_error) {
         /* An earlier publish may have failed. */
-        err = take_error(task->handle, fuse_req_ctx(task->req)->pid);
+        err = take_error(task->handle, ops_tid(task));
     }
-    if (err != ERR_OK) {
-        task_fail_in_order(task, err);
-        return;
-    }
-    task_reply(task, task_reply_ok);
+    ops_finish(task, err, task_reply_ok);
 }
 
 /* The locks of the process are released after everything is published and before the answer. So they are free when
@@ -80,7 +76,7 @@ static void flush_start(struct task *task, bool publishes, bool sent)
     task->uninterruptible = true;
     task->ended = release_locks;
     /* A program gets only the errors of its own publishes. */
-    task->publish.ignores_error = !waits || process_is_ending(fuse_req_ctx(task->req)->pid);
+    task->publish.ignores_error = !waits || process_is_ending(ops_tid(task));
     if (!waits || (task->publish.ignores_error && mount_is_without_leader(task->mount))) {
         flushed(task, ERR_OK);
     } else if (!publishes) {
@@ -92,19 +88,20 @@ static void flush_start(struct task *task, bool publishes, bool sent)
 
 void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
+    struct mount *mount = task_mount(req);
     struct handle *handle = task_handle(fi);
     struct inode *inode = handle->inode;
+    pid_t tid = fuse_req_ctx(req)->pid;
     (void)nodeid;
     if (task_is_refused(req, handle)) {
         return;
     }
-    if (handle_is_abandoned(task_mount(req), handle, fuse_req_ctx(req)->pid)) {
+    if (handle_is_abandoned(mount, handle, tid)) {
         publish_abandon(handle);
     }
-    enum err err = take_error(handle, fuse_req_ctx(req)->pid);
-    writer_publishes(task_mount(req), handle, fuse_req_ctx(req)->pid);
-    struct publish_question question =
-        handle_question(task_mount(req), handle, fuse_req_ctx(req)->pid);
+    enum err err = take_error(handle, tid);
+    writer_publishes(mount, handle, tid);
+    struct publish_question question = handle_question(mount, handle, tid);
     bool publishes = publish_at_flush(&question);
     if (publishes) {
         publish_is_whole(handle);
@@ -174,8 +171,7 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_f
 {
     struct inode *inode = ops_inode(req, nodeid, NULL);
     struct task *task = inode != NULL ? task_new(req, inode, sizeof *task) : NULL;
-    (void)datasync;
-    (void)fi;
+    (void)datasync, (void)fi;
     if (task != NULL) {
         task_barrier(task, barrier_passed);
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A node that is shown as a directory has its data in the file DATA_NAME inside it (docs/filesystem.md, "Nodes").
- * That file is the file face of the same inode, so ops_file.c handles its reads and writes. This module handles only
+ * That file is the file face of the same inode, so it is read and written like any file. This module handles only
  * the name, which exists exactly when this host sees non-empty data.
  */
 #include "fs/mount/ops/ops.h"
@@ -28,9 +28,7 @@ bool ops_data_is_name(const char *name)
 
 static void attr_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    if (answer != NULL) {
-        (void)task_take_answer(task->mount, answer, false /* make */);
-    }
+    (void)ops_take_answer(task, answer);
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
         return;
@@ -111,21 +109,14 @@ void ops_data_create(fuse_req_t req, fuse_ino_t parent, struct fuse_file_info *f
 
 static void emptied(struct task *task, enum err err)
 {
-    if (err != ERR_OK) {
-        task_fail_in_order(task, err);
-        return;
-    }
-    task_reply(task, task_reply_ok);
+    ops_finish(task, err, task_reply_ok);
 }
 
 static void unlink_known(struct named_task *named)
 {
     struct task *task = &named->task;
-    if (!has_data(named)) {
-        task_fail_in_order(task, ERR_NO_NODE);
-        return;
-    }
-    enum err err = writer_begin(task->mount, task->inode, NULL, fuse_req_ctx(task->req)->pid);
+    enum err err =
+        has_data(named) ? writer_begin(task->mount, task->inode, NULL, ops_tid(task)) : ERR_NO_NODE;
     if (err == ERR_OK) {
         err = publish_set_length(task->mount, task->inode, 0);
     }
@@ -167,7 +158,7 @@ static void moved(struct task *task, enum err err, const Wire__Answer *answer)
     }
     const struct inode *removed = child_of(from, name);
     lifetime_removed(mount, removed != NULL ? removed->ino : 0);
-    (void)task_take_answer(mount, answer, false /* make */);
+    (void)ops_take_answer(task, answer);
     ops_name_changed(mount, dir, name, strlen(name));
     /* The kernel moves the source's inode to the new name, but that name now refers to another node. */
     order_name(mount, inode_nodeid(mount, dir->ino, FACE_DIR), name, strlen(name));
@@ -201,7 +192,7 @@ static void move_to_data(struct rename_task *rename, bool may_replace)
     task_call(&from->task, REQUEST_MULTI(parts, 3), moved);
 }
 
-/* Only the owner may use the new file, as it lacks the ACLs that may protect the directory. */
+/* The new file does not get the ACLs that may protect the directory, so its mode admits only the owner. */
 static void move_from_data(struct rename_task *rename, bool may_replace)
 {
     struct task *task = &rename->from.task;

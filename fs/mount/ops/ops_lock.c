@@ -7,87 +7,73 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <sys/file.h>
 
+#include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lock.h"
 
-/* False: the request has been answered. */
-static bool can_lock(fuse_req_t req, const struct fuse_file_info *fi)
+/* True if the request may proceed. Otherwise answers it. The ensemble cannot lock a file that has no name yet. */
+static bool can_lock(fuse_req_t req, const struct fuse_file_info *fi, bool is_valid)
 {
-    if (task_mount(req)->options->nolock) {
-        (void)fuse_reply_err(req, ENOLCK);
+    if (!is_valid || task_mount(req)->options->nolock || unnamed_is(task_handle(fi)->inode)) {
+        (void)fuse_reply_err(req, is_valid ? ENOLCK : EINVAL);
         return false;
     }
     return !task_is_refused(req, task_handle(fi));
 }
 
+static Wire__LockType type_of(bool is_shared, bool is_exclusive)
+{
+    if (is_shared) {
+        return WIRE__LOCK_TYPE__LOCK_TYPE_READ;
+    }
+    return is_exclusive ? WIRE__LOCK_TYPE__LOCK_TYPE_WRITE : WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
+}
+
 void ops_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int operation)
 {
     (void)nodeid;
-    struct lock_wanted wanted = {
+    int kind = operation & ~LOCK_NB;
+    const struct lock_wanted wanted = {
         .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
+        .type = type_of(kind == LOCK_SH, kind == LOCK_EX),
         .owner = fi->lock_owner,
         .end = UINT64_MAX,
         .pid = (uint32_t)fuse_req_ctx(req)->pid,
+        .wait = (operation & LOCK_NB) == 0 && kind != LOCK_UN,
     };
-    switch (operation & ~LOCK_NB) {
-    case LOCK_SH:
-        wanted.type = WIRE__LOCK_TYPE__LOCK_TYPE_READ;
-        break;
-    case LOCK_EX:
-        wanted.type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
-        break;
-    case LOCK_UN:
-        wanted.type = WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
-        break;
-    default:
-        (void)fuse_reply_err(req, EINVAL);
-        return;
-    }
-    wanted.wait = (operation & LOCK_NB) == 0 && wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
-    if (can_lock(req, fi)) {
+    if (can_lock(req, fi, kind == LOCK_SH || kind == LOCK_EX || kind == LOCK_UN)) {
         lock_change(req, fi, &wanted);
     }
 }
 
-/* The kernel has already resolved whence and negative lengths: l_start counts from the start of the file, and l_len
- * 0 means up to the highest offset. False: answered with EINVAL. */
-static bool wanted_of(fuse_req_t req, const struct fuse_file_info *fi, const struct flock *lock,
-                      struct lock_wanted *out)
+static bool has_valid_type(const struct flock *lock)
 {
-    *out = (struct lock_wanted){
+    return lock->l_type == F_RDLCK || lock->l_type == F_WRLCK || lock->l_type == F_UNLCK;
+}
+
+/* The kernel has already resolved whence and negative lengths: l_start counts from the start of the file, and l_len
+ * 0 means up to the highest offset. */
+static struct lock_wanted range_of(const struct fuse_file_info *fi, const struct flock *lock,
+                                   bool waits)
+{
+    return (struct lock_wanted){
         .space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE,
+        .type = type_of(lock->l_type == F_RDLCK, lock->l_type == F_WRLCK),
         .owner = fi->lock_owner,
         .start = (uint64_t)lock->l_start,
         .end = lock->l_len == 0 ? UINT64_MAX : (uint64_t)(lock->l_start + lock->l_len - 1),
         .pid = (uint32_t)lock->l_pid,
+        .wait = waits && lock->l_type != F_UNLCK,
     };
-    switch (lock->l_type) {
-    case F_RDLCK:
-        out->type = WIRE__LOCK_TYPE__LOCK_TYPE_READ;
-        return true;
-    case F_WRLCK:
-        out->type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE;
-        return true;
-    case F_UNLCK:
-        return true;
-    default:
-        (void)fuse_reply_err(req, EINVAL);
-        return false;
-    }
 }
 
 void ops_setlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock,
                int sleep)
 {
-    struct lock_wanted wanted;
     (void)nodeid;
-    if (!wanted_of(req, fi, lock, &wanted)) {
-        return;
-    }
-    wanted.wait = sleep != 0 && wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
-    if (can_lock(req, fi)) {
+    const struct lock_wanted wanted = range_of(fi, lock, sleep != 0);
+    if (can_lock(req, fi, has_valid_type(lock))) {
         lock_change(req, fi, &wanted);
     }
 }
@@ -124,12 +110,9 @@ static void ask_for_conflict(struct task *task)
 
 void ops_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock)
 {
-    struct lock_wanted wanted;
     (void)nodeid;
-    if (!wanted_of(req, fi, lock, &wanted)) {
-        return;
-    }
-    if (can_lock(req, fi)) {
-        lock_look(req, fi, &wanted, ask_for_conflict);
+    const struct lock_wanted wanted = range_of(fi, lock, false /* waits */);
+    if (can_lock(req, fi, has_valid_type(lock))) {
+        lock_query(req, fi, &wanted, ask_for_conflict);
     }
 }

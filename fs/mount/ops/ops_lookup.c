@@ -33,27 +33,20 @@
 
 static void lookup_done(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    if (answer != NULL) {
-        struct inode *inode = task_take_answer(task->mount, answer, err == ERR_OK);
-        if (err == ERR_OK && inode != NULL) {
-            task->inode = inode;
-            inode_ref(inode);
-        }
-    }
+    struct named_task *named = (void *)task;
+    struct inode *inode =
+        answer != NULL ? task_take_answer(task->mount, answer, err == ERR_OK) : NULL;
     if (err == ERR_NO_NODE) {
-        ((struct named_task *)(void *)task)->no_node = true;
+        named->no_node = true;
         task_reply(task, ops_reply_entry);
-        return;
+    } else if (err != ERR_OK || inode == NULL) {
+        task_fail_in_order(task, err != ERR_OK ? err : ERR_MEMORY);
+    } else {
+        task->inode = inode;
+        inode_ref(inode);
+        prefetch_note_miss(task->mount, named->parent);
+        task_reply(task, ops_reply_found);
     }
-    if (err == ERR_OK && task->inode == NULL) {
-        err = ERR_MEMORY;
-    }
-    if (err != ERR_OK) {
-        task_fail_in_order(task, err);
-        return;
-    }
-    prefetch_note_miss(task->mount, ((struct named_task *)(void *)task)->parent);
-    task_reply(task, ops_reply_found);
 }
 
 /* True if the name is cached and promised. The task is then filled in as if the replica had answered. */
@@ -120,9 +113,10 @@ static void number_found(struct task *task, enum err err, const Wire__Answer *an
         task_look_up(task, answer->attr->parent, "", 0, number_found);
         return;
     }
+    err = err == ERR_NO_NODE ? ERR_STALE : err;
     task->inode = err == ERR_OK ? task_take_answer(task->mount, answer, true /* make */) : NULL;
     if (task->inode == NULL) {
-        task_fail_in_order(task, err == ERR_NO_NODE ? ERR_STALE : err == ERR_OK ? ERR_MEMORY : err);
+        task_fail_in_order(task, err == ERR_OK ? ERR_MEMORY : err);
         return;
     }
     inode_ref(task->inode);
@@ -193,8 +187,7 @@ void ops_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *for
 
 void ops_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
-    (void)nodeid;
-    (void)fi;
+    (void)nodeid, (void)fi;
     /* After ENOSYS the kernel sends no more OPENDIR requests, and it caches listings of all directories. */
     (void)fuse_reply_err(req, ENOSYS);
 }
@@ -248,18 +241,17 @@ static void fill_own(struct fill *fill)
     const struct list_task *list = fill->list;
     const struct mount *mount = list->task.mount;
     const struct inode *inode = list->task.inode;
-    struct fuse_entry_param entry = {.ino = 0};
-    entry.attr.st_mode = S_IFDIR;
+    struct fuse_entry_param entry = {.attr.st_mode = S_IFDIR};
     if (list->offset < COOKIE_SELF) {
         entry.attr.st_ino = inode_nodeid(mount, inode->ino, FACE_DIR);
         fill_add(fill, ".", &entry, COOKIE_SELF);
     }
-    if (list->offset < COOKIE_PARENT && !fill->full) {
+    if (list->offset < COOKIE_PARENT) {
         uint64_t parent = inode->ino == mount->root_ino ? mount->root_ino : inode->attr.parent;
         entry.attr.st_ino = inode_nodeid(mount, parent, FACE_DIR);
         fill_add(fill, "..", &entry, COOKIE_PARENT);
     }
-    if (list->offset < COOKIE_DATA && !fill->full && publish_length(inode) > 0) {
+    if (list->offset < COOKIE_DATA && publish_length(inode) > 0) {
         entry.attr.st_mode = S_IFREG;
         entry.attr.st_ino = inode_nodeid(mount, inode->ino, FACE_FILE);
         fill_add(fill, DATA_NAME, &entry, COOKIE_DATA);
@@ -311,15 +303,15 @@ static void undo_lookups(struct mount *mount, struct inode *parent, size_t from,
     for (size_t i = from; i < to; i++) {
         struct inode *inode = inode_find(mount, listing->entries[i].attr.ino);
         if (inode != NULL) {
-            inode_forget(
-                mount, ops_nodeid_of_name(mount, inode, inode_face(&inode->attr), FOR_ANYTHING), 1);
+            enum face face = inode_face(&inode->attr);
+            inode_forget(mount, ops_nodeid_of_name(mount, inode, face, FOR_ANYTHING), 1);
         }
     }
     parent->listing = listing;
     listing_drop(mount, parent);
 }
 
-/* Reports the end of the listing. The kernel then starts to use the listing that its threads have cached. */
+/* Reports the end of the listing. The kernel then starts to use its cached copy of the listing. */
 static void reply_end(struct task *task)
 {
     struct inode *inode = task->inode;
@@ -387,7 +379,7 @@ static void readdir_done(struct task *task, enum err err, const Wire__Answer *an
         return;
     }
     if (err == ERR_OK && answer != NULL) {
-        (void)task_take_answer(task->mount, answer, false /* make */);
+        (void)ops_take_answer(task, answer);
         err = listing_keep(task->mount, task->inode, cookie, answer);
     }
     size_t from = 0;

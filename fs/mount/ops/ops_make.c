@@ -22,10 +22,9 @@ struct make_task {
     struct named_task at;
     mode_t mode; /* includes the file type */
     dev_t rdev;
-    char *target; /* target of a symlink, or NULL */
-    /* the record that will tie the new node to its owner, kept here until the node exists; or NULL */
-    struct owned *owned;
-    bool opens; /* the request is a CREATE */
+    char *target;        /* target of a symlink, or NULL */
+    struct owned *owned; /* the future owner of the node (lifetime.h), or NULL */
+    bool opens;          /* the request is a CREATE */
     unsigned tries;
 };
 
@@ -92,8 +91,8 @@ static void make_in(struct make_task *make)
     const struct inode *parent = make->at.parent;
     struct lifetime_choice choice;
     char holder[PROCESS_TEXT_BYTES];
-    enum err err = lifetime_choose(task->mount, parent->attr.lifetime, make->opens,
-                                   fuse_req_ctx(task->req)->pid, &choice);
+    enum err err =
+        lifetime_choose(task->mount, parent->attr.lifetime, make->opens, ops_tid(task), &choice);
     if (err != ERR_OK) {
         task_fail(task, err);
         return;
@@ -116,7 +115,7 @@ static void make_in(struct make_task *make)
 static void parent_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     if (err == ERR_OK) {
-        (void)task_take_answer(task->mount, answer, false /* make */);
+        (void)ops_take_answer(task, answer);
         make_in((void *)task);
     } else {
         /* Nothing was changed, so report a refusal, not a timeout. */
@@ -164,7 +163,7 @@ static void create_reply(struct task *task)
 {
     struct fuse_entry_param entry;
     ops_fill_entry((void *)task, task_handle(&task->fi)->nodeid, &entry);
-    if (fuse_reply_create(task->req, &entry, &task->fi) != 0) {
+    if (fuse_reply_create(task->req, &entry, &task->fi) != 0) { /* The caller has been killed. */
         unfinished_closed(task->mount, task_handle(&task->fi));
         lifetime_closed(task->mount, task_handle(&task->fi));
         handle_close(task->mount, task_handle(&task->fi));
@@ -218,11 +217,7 @@ static void found_opened(struct task *task, enum err err)
     if (err == ERR_OK) {
         err = ops_file_open(task, false /* created */);
     }
-    if (err != ERR_OK) {
-        task_fail_in_order(task, err);
-    } else {
-        task_reply(task, create_reply);
-    }
+    ops_finish(task, err, create_reply);
 }
 
 void ops_create_again(struct task *task)
@@ -272,10 +267,8 @@ static void made(struct task *task, enum err err, const Wire__Answer *answer)
 /* Begins to make a node of this mode. NULL: the request has been answered. */
 static struct make_task *make_task(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
-    struct make_task *make = NULL;
-    if (ops_name_is_free(req, name)) {
-        make = ops_name_task(req, parent, name, sizeof *make);
-    }
+    struct make_task *make =
+        ops_name_is_free(req, name) ? ops_name_task(req, parent, name, sizeof *make) : NULL;
     if (make != NULL) {
         make->mode = mode;
         make->at.task.ended = make_ended;

@@ -38,7 +38,7 @@ bool ops_pause_for_retry(const struct task *task, const struct inode *dir)
 {
     struct mount *mount = task->mount;
     struct retry_pause *current = &mount->retry_pause;
-    pid_t tid = fuse_req_ctx(task->req)->pid;
+    pid_t tid = ops_tid(task);
     uint64_t now_ms = clock_monotonic_ms();
     if (now_ms >= current->until_ms + GAP_MS) {
         *current = (struct retry_pause){.tid = tid, .since_ms = now_ms};
@@ -64,7 +64,7 @@ void ops_reply_found(struct task *task)
     struct named_task *named = (void *)task;
     struct mount *mount = task->mount;
     const struct inode *inode = task->inode;
-    pid_t tid = fuse_req_ctx(task->req)->pid;
+    pid_t tid = ops_tid(task);
     bool is_dir = inode != NULL && inode->nlookup[FACE_DIR] > 0 && !replay_is_worker(mount, tid);
     bool is_moved = is_dir && may_be_elsewhere(mount, inode);
     bool may_be_second = retry_is_possible(mount, tid);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * UNLINK, RMDIR, RENAME. Each is one log entry, atomic for the ensemble, and its reply keeps the order of answers
+ * UNLINK, RMDIR, RENAME, LINK. Each is one log entry, atomic for the ensemble, and its reply keeps the order of answers
  * (order.h).
  */
 #include "fs/mount/ops/ops.h"
@@ -9,20 +9,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fs/mount/files/mapped.h"
+#include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/names.h"
-#include "fs/mount/nodes/stale.h"
 #include "fs/mount/replay/replay.h"
 
 /* ---- removing ---- */
 
-void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len)
-{
-    stale_name(mount, parent, name, len);
-    replay_touch(mount, parent->ino, name, len);
-}
-
-/* The kernel itself updates only the kinode that the name led to. `inode` may be NULL. */
+/* Updates the kinodes that the name did not lead to; the kernel updates the remaining one. `inode` may be NULL. */
 static void notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind)
 {
     if (inode != NULL) {
@@ -34,8 +29,7 @@ static void removed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct named_task *named = (void *)task;
     /* Set if the file still has other names. */
-    struct inode *left =
-        answer != NULL ? task_take_answer(task->mount, answer, false /* make */) : NULL;
+    struct inode *left = ops_take_answer(task, answer);
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
         return;
@@ -59,10 +53,8 @@ static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, Wir
     }
     struct named_task *named = ops_name_task(req, parent, name, sizeof *named);
     if (named != NULL) {
-        task_call(
-            &named->task,
-            REQUEST_REMOVE(AT_NAME(named->parent->ino, named->name, named->name_len), .what = what),
-            removed);
+        Wire__Address *at = AT_NAME(named->parent->ino, named->name, named->name_len);
+        task_call(&named->task, REQUEST_REMOVE(at, .what = what), removed);
     }
 }
 
@@ -70,9 +62,9 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     if (ops_data_is_name(name)) {
         ops_data_unlink(req, parent);
-        return;
+    } else {
+        remove_name(req, parent, name, WIRE__REMOVE_WHAT__REMOVE_NOT_DIR);
     }
-    remove_name(req, parent, name, WIRE__REMOVE_WHAT__REMOVE_NOT_DIR);
 }
 
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -96,12 +88,10 @@ static void rename_ended(struct task *task)
 static void exchanged(struct task *task, enum err err, const Wire__Answer *answer)
 {
     const struct named_task *from = (void *)task;
-    if (err == ERR_OK && answer != NULL) {
-        struct inode *other = task_take_answer(task->mount, answer, false /* make */);
-        if (other != NULL) {
-            inode_set_name(other, from->parent->ino, from->name, from->name_len);
-            notify_other_kinodes(task->mount, other, REPLAY_RENAME);
-        }
+    struct inode *other = err == ERR_OK ? ops_take_answer(task, answer) : NULL;
+    if (other != NULL) {
+        inode_set_name(other, from->parent->ino, from->name, from->name_len);
+        notify_other_kinodes(task->mount, other, REPLAY_RENAME);
     }
     task_reply(task, task_reply_ok);
 }
@@ -140,7 +130,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     struct rename_task *rename = (void *)task;
     const struct named_task *from = &rename->from;
     struct mount *mount = task->mount;
-    struct inode *inode = answer != NULL ? task_take_answer(mount, answer, false /* make */) : NULL;
+    struct inode *inode = ops_take_answer(task, answer);
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
         return;
@@ -196,9 +186,12 @@ static struct inode *find_changed(struct mount *mount, const struct inode *dir, 
     return publish_find(mount, dir->ino, name, name_len);
 }
 
-static void publish_before(struct task *task, struct inode *inode,
+/* Publishes the changes of the file with this name, if it has any, and then calls `then`. */
+static void publish_before(struct named_task *named, const struct inode *dir, const char *name,
                            void (*then)(struct task *task, enum err err))
 {
+    struct task *task = &named->task;
+    struct inode *inode = find_changed(task->mount, dir, name, strlen(name));
     if (inode == NULL) {
         then(task, ERR_OK);
         return;
@@ -213,24 +206,12 @@ static void publish_before(struct task *task, struct inode *inode,
 /* In an exchange each file replaces the other, so the second is published too. */
 static void first_published(struct task *task, enum err err)
 {
-    const struct rename_task *rename = (void *)task;
+    struct rename_task *rename = (void *)task;
     if (err == ERR_OK && (rename->flags & RENAME_EXCHANGE) != 0) {
-        publish_before(
-            task,
-            find_changed(task->mount, rename->to_parent, rename->to_name, rename->to_name_len),
-            rename_call);
+        publish_before(&rename->from, rename->to_parent, rename->to_name, rename_call);
     } else {
         rename_call(task, err);
     }
-}
-
-/* A program may rename a file over another before it closes the file. Publish its writes first: otherwise other
- * hosts see the new file empty, and the old content is lost if there is no room for the new content. */
-static void rename_start(struct task *task)
-{
-    const struct named_task *from = (void *)task;
-    publish_before(task, find_changed(task->mount, from->parent, from->name, from->name_len),
-                   first_published);
 }
 
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent_nodeid,
@@ -262,6 +243,108 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     if (ops_data_is_name(name) || ops_data_is_name(to_name)) {
         ops_data_rename(rename);
     } else {
-        rename_start(&rename->from.task);
+        /* A program may rename a file over another before it closes the file. Its writes are published first. Otherwise
+         * other hosts would see the new file empty, and the old content would be lost if the new one does not fit. */
+        publish_before(&rename->from, rename->from.parent, name, first_published);
     }
+}
+
+/* ---- linking ----
+ *
+ * Programs use a link as a lock: if several link to the same name, only one succeeds. */
+
+static void unnamed_linked(struct task *task, enum err err)
+{
+    const struct named_task *named = (void *)task;
+    if (err == ERR_OK) {
+        ops_name_changed(task->mount, named->parent, named->name, named->name_len);
+    }
+    ops_finish(task, err, ops_reply_entry);
+}
+
+/* Gives a file from O_TMPFILE its first name. Its mapped pages must have been written back. */
+static void link_unnamed(struct task *task)
+{
+    const struct named_task *named = (void *)task;
+    if (!unnamed_is(task->inode) || publish_is_in_flight(task->inode)) {
+        task_fail(task, ERR_BUSY); /* Another thread is linking the file. */
+        return;
+    }
+    if (named->parent->attr.lifetime != WIRE__LIFETIME__LIFETIME_PERSISTENT) {
+        task_fail(task, ERR_CROSS_EPHEMERAL);
+        return;
+    }
+    unnamed_name(task->inode, named->parent->ino, named->name, named->name_len);
+    publish_made_by(task->inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
+    task->uninterruptible = true; /* EINTR would imply that the link failed. */
+    task_publish(task, unnamed_linked);
+}
+
+/* As on Linux: ENOENT for a file that has no name left, and EPERM if the filesystem does not support links. */
+static enum err link_error(enum err err)
+{
+    if (err == ERR_STALE) {
+        return ERR_NO_NODE;
+    }
+    return err == ERR_UNSUPPORTED ? ERR_PERM : err;
+}
+
+static void linked(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    const struct named_task *named = (void *)task;
+    (void)ops_take_answer(task, answer);
+    if (err != ERR_OK) {
+        task_fail_in_order(task, link_error(err));
+        return;
+    }
+    ops_notify_other_kinodes(task->mount, task->inode, REPLAY_ATTR, task->inode->named);
+    ops_name_changed(task->mount, named->parent, named->name, named->name_len);
+    task_reply(task, ops_reply_entry);
+}
+
+static void link_call(struct task *task, enum err err)
+{
+    const struct named_task *named = (void *)task;
+    /* A file may still have no name after a publish, if an earlier link was refused. */
+    if (unnamed_is(task->inode) && mapped_write_back_of(task->mount, task->inode)) {
+        task_reply(task, link_unnamed);
+    } else if (unnamed_is(task->inode)) {
+        link_unnamed(task);
+    } else if (err != ERR_OK) {
+        task_fail_in_order(task, err);
+    } else {
+        Wire__Address *to = AT_NAME(named->parent->ino, named->name, named->name_len);
+        task_call(task, REQUEST_LINK(AT_INO(task->inode->ino), .to = to), linked);
+    }
+}
+
+void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *name)
+{
+    enum face face = FACE_FILE;
+    struct inode *inode = ops_name_is_free(req, name) ? ops_inode(req, nodeid, &face) : NULL;
+    if (inode == NULL) {
+        return;
+    }
+    if (face == FACE_DIR || inode_is_data(inode, face)) {
+        (void)fuse_reply_err(req, EPERM);
+        return;
+    }
+    if (inode->gone && !unnamed_is(inode)) {
+        (void)fuse_reply_err(req, ENOENT);
+        return;
+    }
+    struct named_task *named = ops_name_task(req, parent, name, sizeof *named);
+    if (named == NULL) {
+        return;
+    }
+    struct task *task = &named->task;
+    task->inode = inode;
+    inode_ref(inode);
+    if (inode->publish == NULL) {
+        link_call(task, ERR_OK);
+        return;
+    }
+    /* Publish first, as for a rename, so that other hosts never see a half-written file under the new name. */
+    task->publish.ignores_error = true;
+    task_publish(task, link_call);
 }

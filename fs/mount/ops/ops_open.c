@@ -48,9 +48,9 @@ struct open_task {
 
 /* ---- the open file ---- */
 
-/* True if the open file bypasses the page cache. Writers do so, except O_RDWR opens before Linux 6.6, which could then
- * not map the file. Those bypass the cache too during a conditional change, which other programs must not see
- * before it is committed. */
+/* True if the open file bypasses the page cache, as writers normally do. Before Linux 6.6 such a file cannot be mapped,
+ * so there O_RDWR uses the cache. The exception is a conditional change, which other programs must not see before it
+ * is committed. */
 static bool is_direct(const struct mount *mount, const struct inode *inode, int flags)
 {
     if (lease_forbids_page_cache(inode) || (flags & O_ACCMODE) == O_WRONLY) {
@@ -80,7 +80,7 @@ static enum err open_file(struct task *task, struct kinode *kinode, bool created
     struct mount *mount = task->mount;
     struct inode *inode = task->inode;
     int flags = task->fi.flags;
-    struct handle *handle = handle_open(mount, inode, flags, fuse_req_ctx(task->req)->pid);
+    struct handle *handle = handle_open(mount, inode, flags, ops_tid(task));
     if (handle == NULL) {
         return ERR_MEMORY;
     }
@@ -177,7 +177,7 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
 {
     struct task *task = &open->task;
     enum purpose purpose = ops_open_purpose(task);
-    pid_t tid = fuse_req_ctx(task->req)->pid;
+    pid_t tid = ops_tid(task);
     if (process_serves_nfs(tid)) {
         version_end(task->mount, task->inode, kinode);
         return false;
@@ -203,6 +203,7 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
     return false;
 }
 
+/* True if a directory above the file keeps moving and no read barrier has confirmed the path. */
 static bool is_path_doubtful(const struct open_task *open)
 {
     return open->attempt == ATTEMPT_FIRST && !open->is_checked &&
@@ -268,7 +269,7 @@ static bool has_lost_path(const struct open_task *open)
     return open->attempt <= ATTEMPT_UNKNOWN && moved_itself_lately(task->mount, task->inode);
 }
 
-/* True: the task has ended or waits. */
+/* Makes the kernel resolve the path again. True: the task has ended or waits. */
 static bool look_up_again(struct open_task *open)
 {
     struct task *task = &open->task;
@@ -328,12 +329,8 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     if (inode == NULL) {
         return;
     }
-    if (face == FACE_DIR) {
-        (void)fuse_reply_err(req, ESTALE);
-        return;
-    }
-    if (may_change && mount_is_without_leader(mount)) {
-        (void)fuse_reply_err(req, EROFS);
+    if (face == FACE_DIR || (may_change && mount_is_without_leader(mount))) {
+        (void)fuse_reply_err(req, face == FACE_DIR ? ESTALE : EROFS);
         return;
     }
     struct open_task *open = task_new(req, inode, sizeof *open);

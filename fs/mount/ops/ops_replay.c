@@ -14,19 +14,6 @@
 #include "fs/mount/own/own.h"
 #include "fs/mount/replay/replay.h"
 
-static void refuse(fuse_req_t req)
-{
-    (void)fuse_reply_err(req, EIO);
-}
-
-/* The ino by which replay operations identify a directory. */
-static uint64_t dir_of(struct mount *mount, fuse_ino_t nodeid)
-{
-    enum face face = FACE_FILE;
-    const struct inode *inode = inode_of_nodeid(mount, nodeid, &face);
-    return inode != NULL ? inode->ino : REPLAY_NOWHERE;
-}
-
 static bool is_place(const struct replay_place *place, fuse_ino_t nodeid, const char *name)
 {
     return place->nodeid == nodeid && strcmp(place->name, name) == 0;
@@ -39,6 +26,13 @@ static void fill_stat(struct mount *mount, struct inode *inode, uint64_t nodeid,
     if (out->st_nlink == 0) {
         out->st_nlink = S_ISDIR(out->st_mode) ? 2 : 1;
     }
+}
+
+static void reply_attr(fuse_req_t req, struct inode *inode, uint64_t nodeid)
+{
+    struct stat stat;
+    fill_stat(task_mount(req), inode, nodeid, &stat);
+    (void)fuse_reply_attr(req, &stat, 0.0);
 }
 
 static void fill_entry(fuse_req_t req, struct inode *inode, uint64_t nodeid,
@@ -97,6 +91,7 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
     struct inode *node = NULL;
     enum face face = FACE_FILE;
+    const struct inode *dir = inode_of_nodeid(mount, parent, &face);
     uint64_t nodeid = 0;
     if (inode_is_own(parent)) {
         if (!replay_parse_node_name(name, &nodeid)) {
@@ -106,7 +101,8 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         if (node != NULL) {
             node->visited_ms = uv_now(mount->loop);
         }
-    } else if (!replay_old_name(mount, dir_of(mount, parent), name, &node, &face)) {
+    } else if (!replay_old_name(mount, dir != NULL ? dir->ino : REPLAY_NOWHERE, name, &node,
+                                &face)) {
         return false;
     }
     if (node == NULL) {
@@ -119,31 +115,21 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     return true;
 }
 
-/* Returns the calling worker's operation if it was announced for this name. Otherwise refuses the request and
- * returns NULL. */
+/* The calling worker's operation if it was announced for this name, or NULL. */
 static struct replay_op *announced(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct mount *mount = task_mount(req);
-    struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
-    if (op == NULL || !is_place(&op->order->at, parent, name)) {
-        refuse(req);
-        return NULL;
-    }
-    return op;
+    struct replay_op *op = replay_op_of(task_mount(req), fuse_req_ctx(req)->pid);
+    return op != NULL && is_place(&op->order->at, parent, name) ? op : NULL;
 }
 
 static void make(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct replay_op *op = announced(req, parent, name);
-    if (op == NULL) {
-        return;
+    const struct replay_op *op = announced(req, parent, name);
+    if (op != NULL && replay_makes_node(op->what.kind)) {
+        reply_entry(req, op->node, replay_face(op));
+    } else {
+        (void)fuse_reply_err(req, EIO);
     }
-    if (op->what.kind != REPLAY_DIR && op->what.kind != REPLAY_NODE &&
-        op->what.kind != REPLAY_SYMLINK && op->what.kind != REPLAY_CREATE) {
-        refuse(req);
-        return;
-    }
-    reply_entry(req, op->node, replay_face(op));
 }
 
 static void replay_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
@@ -185,12 +171,10 @@ static void replay_create(fuse_req_t req, fuse_ino_t parent, const char *name, m
     struct mount *mount = task_mount(req);
     struct fuse_entry_param entry;
     struct replay_op *op = announced(req, parent, name);
-    if (op == NULL) {
-        return;
-    }
-    struct handle *handle = op->what.kind == REPLAY_CREATE ? quiet_handle(req, op->node, fi) : NULL;
+    struct handle *handle =
+        op != NULL && op->what.kind == REPLAY_CREATE ? quiet_handle(req, op->node, fi) : NULL;
     if (handle == NULL) {
-        refuse(req);
+        (void)fuse_reply_err(req, EIO);
         return;
     }
     fill_entry(req, op->node, ops_nodeid_of_name(mount, op->node, FACE_FILE, FOR_ANYTHING), &entry);
@@ -203,17 +187,13 @@ static void replay_create(fuse_req_t req, fuse_ino_t parent, const char *name, m
 static void replay_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     const struct replay_op *op = announced(req, parent, name);
-    if (op != NULL) {
-        (void)fuse_reply_err(req, op->what.kind == REPLAY_UNLINK ? 0 : EIO);
-    }
+    (void)fuse_reply_err(req, op != NULL && op->what.kind == REPLAY_UNLINK ? 0 : EIO);
 }
 
 static void replay_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     const struct replay_op *op = announced(req, parent, name);
-    if (op != NULL) {
-        (void)fuse_reply_err(req, op->what.kind == REPLAY_RMDIR ? 0 : EIO);
-    }
+    (void)fuse_reply_err(req, op != NULL && op->what.kind == REPLAY_RMDIR ? 0 : EIO);
 }
 
 static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent,
@@ -221,17 +201,14 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
 {
     (void)flags;
     struct replay_op *op = announced(req, parent, name);
-    if (op == NULL) {
-        return;
+    if (op != NULL) {
+        op->is_moved =
+            replay_has_two_places(op->what.kind) && is_place(&op->order->to, to_parent, to_name);
     }
-    bool fits = (op->what.kind == REPLAY_RENAME || op->what.kind == REPLAY_EXCHANGE) &&
-                is_place(&op->order->to, to_parent, to_name);
-    op->is_moved = fits;
-    (void)fuse_reply_err(req, fits ? 0 : EIO);
+    (void)fuse_reply_err(req, op != NULL && op->is_moved ? 0 : EIO);
 }
 
-/* Returns the calling worker's operation if it was announced for this node. Otherwise refuses the request and
- * returns NULL. */
+/* The calling worker's operation if it was announced for this node, or NULL. */
 static struct replay_op *announced_node(fuse_req_t req, fuse_ino_t nodeid)
 {
     struct mount *mount = task_mount(req);
@@ -239,7 +216,6 @@ static struct replay_op *announced_node(fuse_req_t req, fuse_ino_t nodeid)
     const struct inode *inode = inode_of_nodeid(mount, nodeid, &face);
     struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
     if (op == NULL || inode == NULL || op->what.nodeid != inode_nodeid(mount, inode->ino, face)) {
-        refuse(req);
         return NULL;
     }
     op->used_nodeid = nodeid;
@@ -249,44 +225,33 @@ static struct replay_op *announced_node(fuse_req_t req, fuse_ino_t nodeid)
 static void replay_open_node(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct replay_op *op = announced_node(req, nodeid);
-    if (op == NULL) {
-        return;
-    }
-    struct handle *handle = replay_opens(op->what.kind) ? quiet_handle(req, op->node, fi) : NULL;
+    struct handle *handle =
+        op != NULL && replay_opens(op->what.kind) ? quiet_handle(req, op->node, fi) : NULL;
     if (handle == NULL) {
-        refuse(req);
-        return;
-    }
-    if (fuse_reply_open(req, fi) != 0) {
+        (void)fuse_reply_err(req, EIO);
+    } else if (fuse_reply_open(req, fi) != 0) {
         handle_close(task_mount(req), handle);
+    }
+}
+
+static void replay_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    (void)fi;
+    struct inode *inode = ops_inode(req, nodeid, NULL);
+    if (inode != NULL) {
+        reply_attr(req, inode, nodeid);
     }
 }
 
 static void replay_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                            struct fuse_file_info *fi)
 {
-    struct stat stat_buffer;
     (void)attr, (void)valid, (void)fi;
     const struct replay_op *op = announced_node(req, nodeid);
-    if (op == NULL) {
-        return;
-    }
-    if (op->what.kind != REPLAY_ATTR && !replay_opens(op->what.kind)) {
-        refuse(req);
-        return;
-    }
-    fill_stat(task_mount(req), op->node, nodeid, &stat_buffer);
-    (void)fuse_reply_attr(req, &stat_buffer, 0.0);
-}
-
-static void replay_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
-{
-    struct stat stat_buffer;
-    struct inode *inode = ops_inode(req, nodeid, NULL);
-    (void)fi;
-    if (inode != NULL) {
-        fill_stat(task_mount(req), inode, nodeid, &stat_buffer);
-        (void)fuse_reply_attr(req, &stat_buffer, 0.0);
+    if (op != NULL && (op->what.kind == REPLAY_ATTR || replay_opens(op->what.kind))) {
+        reply_attr(req, op->node, nodeid);
+    } else {
+        (void)fuse_reply_err(req, EIO);
     }
 }
 

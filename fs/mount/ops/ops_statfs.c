@@ -5,6 +5,7 @@
 #include "fs/mount/ops/ops.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
 
 #include "fs/mount/nodes/overlay.h"
@@ -41,15 +42,6 @@ static void statfs_limit(struct statvfs *out, const Wire__Quota *quota)
     }
 }
 
-/* Older replicas do not report the maximum. */
-static unsigned long name_max(const Wire__Answer *answer)
-{
-    if (answer->name_bytes_max < NAME_BYTES_OLD) {
-        return NAME_BYTES_OLD;
-    }
-    return answer->name_bytes_max < NAME_BYTES_SHOWN ? answer->name_bytes_max : NAME_BYTES_SHOWN;
-}
-
 static void statfs_done(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct mount *mount = arg;
@@ -64,7 +56,8 @@ static void statfs_done(void *arg, enum err err, const Wire__Answer *answer)
     out->f_files = answer->total_nodes + NODES_FREE;
     out->f_ffree = NODES_FREE;
     out->f_favail = NODES_FREE;
-    out->f_namemax = name_max(answer);
+    /* Older replicas do not report the maximum length of a name. */
+    out->f_namemax = MIN(MAX(answer->name_bytes_max, NAME_BYTES_OLD), NAME_BYTES_SHOWN);
     if (answer->quota != NULL) {
         statfs_limit(out, answer->quota);
     }
@@ -72,19 +65,17 @@ static void statfs_done(void *arg, enum err err, const Wire__Answer *answer)
 
 void ops_refresh_statfs(struct mount *mount)
 {
+    struct statfs_cache *cache = mount->statfs_cache;
     struct call_options options = {
         .timeout_ms = mount->options->timeo_ms, .done = statfs_done, .arg = mount};
     enum err err = ERR_OK;
-    mount->statfs_cache->known.f_bsize = STATFS_BLOCK;
-    mount->statfs_cache->known.f_frsize = STATFS_BLOCK;
-    if (mount->statfs_cache->known.f_namemax == 0) {
-        mount->statfs_cache->known.f_namemax = NAME_BYTES_OLD;
-    }
-    if (!mount->statfs_cache->asked) {
-        mount->statfs_cache->asked_ms = uv_now(mount->loop);
-        mount->statfs_cache->asked =
-            client_call(mount->client, REQUEST_STATFS(AT_INO(mount->root_ino)), &options, &err) !=
-            NULL;
+    cache->known.f_bsize = STATFS_BLOCK;
+    cache->known.f_frsize = STATFS_BLOCK;
+    cache->known.f_namemax = MAX(cache->known.f_namemax, NAME_BYTES_OLD);
+    if (!cache->asked) {
+        cache->asked_ms = uv_now(mount->loop);
+        (void)client_call(mount->client, REQUEST_STATFS(AT_INO(mount->root_ino)), &options, &err);
+        cache->asked = err == ERR_OK;
     }
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Files without a name: O_TMPFILE makes them, link(2) gives them one (files/unnamed.h). Until then the ensemble does
- * not know them, so the mount keeps their data and attributes.
+ * Files without a name: O_TMPFILE creates them (files/unnamed.h). The ensemble does not know them until link(2)
+ * gives them a name, so the mount keeps their data and attributes.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -11,15 +11,11 @@
 
 #include "common/clock.h"
 #include "common/version.h"
-#include "fs/mount/files/mapped.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/nodes/virtual.h"
 #include "fs/mount/tasks/xattr.h"
-
-/* The interval between queries of the feature level: replicas may be upgraded while the mount runs. */
-#define LEVEL_MS 1000u
 
 /* ---- open ---- */
 
@@ -79,36 +75,10 @@ static void tmpfile_open(struct tmpfile_task *tmpfile)
     task_end(task);
 }
 
-static void take_level(struct mount *mount, enum err err, const Wire__Answer *answer)
-{
-    if (err == ERR_OK && answer->status != NULL) {
-        mount->feature_level = answer->status->feature_level;
-    }
-}
-
-static void level_learned(void *arg, enum err err, const Wire__Answer *answer)
-{
-    take_level(arg, err, answer);
-}
-
-bool ops_has_level(struct mount *mount, uint32_t level)
-{
-    uint64_t now_ms = uv_now(mount->loop);
-    if (mount->feature_level >= level || mount->level_due_ms > now_ms) {
-        return mount->feature_level >= level;
-    }
-    mount->level_due_ms = now_ms + LEVEL_MS;
-    struct call_options options = {
-        .timeout_ms = mount->options->timeo_ms, .done = level_learned, .arg = mount};
-    enum err err = ERR_OK;
-    (void)client_call(mount->client, REQUEST_STATUS(), &options, &err);
-    return false;
-}
-
 /* Refuses O_TMPFILE below FEATURE_POSIX, because older replicas cannot link such a file. */
 static void level_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    take_level(task->mount, err, answer);
+    ops_take_level(task->mount, err, answer);
     if (task->mount->feature_level >= FEATURE_POSIX) {
         tmpfile_open((void *)task);
     } else {
@@ -147,48 +117,6 @@ void ops_tmpfile(fuse_req_t req, fuse_ino_t parent_nodeid, mode_t mode, struct f
         tmpfile_open(tmpfile);
     } else {
         task_call(&tmpfile->task, REQUEST_STATUS(), level_answered);
-    }
-}
-
-/* ---- link ---- */
-
-static void named_done(struct task *task, enum err err)
-{
-    const struct named_task *named = (void *)task;
-    if (err != ERR_OK) {
-        task_fail_in_order(task, err);
-        return;
-    }
-    ops_name_changed(task->mount, named->parent, named->name, named->name_len);
-    task_reply(task, ops_reply_entry);
-}
-
-/* Runs once the file's mapped pages have been written back. */
-static void name_it(struct task *task)
-{
-    const struct named_task *named = (void *)task;
-    if (!unnamed_is(task->inode) || publish_is_in_flight(task->inode)) {
-        task_fail(task, ERR_BUSY); /* Another thread is linking the file. */
-        return;
-    }
-    if (named->parent->attr.lifetime != WIRE__LIFETIME__LIFETIME_PERSISTENT) {
-        task_fail(task, ERR_CROSS_EPHEMERAL);
-        return;
-    }
-    unnamed_name(task->inode, named->parent->ino, named->name, named->name_len);
-    publish_made_by(task->inode, task->caller, fuse_req_ctx(task->req)->pid,
-                    fuse_req_ctx(task->req)->uid);
-    task->uninterruptible = true; /* EINTR would imply that the link failed. */
-    task_publish(task, named_done);
-}
-
-void ops_unnamed_link(struct named_task *named)
-{
-    struct task *task = &named->task;
-    if (mapped_write_back_of(task->mount, task->inode)) {
-        task_reply(task, name_it);
-    } else {
-        name_it(task);
     }
 }
 
@@ -278,12 +206,10 @@ static void unnamed_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *n
 {
     const struct inode *inode = ops_inode(req, nodeid, NULL);
     enum err err = unnamed_set_xattr(inode, name, NULL, 0);
-    bool is_fine =
-        err == ERR_XATTR_NONE && strcmp(name, ACL_OF_USERS) == 0; /* as on a local disk */
+    /* Removing a missing ACL succeeds, as on a local disk. */
+    bool is_fine = err == ERR_XATTR_NONE && strcmp(name, ACL_OF_USERS) == 0;
     (void)fuse_reply_err(req, is_fine ? 0 : task_errno(err));
 }
-
-/* ---- operations that need a node in the ensemble ---- */
 
 /* A file without a name need not survive this host, so there is nothing to sync. */
 static void unnamed_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync,
@@ -293,34 +219,10 @@ static void unnamed_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync,
     (void)fuse_reply_err(req, 0);
 }
 
-static void unnamed_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-                          int operation)
-{
-    (void)nodeid, (void)fi, (void)operation;
-    (void)fuse_reply_err(req, ENOLCK);
-}
-
-static void unnamed_setlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-                          struct flock *lock, int sleep)
-{
-    (void)nodeid, (void)fi, (void)lock, (void)sleep;
-    (void)fuse_reply_err(req, ENOLCK);
-}
-
-static void unnamed_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-                          struct flock *lock)
-{
-    (void)nodeid, (void)fi, (void)lock;
-    (void)fuse_reply_err(req, ENOLCK);
-}
-
 const struct fuse_lowlevel_ops ops_unnamed = {
     .getxattr = unnamed_getxattr,
     .listxattr = unnamed_listxattr,
     .setxattr = unnamed_setxattr,
     .removexattr = unnamed_removexattr,
     .fsync = unnamed_fsync,
-    .flock = unnamed_flock,
-    .setlk = unnamed_setlk,
-    .getlk = unnamed_getlk,
 };

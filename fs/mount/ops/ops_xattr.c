@@ -48,11 +48,6 @@ static enum err check_name(const char *name)
                : ERR_UNSUPPORTED;
 }
 
-static bool is_beyond_user(const char *name)
-{
-    return strncmp(name, SPACE_USER, strlen(SPACE_USER)) != 0;
-}
-
 struct xattr_task {
     struct task task;
     uint64_t nodeid;
@@ -96,12 +91,6 @@ static void reply_virtual(struct task *task, const Wire__Attr *attr, const Wire_
     buffer_done(&out);
 }
 
-static void ask(struct task *task,
-                void (*done)(struct task *task, enum err err, const Wire__Answer *answer))
-{
-    task_call(task, REQUEST_XATTRS(AT_INO(task->inode->ino)), done);
-}
-
 /* Applies the answer of an XattrsRead. False: the task has failed. */
 static bool take_answer(struct task *task, enum err err, const Wire__Answer *answer)
 {
@@ -112,7 +101,7 @@ static bool take_answer(struct task *task, enum err err, const Wire__Answer *ans
         task_fail(task, err);
         return false;
     }
-    (void)task_take_answer(task->mount, answer, false /* make */);
+    (void)ops_take_answer(task, answer);
     return true;
 }
 
@@ -125,7 +114,7 @@ static void virtual_answered(struct task *task, enum err err, const Wire__Answer
 
 /* ---- stored attributes: inode->xattrs holds names and values, each prefixed by its be32 length ---- */
 
-static bool are_known(const struct inode *inode)
+static bool are_cached(const struct inode *inode)
 {
     return inode->promised && inode->xattrs_azxid != 0 && inode->xattrs_azxid == inode->attr.azxid;
 }
@@ -146,9 +135,7 @@ static enum err append_bytes(struct buffer *xattrs, const ProtobufCBinaryData *b
 
 static bool is_capability(struct task *task)
 {
-    const struct xattr_task *xattr = xattr_of(task);
-    return xattr->name_len == strlen(XATTR_CAPABILITY) &&
-           memcmp(xattr->name, XATTR_CAPABILITY, xattr->name_len) == 0;
+    return strcmp(xattr_of(task)->name, XATTR_CAPABILITY) == 0;
 }
 
 static void reply_value(struct task *task, const struct buffer *xattrs)
@@ -255,29 +242,23 @@ static bool has_stored(struct task *task)
 
 static void get_stored(struct task *task)
 {
-    /* Pending local writes remove the file's capabilities when they are published. */
     static const struct buffer none;
-    bool is_over =
-        task->inode->publish != NULL && strcmp(xattr_of(task)->name, XATTR_CAPABILITY) == 0;
-    if (is_over || !has_stored(task)) {
+    /* Pending local writes remove the file's capabilities when they are published. */
+    if ((task->inode->publish != NULL && is_capability(task)) || !has_stored(task)) {
         reply_stored(task, &none);
-    } else if (are_known(task->inode)) {
+    } else if (are_cached(task->inode)) {
         reply_stored(task, &task->inode->xattrs);
     } else {
-        ask(task, stored_answered);
+        task_call(task, REQUEST_XATTRS(AT_INO(task->inode->ino)), stored_answered);
     }
 }
 
 void ops_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size)
 {
     enum err err = strlen(name) <= XATTR_NAME_BYTES_MAX ? check_name(name) : ERR_UNSUPPORTED;
-    if (err != ERR_OK) {
-        (void)fuse_reply_err(req, task_errno(err));
-        return;
-    }
     bool is_virtual = virtual_is_name(name);
-    if (is_virtual && !virtual_is_known(name)) {
-        (void)fuse_reply_err(req, ENODATA);
+    if (err != ERR_OK || (is_virtual && !virtual_is_known(name))) {
+        (void)fuse_reply_err(req, err != ERR_OK ? task_errno(err) : ENODATA);
         return;
     }
     struct task *task = xattr_task(req, nodeid, name, size);
@@ -289,7 +270,7 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t si
     } else if (!virtual_is_asked(name) && task->inode->promised) {
         reply_virtual(task, &task->inode->attr, NULL);
     } else {
-        ask(task, virtual_answered);
+        task_call(task, REQUEST_XATTRS(AT_INO(task->inode->ino)), virtual_answered);
     }
 }
 
@@ -305,9 +286,7 @@ void ops_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
 
 static void changed(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    if (answer != NULL) {
-        (void)task_take_answer(task->mount, answer, false /* make */);
-    }
+    (void)ops_take_answer(task, answer);
     if (xattr_of(task)->face == FACE_FILE && (err == ERR_STALE || err == ERR_NO_NODE)) {
         removed_note(task->mount, task->inode); /* Another host removed the file first. */
         err = ERR_OK;
@@ -360,7 +339,7 @@ static enum err parse_number(const struct new_value *value, uint64_t max, uint64
 static void set_if_version(struct task *task, const struct new_value *value)
 {
     struct inode *inode = task->inode;
-    pid_t tid = fuse_req_ctx(task->req)->pid;
+    pid_t tid = ops_tid(task);
     uint64_t version = 0;
     if (value == NULL) {
         uint32_t taken = 0;
@@ -461,78 +440,41 @@ static const struct settable {
     {VIRTUAL_QUOTA_BYTES, set_quota},
 };
 
-/* True: the attribute is virtual, and the task has been handled. */
-static bool change_virtual(struct task *task, const struct new_value *value)
+static void change_virtual(struct task *task, const struct new_value *value)
 {
-    if (!virtual_is_name(xattr_of(task)->name)) {
-        return false;
-    }
     for (size_t i = 0; i < sizeof settables / sizeof settables[0]; i++) {
         if (strcmp(settables[i].name, xattr_of(task)->name) == 0) {
             settables[i].set(task, value);
-            return true;
+            return;
         }
     }
     task_fail(task, ERR_PERM);
-    return true;
 }
 
-/* ---- storing ---- */
-
-/* Begins a change. NULL: the request has been answered. */
-static struct task *change_task(fuse_req_t req, fuse_ino_t nodeid, const char *name)
-{
-    if (!ops_name_fits(req, name)) {
-        return NULL;
-    }
-    return xattr_task(req, nodeid, name, 0);
-}
-
-/* True if the attribute can be stored with the node. Otherwise fails the task. */
-static bool can_store(struct task *task)
-{
-    enum err err = inode_is_data(task->inode, xattr_of(task)->face)
-                       ? ERR_UNSUPPORTED
-                       : check_name(xattr_of(task)->name);
-    if (err != ERR_OK) {
-        task_fail(task, err);
-    }
-    return err == ERR_OK;
-}
-
-static void set_stored(struct task *task, const char *value, size_t size, int flags)
-{
-    const struct xattr_task *xattr = xattr_of(task);
-    task_call(task,
-              REQUEST_XATTR(
-                  AT_INO(task->inode->ino), .name = wire_bytes(xattr->name, xattr->name_len),
-                  .value = wire_bytes(value, size), .create = (flags & XATTR_CREATE) != 0,
-                  .replace = (flags & XATTR_REPLACE) != 0,
-                  .beyond_user = is_beyond_user(xattr->name), .kill_sgid = task->kills_privilege),
-              changed);
-}
-
-static void remove_stored(struct task *task)
-{
-    const struct xattr_task *xattr = xattr_of(task);
-    task_call(task,
-              REQUEST_XATTR(AT_INO(task->inode->ino),
-                            .name = wire_bytes(xattr->name, xattr->name_len), .remove = true,
-                            .beyond_user = is_beyond_user(xattr->name)),
-              removed);
-}
-
-/* A NULL value removes the attribute, here and in the functions below. */
+/* Sets a virtual or stored attribute. A NULL value removes the attribute, here and in the functions below. */
 static void change(struct task *task, const struct new_value *value, int flags)
 {
-    if (change_virtual(task, value) || !can_store(task)) {
+    const struct xattr_task *xattr = xattr_of(task);
+    if (virtual_is_name(xattr->name)) {
+        change_virtual(task, value);
         return;
     }
-    if (value != NULL) {
-        set_stored(task, value->bytes, value->len, flags);
-    } else {
-        remove_stored(task);
+    enum err err =
+        inode_is_data(task->inode, xattr->face) ? ERR_UNSUPPORTED : check_name(xattr->name);
+    if (err != ERR_OK) {
+        task_fail(task, err);
+        return;
     }
+    Wire__Request *request =
+        REQUEST_XATTR(AT_INO(task->inode->ino), .name = wire_bytes(xattr->name, xattr->name_len),
+                      .remove = value == NULL, .create = (flags & XATTR_CREATE) != 0,
+                      .replace = (flags & XATTR_REPLACE) != 0,
+                      .beyond_user = strncmp(xattr->name, SPACE_USER, strlen(SPACE_USER)) != 0);
+    if (value != NULL) {
+        request->op->xattr->value = wire_bytes(value->bytes, value->len);
+        request->op->xattr->kill_sgid = task->kills_privilege;
+    }
+    task_call(task, request, value != NULL ? changed : removed);
 }
 
 /* ---- changes that wait for a publish or for deferred rights ---- */
@@ -561,9 +503,7 @@ static void publish_first(struct task *task)
 
 static void rights_are_set(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    if (answer != NULL) {
-        (void)task_take_answer(task->mount, answer, false /* make */);
-    }
+    (void)ops_take_answer(task, answer);
     if (err != ERR_OK) {
         rights_undo_send_first(task->inode);
     }
@@ -624,7 +564,7 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const cha
                   size_t size, int flags)
 {
     const struct new_value new_value = {.bytes = value, .len = size};
-    struct task *task = change_task(req, nodeid, name);
+    struct task *task = ops_name_fits(req, name) ? xattr_task(req, nodeid, name, 0) : NULL;
     if (task == NULL) {
         return;
     }
@@ -641,7 +581,7 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const cha
 
 void ops_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 {
-    struct task *task = change_task(req, nodeid, name);
+    struct task *task = ops_name_fits(req, name) ? xattr_task(req, nodeid, name, 0) : NULL;
     if (task == NULL) {
         return;
     }

@@ -13,14 +13,14 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include <utlist.h>
 
 #include "common/check.h"
 #include "common/clock.h"
+#include "common/logging.h"
+#include "common/text.h"
 #include "fs/mount/kernel/inval.h"
-#include "fs/mount/kernel/order.h"
 
 #define LOOK_MAX 64u /* queued operations searched for one that may start */
 
@@ -94,6 +94,89 @@ static bool is_to(const struct replay_op *op, uint64_t parent, const char *name)
            strcmp(op->to.name, name) == 0;
 }
 
+/* ---- lost events ----
+ *
+ * Each event that could not be replayed is counted, and the first in a directory is logged with its path. Within a
+ * second after the queue has room again, the directory and the file get ATTRIB, so that their watchers look again. */
+
+/* A directory or file whose watchers have missed an event. */
+struct lost {
+    UT_hash_handle hh;
+    struct inode *node; /* one reference */
+    enum face face;
+};
+
+static void log_lost(const struct replay *replay, const struct replay_name *name,
+                     const struct inode *node, const char *reason)
+{
+    char dir[PATH_MAX] = "";
+    bool has_name = name->parent != REPLAY_NOWHERE;
+    const char *last = has_name ? name->name : node->name;
+    replay_path(replay, has_name ? name->parent : node->attr.parent, dir, sizeof dir);
+    struct buffer path = {0};
+    struct buffer word = {0};
+    if (buffer_printf(&path, "%s/%s%s%s", replay->mount->options->mountpoint, dir,
+                      dir[0] != '\0' ? "/" : "", last != NULL ? last : "") == ERR_OK &&
+        text_escape(&word, path.data, path.len, true /* blanks_too */) == ERR_OK) {
+        log_warn("replay", "event_lost", "path=%.*s reason=%s", (int)word.len,
+                 (const char *)word.data, reason);
+    }
+    buffer_done(&path);
+    buffer_done(&word);
+}
+
+/* Adds the inode to replay->lost. False: it was there already. */
+static bool lost_add(struct replay *replay, struct inode *inode, enum face face)
+{
+    struct lost *lost = NULL;
+    HASH_FIND_PTR(replay->lost, &inode, lost);
+    if (lost != NULL) {
+        return false;
+    }
+    lost = calloc(1, sizeof *lost);
+    if (lost == NULL) {
+        return true;
+    }
+    lost->node = inode;
+    lost->face = face;
+    HASH_ADD_PTR(replay->lost, node, lost);
+    if (lost->hh.tbl == NULL) {
+        free(lost);
+    } else {
+        inode_ref(inode);
+    }
+    return true;
+}
+
+/* Records that an event about this name of the node was lost. `reason` is one word. */
+static void note_lost_name(struct replay *replay, const struct replay_name *name,
+                           struct inode *node, const char *reason)
+{
+    if (replay->is_closing) {
+        return;
+    }
+    bool is_first = inode_has_lookups(node) && lost_add(replay, node, inode_face(&node->attr));
+    if (replay_is_referenced_dir(replay->mount, name->parent)) {
+        is_first = lost_add(replay, inode_find(replay->mount, name->parent), FACE_DIR);
+    }
+    if (is_first) {
+        log_lost(replay, name, node, reason);
+    }
+}
+
+void replay_catch_up(struct replay *replay)
+{
+    while (replay->lost != NULL && replay->stats.waiting < REPLAY_QUEUE_MAX / 2) {
+        struct lost *lost = replay->lost;
+        HASH_DEL(replay->lost, lost);
+        if (!replay->is_closing) {
+            replay_queue_catch_up(replay, lost->node, lost->face);
+        }
+        inode_unref(replay->mount, lost->node);
+        free(lost);
+    }
+}
+
 /* ---- operations ---- */
 
 void replay_op_free(struct replay *replay, struct replay_op *op)
@@ -125,9 +208,9 @@ static void note_lost(struct replay *replay, const struct replay_op *op, const c
     if (op->is_catch_up) {
         return;
     }
-    replay_note_lost(replay, &op->at, op->node, reason);
+    note_lost_name(replay, &op->at, op->node, reason);
     if (replay_has_two_places(op->what.kind)) {
-        replay_note_lost(replay, &op->to, op->node, reason);
+        note_lost_name(replay, &op->to, op->node, reason);
     }
 }
 
@@ -137,7 +220,8 @@ void replay_op_drop(struct replay *replay, struct replay_op *op, const char *rea
     op_end(replay, op);
 }
 
-static bool op_names(const struct replay_op *op, uint64_t ino)
+/* True if the operation concerns this node or directory. */
+static bool op_involves(const struct replay_op *op, uint64_t ino)
 {
     return op->at.parent == ino || op->node->ino == ino ||
            (op->other != NULL && op->other->ino == ino) ||
@@ -147,16 +231,16 @@ static bool op_names(const struct replay_op *op, uint64_t ino)
 /* True if `op` must wait for `older`. A directory move conflicts with everything: it changes all paths through it. */
 static bool op_conflicts(const struct replay_op *op, const struct replay_op *older)
 {
-    return replay_moves_dir(op) || replay_moves_dir(older) || op_names(older, op->at.parent) ||
-           op_names(older, op->node->ino) ||
-           (op->other != NULL && op_names(older, op->other->ino)) ||
-           (replay_has_two_places(op->what.kind) && op_names(older, op->to.parent));
+    return replay_moves_dir(op) || replay_moves_dir(older) || op_involves(older, op->at.parent) ||
+           op_involves(older, op->node->ino) ||
+           (op->other != NULL && op_involves(older, op->other->ino)) ||
+           (replay_has_two_places(op->what.kind) && op_involves(older, op->to.parent));
 }
 
 struct replay_op *replay_next(const struct replay *replay)
 {
     uint64_t done = inval_inodes_done(replay->mount->inval);
-    bool is_referenced = clock_monotonic_ms() < replay->paused_until_ms;
+    bool is_paused = clock_monotonic_ms() < replay->paused_until_ms;
     unsigned looked = 0;
     struct replay_op *op = NULL;
     DL_FOREACH(replay->queue, op)
@@ -165,7 +249,7 @@ struct replay_op *replay_next(const struct replay *replay)
             return NULL;
         }
         bool free_to_start = op->order == NULL && op->ticket <= done &&
-                             !(is_referenced && replay_changes_names(op->what.kind));
+                             !(is_paused && replay_changes_names(op->what.kind));
         const struct replay_op *older = replay->queue;
         for (; free_to_start && older != op; older = older->next) {
             free_to_start = !op_conflicts(op, older);
@@ -197,23 +281,20 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error)
 {
     replay_order_ended(replay, op->order);
     bool is_collision = error == ESTALE && ++op->collisions < REPLAY_COLLISIONS_MAX;
-    if (error != 0 && !op->touched && (is_collision || ++op->failures < REPLAY_TRIES)) {
+    if (error != 0 && !op->changed_here && (is_collision || ++op->failures < REPLAY_TRIES)) {
         op->order = NULL;
         op->is_moved = false;
         return;
     }
-    repeat_on_other_kinodes(replay->mount,
-                            op); /* Still marked as started, so no worker takes it. */
+    repeat_on_other_kinodes(replay->mount, op); /* No worker takes `op` while it has an order. */
     op->order = NULL;
-    if (error == 0 && !op->touched) {
+    if (error == 0 && !op->changed_here) {
         replay->stats.done++;
         op_end(replay, op);
     } else {
-        replay_op_drop(replay, op, op->touched ? "changed_here" : strerrorname_np(error));
+        replay_op_drop(replay, op, op->changed_here ? "changed_here" : strerrorname_np(error));
     }
 }
-
-/* ---- for replay_event.c and replay_worker.c ---- */
 
 void replay_queue(struct replay *replay, struct replay_op *op)
 {
@@ -237,26 +318,7 @@ void replay_queue(struct replay *replay, struct replay_op *op)
     replay_workers_start(replay);
 }
 
-void replay_handle_closed(struct replay *replay)
-{
-    CHECK(replay->handles > 0);
-    if (--replay->handles == 0 && replay->is_closing) {
-        void (*closed)(void *arg) = replay->closed;
-        void *arg = replay->closed_arg;
-        (void)close(replay->control);
-        free(replay);
-        closed(arg);
-    }
-}
-
-/* ---- for the ops ---- */
-
-void replay_progress(struct mount *mount)
-{
-    if (mount->replay != NULL) {
-        replay_workers_start(mount->replay);
-    }
-}
+/* ---- for the handlers of requests ---- */
 
 void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t len)
 {
@@ -271,7 +333,7 @@ void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t
         bool same = replay_changes_names(op->what.kind) &&
                     (is_at(op, parent, name) || is_to(op, parent, name));
         if (same && op->order != NULL) {
-            op->touched = true;
+            op->changed_here = true;
         } else if (same) {
             replay_op_drop(replay, op, "changed_here");
         }
@@ -329,49 +391,4 @@ bool replay_old_name(const struct mount *mount, uint64_t parent, const char *nam
 struct replay_stats replay_stats(const struct mount *mount)
 {
     return mount->replay != NULL ? mount->replay->stats : (struct replay_stats){0};
-}
-
-/* ---- open, close ---- */
-
-enum err replay_open(struct mount *mount, int control)
-{
-    struct replay *replay = calloc(1, sizeof *replay);
-    if (replay == NULL) {
-        (void)close(control);
-        return ERR_MEMORY;
-    }
-    replay->mount = mount;
-    replay->control = control;
-    mount->replay = replay;
-    replay_workers_open(replay);
-    return ERR_OK;
-}
-
-void replay_begin(struct mount *mount, dev_t device)
-{
-    if (mount->replay != NULL) {
-        mount->replay->device = device;
-    }
-}
-
-void replay_close(struct mount *mount, void (*closed)(void *arg), void *arg)
-{
-    struct replay *replay = mount->replay;
-    struct replay_op *op = NULL;
-    struct replay_op *next = NULL;
-    if (replay == NULL) {
-        closed(arg);
-        return;
-    }
-    replay->is_closing = true;
-    replay->closed = closed;
-    replay->closed_arg = arg;
-    replay_workers_close(replay);
-    DL_FOREACH_SAFE(replay->queue, op, next)
-    {
-        replay_op_drop(replay, op, "closing");
-    }
-    replay_catch_up(replay);
-    replay_resync_done(replay);
-    mount->replay = NULL;
 }

@@ -52,9 +52,9 @@ struct replay_op {
     const struct replay_order *order; /* as sent to a worker; NULL: not started */
     unsigned failures;
     unsigned collisions;
-    bool is_catch_up; /* replaces lost events; if it is lost too, nothing replaces it */
-    bool is_moved;    /* the kernel has done the rename */
-    bool touched;     /* this host has changed the name since: the replay will fail */
+    bool is_catch_up;  /* replaces lost events; if it is lost too, nothing replaces it */
+    bool is_moved;     /* the kernel has done the rename */
+    bool changed_here; /* this host has changed the name since: the replay will fail */
 };
 
 /* Starts replay. Takes ownership of the control descriptor from replayer_start. ERR_MEMORY. */
@@ -121,7 +121,7 @@ void replay_greeted(const struct mount *mount, const char *name, pid_t pid);
 /* Returns the current operation of this worker, or NULL. */
 struct replay_op *replay_op_of(const struct mount *mount, pid_t pid);
 
-/* Finds what the name referred to before its oldest pending replay. False: no replay is pending. *out_node is the
+/* Finds the node that had the name before its oldest pending replay. False: no replay is pending. *out_node is the
  * node at that time, or NULL if there was none; *out_face is its face. */
 bool replay_old_name(const struct mount *mount, uint64_t parent, const char *name,
                      struct inode **out_node, enum face *out_face);

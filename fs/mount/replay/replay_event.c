@@ -14,6 +14,14 @@
 #include "fs/mount/files/shown.h"
 #include "fs/mount/kernel/inval.h"
 
+struct replay_subject replay_subject(uint64_t parent, const char *name, struct inode *node,
+                                     enum face face)
+{
+    name = name != NULL ? name : "";
+    return (struct replay_subject){
+        .parent = parent, .name = name, .name_len = strlen(name), .node = node, .face = face};
+}
+
 bool replay_is_referenced_dir(struct mount *mount, uint64_t ino)
 {
     const struct inode *dir = inode_find(mount, ino);
@@ -81,9 +89,15 @@ void replay_queue_one(struct replay *replay, enum replay_kind kind,
     }
 }
 
+void replay_queue_removal(struct replay *replay, const struct replay_subject *subject)
+{
+    replay_queue_one(replay, subject->face == FACE_DIR ? REPLAY_RMDIR : REPLAY_UNLINK, subject);
+}
+
 /* Merges a change into a queued operation of the same kind on the same node; true if merged. Changes through names
  * in different directories are merged only if one of the directories cannot be watched. */
-static bool join(struct replay *replay, enum replay_kind kind, const struct replay_subject *subject)
+static bool merge(struct replay *replay, enum replay_kind kind,
+                  const struct replay_subject *subject)
 {
     struct replay_op *op = NULL;
     bool is_referenced = replay_is_referenced_dir(replay->mount, subject->parent);
@@ -108,11 +122,12 @@ static bool join(struct replay *replay, enum replay_kind kind, const struct repl
 void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject)
 {
-    if (!join(replay, kind, subject)) {
+    if (!merge(replay, kind, subject)) {
         replay_queue_one(replay, kind, subject);
     }
 }
 
+/* True if such an operation is already queued for the kinode and has not started. */
 static bool waits_for_kinode(const struct replay *replay, enum replay_kind kind, uint64_t nodeid)
 {
     const struct replay_op *op = replay->queue;
@@ -122,7 +137,8 @@ static bool waits_for_kinode(const struct replay *replay, enum replay_kind kind,
     return op != NULL;
 }
 
-/* The kinode `nodeid` may be freed already, as the kernel forgets a removed file at once. */
+/* True if replay is running and the file has a kinode other than `nodeid`. The kinode `nodeid` itself may be freed
+ * already, because the kernel forgets a removed file at once. */
 static bool has_other_kinodes(const struct replay *replay, const struct inode *file,
                               uint64_t nodeid)
 {
@@ -159,19 +175,16 @@ void replay_published(struct mount *mount, struct inode *file)
      * because with IN_EXCL_UNLINK a watcher of the directory gets no events from a kinode without a name. */
     if (has_other_kinodes(mount->replay, file, file->written_nodeid) && file->writer_is_unnamed &&
         file->name != NULL && !file->gone && !inode_is_data(file, FACE_FILE)) {
-        const struct replay_subject subject = {.parent = file->attr.parent,
-                                               .name = file->name,
-                                               .name_len = strlen(file->name),
-                                               .node = file,
-                                               .face = FACE_FILE};
+        const struct replay_subject subject =
+            replay_subject(file->attr.parent, file->name, file, FACE_FILE);
         replay_queue_change(mount->replay, REPLAY_WRITE, &subject);
     }
 }
 
 void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face face)
 {
-    const struct replay_subject subject = {
-        .parent = face == FACE_DIR ? node->ino : REPLAY_NOWHERE, .name = ".", .name_len = 1};
+    const struct replay_subject subject =
+        replay_subject(face == FACE_DIR ? node->ino : REPLAY_NOWHERE, ".", node, face);
     struct replay_op *op = inode_has_lookups(node) ? op_new(replay, REPLAY_ATTR, node, face) : NULL;
     if (op != NULL) {
         op->is_catch_up = true;
@@ -180,7 +193,7 @@ void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face 
     }
 }
 
-enum replay_kind replay_making_of(const struct inode *inode)
+enum replay_kind replay_kind_creating(const struct inode *inode)
 {
     switch (inode_type(&inode->attr, inode_face(&inode->attr))) {
     case S_IFREG:
@@ -220,24 +233,18 @@ static struct replay_subject subject_of(const Wire__Event *event, struct inode *
                                    .face = inode_face(&node->attr)};
 }
 
-/* The link count changed: this raises an event on the file itself, not on its other names. */
-static void replay_links(struct replay *replay, struct inode *node)
-{
-    const struct replay_subject subject = {
-        .parent = REPLAY_NOWHERE, .name = "", .node = node, .face = FACE_FILE};
-    replay_queue_change(replay, REPLAY_ATTR, &subject);
-}
-
 static void replay_created(struct replay *replay, const Wire__Event *event, struct inode *node)
 {
     inode_set_name(node, event->parent, event->name.data, event->name.len);
     struct replay_subject subject = subject_of(event, node);
     /* A new hard link must not raise open and write events. */
     bool is_link = event->zxid != node->attr.czxid && subject.face == FACE_FILE &&
-                   replay_making_of(node) == REPLAY_CREATE;
-    replay_queue_one(replay, is_link ? REPLAY_NODE : replay_making_of(node), &subject);
+                   replay_kind_creating(node) == REPLAY_CREATE;
+    replay_queue_one(replay, is_link ? REPLAY_NODE : replay_kind_creating(node), &subject);
     if (node->attr.links > 1) {
-        replay_links(replay, node);
+        /* A new link count raises an event on the file itself, not on its other names. */
+        const struct replay_subject file = replay_subject(REPLAY_NOWHERE, "", node, FACE_FILE);
+        replay_queue_change(replay, REPLAY_ATTR, &file);
     }
 }
 
@@ -245,7 +252,7 @@ static void replay_removed(struct replay *replay, const Wire__Event *event, stru
 {
     node->gone = event->left_attr == NULL;
     struct replay_subject subject = subject_of(event, node);
-    replay_queue_one(replay, subject.face == FACE_DIR ? REPLAY_RMDIR : REPLAY_UNLINK, &subject);
+    replay_queue_removal(replay, &subject);
 }
 
 void replay_face_change(struct replay *replay, uint64_t ino, enum face was)
@@ -254,24 +261,16 @@ void replay_face_change(struct replay *replay, uint64_t ino, enum face was)
     if (node == NULL || node->gone || node->name == NULL || inode_face(&node->attr) == was) {
         return;
     }
-    struct replay_subject subject = {.parent = node->attr.parent,
-                                     .name = node->name,
-                                     .name_len = strlen(node->name),
-                                     .node = node,
-                                     .face = was};
-    replay_queue_one(replay, was == FACE_DIR ? REPLAY_RMDIR : REPLAY_UNLINK, &subject);
+    struct replay_subject subject = replay_subject(node->attr.parent, node->name, node, was);
+    replay_queue_removal(replay, &subject);
     subject.face = inode_face(&node->attr);
-    replay_queue_one(replay, replay_making_of(node), &subject);
+    replay_queue_one(replay, replay_kind_creating(node), &subject);
 }
 
 /* A directory's data appears as a file inside it, which exists only while there is data. */
 static void replay_data_of_dir(struct replay *replay, struct inode *dir, bool had_data)
 {
-    const struct replay_subject subject = {.parent = dir->ino,
-                                           .name = DATA_NAME,
-                                           .name_len = sizeof DATA_NAME - 1,
-                                           .node = dir,
-                                           .face = FACE_FILE};
+    const struct replay_subject subject = replay_subject(dir->ino, DATA_NAME, dir, FACE_FILE);
     bool has_data = dir->attr.data_bytes > 0;
     if (had_data != has_data) {
         replay_queue_one(replay, has_data ? REPLAY_CREATE : REPLAY_UNLINK, &subject);
@@ -297,9 +296,7 @@ static void replay_attr(struct replay *replay, const Wire__Event *event, struct 
 {
     struct replay_subject subject = subject_of(event, node);
     if (node->ino == replay->mount->root_ino) {
-        subject.parent = node->ino;
-        subject.name = ".";
-        subject.name_len = 1;
+        subject = replay_subject(node->ino, ".", node, subject.face);
     }
     if (event->closed && subject.face == FACE_FILE) {
         replay_queue_change(replay, event->only_finished ? REPLAY_CLOSE : REPLAY_TOUCH, &subject);
@@ -373,9 +370,8 @@ static void replay_renamed(struct replay *replay, const Wire__Event *event, stru
     }
 }
 
-/* Handles the node that had the target name of a rename, if the kernel does not reference the target directory. That
- * node may have a watcher of its own. It needs a separate replay if it was replaced, or exchanged with a node that is
- * unknown here. */
+/* Handles the node that had the target name of a rename. That node may have a watcher even if the kernel does not
+ * reference its directory. It then needs a replay of its own if it was replaced, or exchanged with an unknown node. */
 static void replay_other(struct replay *replay, const Wire__Event *event, bool is_node_known)
 {
     struct mount *mount = replay->mount;
@@ -385,7 +381,7 @@ static void replay_other(struct replay *replay, const Wire__Event *event, bool i
     }
     const struct replay_subject from = target_of(event, other);
     if (!event->exchanged) {
-        replay_queue_one(replay, from.face == FACE_DIR ? REPLAY_RMDIR : REPLAY_UNLINK, &from);
+        replay_queue_removal(replay, &from);
     } else if (!is_node_known) {
         const struct replay_subject to = subject_of(event, other);
         replay_queue_move(replay, &from, &to);
@@ -407,17 +403,6 @@ struct replay_before replay_before(struct mount *mount, const Wire__Event *event
         .parent = face_of_known(mount, event->parent),
         .to_parent = face_of_known(mount, event->to_parent),
     };
-}
-
-/* A file becomes a directory with its first child. A directory with data becomes a file when its last child is
- * removed. */
-static void replay_parents(struct replay *replay, const Wire__Event *event,
-                           const struct replay_before *before)
-{
-    replay_face_change(replay, event->parent, before->parent);
-    if (event->to_parent != event->parent) {
-        replay_face_change(replay, event->to_parent, before->to_parent);
-    }
 }
 
 static void replay_node(struct replay *replay, const Wire__Event *event, struct inode *node,
@@ -468,5 +453,10 @@ void replay_event(struct mount *mount, const Wire__Event *event, const struct re
         replay_node(replay, event, node, before);
         inode_unref(mount, node);
     }
-    replay_parents(replay, event, before);
+    /* A file becomes a directory with its first child. A directory with data becomes a file when its last child is
+     * removed. */
+    replay_face_change(replay, event->parent, before->parent);
+    if (event->to_parent != event->parent) {
+        replay_face_change(replay, event->to_parent, before->to_parent);
+    }
 }

@@ -9,10 +9,10 @@
 #include "fs/mount/base/process.h"
 #include "fs/mount/replay/replay.h"
 
-#define REPLAY_WORKERS      2u
-#define REPLAY_QUEUE_MAX    4096u /* queued operations; further events are lost */
-#define REPLAY_GIVEN_UP_MAX 64u   /* workers that were killed and have not exited yet */
-#define REPLAY_TRIES        3u    /* tries of one operation */
+#define REPLAY_WORKERS       2u
+#define REPLAY_QUEUE_MAX     4096u /* queued operations; further events are lost */
+#define REPLAY_ABANDONED_MAX 64u   /* workers that were killed and have not exited yet */
+#define REPLAY_TRIES         3u    /* tries of one operation */
 /* Extra tries if the kernel could not move a directory's dentry because a program looked it up at the same time. */
 #define REPLAY_COLLISIONS_MAX 100u
 
@@ -44,11 +44,11 @@ struct replay {
     uv_poll_t poll;
     uv_timer_t timer;
     struct worker *worker[REPLAY_WORKERS]; /* NULL: none */
-    struct process given_up[REPLAY_GIVEN_UP_MAX];
-    size_t given_up_count;
+    struct process abandoned[REPLAY_ABANDONED_MAX];
+    size_t abandoned_count;
     struct replay_op *queue;
     struct pending *pending;  /* names that queued operations change */
-    struct lost *lost;        /* replay_lost.c: inodes whose watchers have missed events */
+    struct lost *lost;        /* inodes whose watchers have missed events */
     uint64_t last_moved;      /* last number given to a stand-in name or directory */
     uint64_t paused_until_ms; /* see replay_pause */
     size_t moves;             /* renames of directories in the queue */
@@ -74,19 +74,8 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error);
 void replay_op_free(struct replay *replay, struct replay_op *op);
 /* Removes an operation that has not started from the queue, and records its event as lost. */
 void replay_op_drop(struct replay *replay, struct replay_op *op, const char *reason);
-/* Call when a libuv handle has closed. The last one completes replay_close. */
-void replay_handle_closed(struct replay *replay);
-
-static inline bool replay_has_two_places(enum replay_kind kind)
-{
-    return kind == REPLAY_RENAME || kind == REPLAY_EXCHANGE;
-}
-
-static inline bool replay_makes_node(enum replay_kind kind)
-{
-    return kind == REPLAY_CREATE || kind == REPLAY_NODE || kind == REPLAY_DIR ||
-           kind == REPLAY_SYMLINK;
-}
+/* Queues the events that make up for lost ones; if the replay is closing, only frees the records of the losses. */
+void replay_catch_up(struct replay *replay);
 
 /* True if the operation changes a name, not the node that it refers to. */
 static inline bool replay_changes_names(enum replay_kind kind)
@@ -122,6 +111,11 @@ struct replay_subject {
     enum face face;
 };
 
+/* The subject for a name that ends in NUL. A NULL name counts as empty. */
+struct replay_subject replay_subject(uint64_t parent, const char *name, struct inode *node,
+                                     enum face face);
+
+/* True if the kernel references the node as a directory, which may then have watchers. */
 bool replay_is_referenced_dir(struct mount *mount, uint64_t ino);
 /* Both queue an operation unless no watcher is possible. replay_queue_change first tries to merge it into a queued
  * one. */
@@ -129,24 +123,18 @@ void replay_queue_one(struct replay *replay, enum replay_kind kind,
                       const struct replay_subject *subject);
 void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject);
+/* Queues RMDIR or UNLINK, depending on the subject's face. */
+void replay_queue_removal(struct replay *replay, const struct replay_subject *subject);
 /* Queues a rename of from->node. A name in a directory that the kernel does not reference is ignored. */
 void replay_queue_move(struct replay *replay, const struct replay_subject *from,
                        const struct replay_subject *to);
 /* If the node's face is no longer `was`, queues removal of the old face and creation of the new one. */
 void replay_face_change(struct replay *replay, uint64_t ino, enum face was);
 /* Returns the kind of operation that creates this node. */
-enum replay_kind replay_making_of(const struct inode *inode);
+enum replay_kind replay_kind_creating(const struct inode *inode);
 
 /* Queues ATTRIB for the node itself. */
 void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face face);
-
-/* ---- replay_lost.c ---- */
-
-/* Records that an event about this name of the node was lost. `reason` is one word. */
-void replay_note_lost(struct replay *replay, const struct replay_name *name, struct inode *node,
-                      const char *reason);
-/* Queues the events that make up for lost ones; if the replay is closing, only frees the records of the losses. */
-void replay_catch_up(struct replay *replay);
 
 /* ---- replay_resync.c ---- */
 
@@ -155,7 +143,5 @@ void replay_resync_done(struct replay *replay);
 
 /* ---- replay_worker.c ---- */
 
-void replay_workers_open(struct replay *replay);
 /* Gives each idle worker an operation that may start. */
 void replay_workers_start(struct replay *replay);
-void replay_workers_close(struct replay *replay);

@@ -108,15 +108,12 @@ static void on_entry(struct resync *resync, const Wire__Entry *entry)
                                       .node = node,
                                       .face = inode_face(&node->attr)};
     if (made) {
-        replay_queue_one(replay, replay_making_of(node), &to);
+        replay_queue_one(replay, replay_kind_creating(node), &to);
     } else {
         bool named = known != NULL && known->name != NULL;
-        const struct replay_subject from = {.parent = !named                  ? REPLAY_NOWHERE
-                                                      : node->moved_from != 0 ? node->moved_from
-                                                                              : resync->dir->ino,
-                                            .name = named ? node->name : "",
-                                            .name_len = named ? strlen(node->name) : 0,
-                                            .node = node};
+        uint64_t old_parent = node->moved_from != 0 ? node->moved_from : resync->dir->ino;
+        const struct replay_subject from = replay_subject(named ? old_parent : REPLAY_NOWHERE,
+                                                          named ? node->name : "", node, to.face);
         replay_queue_move(replay, &from, &to);
     }
     node->moved_from = 0;
@@ -124,7 +121,7 @@ static void on_entry(struct resync *resync, const Wire__Entry *entry)
     inode_unref(mount, node);
 }
 
-static void ask(struct resync *resync);
+static void request_page(struct resync *resync);
 
 static void on_page(void *arg, enum err err, const Wire__Answer *answer)
 {
@@ -136,20 +133,20 @@ static void on_page(void *arg, enum err err, const Wire__Answer *answer)
         return;
     }
     for (size_t i = 0; i < answer->n_entries; i++) {
-        if (answer->entries[i]->attr != NULL && answer->entries[i]->name.len > 0 &&
-            answer->entries[i]->name.len <= NAME_BYTES_SHOWN) {
-            on_entry(resync, answer->entries[i]);
-            resync->cookie = answer->entries[i]->cookie;
+        const Wire__Entry *entry = answer->entries[i];
+        if (entry->attr != NULL && entry->name.len > 0 && entry->name.len <= NAME_BYTES_SHOWN) {
+            on_entry(resync, entry);
+            resync->cookie = entry->cookie;
         }
     }
     if (answer->end || answer->n_entries == 0) {
         resync_free(resync);
     } else {
-        ask(resync);
+        request_page(resync);
     }
 }
 
-static void ask(struct resync *resync)
+static void request_page(struct resync *resync)
 {
     struct call_options options = {
         .timeout_ms = mount_call_timeout_ms(resync->mount), .done = on_page, .arg = resync};
@@ -162,24 +159,16 @@ static void ask(struct resync *resync)
     }
 }
 
-static void list(struct mount *mount, struct inode *dir, uint64_t zxid_seen)
+static void list_dir(struct mount *mount, struct inode *dir, uint64_t zxid_seen)
 {
     struct resync *resync = calloc(1, sizeof *resync);
     if (resync == NULL) {
         return;
     }
-    resync->mount = mount;
-    resync->dir = dir;
-    resync->zxid_seen = zxid_seen;
+    *resync = (struct resync){.mount = mount, .dir = dir, .zxid_seen = zxid_seen};
     inode_ref(dir);
     mount->replay->listings++;
-    ask(resync);
-}
-
-static bool attr_differs(const Wire__Attr *old, const Wire__Attr *now)
-{
-    return old->aversion != now->aversion || old->mode != now->mode || old->uid != now->uid ||
-           old->gid != now->gid;
+    request_page(resync);
 }
 
 /* Replays the changes of a node that still exists. */
@@ -191,7 +180,8 @@ static void replay_difference(struct replay *replay, struct inode *node, const W
     } else if (subject->face == FACE_FILE && old->mzxid != node->attr.mzxid) {
         replay_queue_change(replay, REPLAY_WRITE, subject);
     }
-    if (attr_differs(old, &node->attr)) {
+    if (old->aversion != node->attr.aversion || old->mode != node->attr.mode ||
+        old->uid != node->attr.uid || old->gid != node->attr.gid) {
         replay_queue_change(replay, REPLAY_ATTR, subject);
     }
     if (old->parent != node->attr.parent && old->links <= 1 && node->attr.links <= 1) {
@@ -199,7 +189,7 @@ static void replay_difference(struct replay *replay, struct inode *node, const W
         node->moved_from = old->parent;
     }
     if (replay_is_referenced_dir(replay->mount, node->ino) && old->pzxid != node->attr.pzxid) {
-        list(replay->mount, node, old->pzxid);
+        list_dir(replay->mount, node, old->pzxid);
     }
 }
 
@@ -211,18 +201,14 @@ void replay_resync(struct mount *mount, struct inode *node, const Wire__Attr *ol
     }
     if (node->ino == mount->root_ino) {
         if (!node->gone && old->pzxid != node->attr.pzxid) {
-            list(mount, node, old->pzxid);
+            list_dir(mount, node, old->pzxid);
         }
         return;
     }
-    const char *name = node->name != NULL ? node->name : "";
-    const struct replay_subject subject = {.parent = old->parent,
-                                           .name = name,
-                                           .name_len = strlen(name),
-                                           .node = node,
-                                           .face = inode_face(old)};
+    const struct replay_subject subject =
+        replay_subject(old->parent, node->name, node, inode_face(old));
     if (node->gone) {
-        replay_queue_one(replay, subject.face == FACE_DIR ? REPLAY_RMDIR : REPLAY_UNLINK, &subject);
+        replay_queue_removal(replay, &subject);
     } else {
         replay_difference(replay, node, old, &subject);
     }

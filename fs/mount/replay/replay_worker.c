@@ -24,6 +24,19 @@
 #define WATCH_TICK_MS 1000u
 #define GREETING_NAME "worker-%016" PRIx64
 
+/* Call when a libuv handle has closed. The last one completes replay_close. */
+static void handle_closed(struct replay *replay)
+{
+    CHECK(replay->handles > 0);
+    if (--replay->handles == 0 && replay->is_closing) {
+        void (*closed)(void *arg) = replay->closed;
+        void *arg = replay->closed_arg;
+        (void)close(replay->control);
+        free(replay);
+        closed(arg);
+    }
+}
+
 static void on_worker_closed(uv_handle_t *handle)
 {
     struct worker *worker = handle->data;
@@ -31,7 +44,7 @@ static void on_worker_closed(uv_handle_t *handle)
     (void)close(worker->fd);
     process_close(&worker->process);
     free(worker);
-    replay_handle_closed(replay);
+    handle_closed(replay);
 }
 
 /* Disconnects the worker; the timer starts a replacement. */
@@ -67,8 +80,7 @@ static void on_result(uv_poll_t *poll, int status, int events)
     struct worker *worker = poll->data;
     struct replay *replay = worker->replay;
     struct replay_result result = {.error = EIO};
-    (void)status;
-    (void)events;
+    (void)status, (void)events;
     if (worker->process.pidfd < 0) {
         take_process(worker);
         return;
@@ -83,16 +95,15 @@ static void on_result(uv_poll_t *poll, int status, int events)
         return;
     }
     worker->op = NULL;
+    worker->greets = false;
     if (op != NULL) {
         replay_answered(replay, op, result.error);
-    } else {
-        worker->greets = false;
     }
     replay_workers_start(replay);
 }
 
 /* Asks the zygote for a process. */
-static void worker_want(struct replay *replay, size_t slot)
+static void worker_request(struct replay *replay, size_t slot)
 {
     int ends[2];
     struct worker *worker = calloc(1, sizeof *worker);
@@ -118,32 +129,32 @@ static void worker_want(struct replay *replay, size_t slot)
 }
 
 /* Records an abandoned worker, and forgets earlier ones that have exited. */
-static void note_given_up(struct replay *replay, const struct process *process)
+static void note_abandoned(struct replay *replay, const struct process *process)
 {
     size_t count = 0;
-    for (size_t i = 0; i < replay->given_up_count; i++) {
-        if (process_is_gone(&replay->given_up[i])) {
-            process_close(&replay->given_up[i]);
+    for (size_t i = 0; i < replay->abandoned_count; i++) {
+        if (process_is_gone(&replay->abandoned[i])) {
+            process_close(&replay->abandoned[i]);
         } else {
-            replay->given_up[count++] = replay->given_up[i];
+            replay->abandoned[count++] = replay->abandoned[i];
         }
     }
-    replay->given_up_count = count;
-    int pidfd = count < REPLAY_GIVEN_UP_MAX ? dup(process->pidfd) : -1;
+    replay->abandoned_count = count;
+    int pidfd = count < REPLAY_ABANDONED_MAX ? dup(process->pidfd) : -1;
     if (pidfd >= 0) {
-        replay->given_up[replay->given_up_count++] =
+        replay->abandoned[replay->abandoned_count++] =
             (struct process){.tgid = process->tgid, .pidfd = pidfd};
     }
 }
 
 /* Kills a worker that hangs in the kernel on another process's lock. Its requests get EIO until it is gone
  * (replay_op_of). */
-static void worker_give_up(struct worker *worker)
+static void worker_abandon(struct worker *worker)
 {
     struct replay *replay = worker->replay;
     log_warn("replay", "worker_stuck", "pid=%d kind=%d", (int)worker->process.tgid,
              worker->op != NULL ? (int)worker->op->what.kind : (int)REPLAY_GREETING);
-    note_given_up(replay, &worker->process);
+    note_abandoned(replay, &worker->process);
     if (worker->op != NULL && worker->op->failures < REPLAY_TRIES - 2) {
         worker->op->failures = REPLAY_TRIES - 2; /* This failure leaves it one more try. */
     }
@@ -154,8 +165,7 @@ static void worker_give_up(struct worker *worker)
 /* The zygote never writes, so a readable socket means that it has exited. */
 static void on_control(uv_poll_t *poll, int status, int events)
 {
-    (void)status;
-    (void)events;
+    (void)status, (void)events;
     log_error("replay", "zygote_gone", "%s", "no more events are replayed");
     CHECK(uv_poll_stop(poll) == 0);
 }
@@ -169,18 +179,18 @@ static void on_timer(uv_timer_t *timer)
         struct worker *worker = replay->worker[i];
         bool is_busy = worker != NULL && (worker->op != NULL || worker->greets);
         if (is_busy && now_ms - worker->since_ms > STUCK_MS) {
-            worker_give_up(worker);
+            worker_abandon(worker);
         } else if (worker != NULL && !is_busy && worker->process.tgid == 0) {
             worker->greeting = 0; /* The greeting did not reach the mount: try again. */
         }
         if (replay->worker[i] == NULL) {
-            worker_want(replay, i);
+            worker_request(replay, i);
         }
     }
     replay_workers_start(replay);
 }
 
-static void order(struct worker *worker)
+static void send_order(struct worker *worker)
 {
     worker->since_ms = uv_now(worker->replay->mount->loop);
     if (send(worker->fd, &worker->order, sizeof worker->order, MSG_NOSIGNAL | MSG_DONTWAIT) < 0) {
@@ -201,12 +211,12 @@ static void greet(struct worker *worker)
     memcpy(greeting->at.path, OWN_NAME, sizeof OWN_NAME);
     (void)snprintf(greeting->at.name, sizeof greeting->at.name, GREETING_NAME, worker->greeting);
     worker->greets = true;
-    order(worker);
+    send_order(worker);
 }
 
-/* Drops the operations that could start. Used if the greeting gave no pid, so that the worker's requests cannot be told
- * from those of other programs. */
-static void give_up_all(struct replay *replay)
+/* Drops the operations that could start. They cannot run if the greeting gave no pid, because the mount could not tell
+ * the worker's requests from those of other programs. */
+static void drop_startable(struct replay *replay)
 {
     struct replay_op *op = NULL;
     while ((op = replay_next(replay)) != NULL) {
@@ -232,7 +242,7 @@ void replay_workers_start(struct replay *replay)
             continue;
         }
         if (worker->process.tgid == 0) {
-            give_up_all(replay);
+            drop_startable(replay);
             return;
         }
         struct replay_op *op = replay_next(replay);
@@ -240,7 +250,7 @@ void replay_workers_start(struct replay *replay)
             replay_order_fill(replay, op, &worker->order);
             op->order = &worker->order;
             worker->op = op;
-            order(worker);
+            send_order(worker);
         }
     }
 }
@@ -273,35 +283,73 @@ void replay_pause(struct mount *mount, uint64_t until_ms)
     }
 }
 
-void replay_workers_open(struct replay *replay)
+void replay_progress(struct mount *mount)
 {
-    uv_loop_t *loop = replay->mount->loop;
-    CHECK(uv_poll_init(loop, &replay->poll, replay->control) == 0);
-    replay->poll.data = replay;
+    if (mount->replay != NULL) {
+        replay_workers_start(mount->replay);
+    }
+}
+
+/* ---- open, close ---- */
+
+enum err replay_open(struct mount *mount, int control)
+{
+    struct replay *replay = malloc(sizeof *replay);
+    if (replay == NULL) {
+        (void)close(control);
+        return ERR_MEMORY;
+    }
+    *replay = (struct replay){.mount = mount,
+                              .control = control,
+                              .poll.data = replay,
+                              .timer.data = replay,
+                              .handles = 2};
+    mount->replay = replay;
+    CHECK(uv_poll_init(mount->loop, &replay->poll, control) == 0);
     CHECK(uv_poll_start(&replay->poll, UV_READABLE, on_control) == 0);
-    CHECK(uv_timer_init(loop, &replay->timer) == 0);
-    replay->timer.data = replay;
+    CHECK(uv_timer_init(mount->loop, &replay->timer) == 0);
     CHECK(uv_timer_start(&replay->timer, on_timer, 0, WATCH_TICK_MS) == 0);
-    replay->handles = 2;
+    return ERR_OK;
+}
+
+void replay_begin(struct mount *mount, dev_t device)
+{
+    if (mount->replay != NULL) {
+        mount->replay->device = device;
+    }
 }
 
 static void on_closed(uv_handle_t *handle)
 {
-    replay_handle_closed(handle->data);
+    handle_closed(handle->data);
 }
 
-void replay_workers_close(struct replay *replay)
+void replay_close(struct mount *mount, void (*closed)(void *arg), void *arg)
 {
+    struct replay *replay = mount->replay;
+    if (replay == NULL) {
+        closed(arg);
+        return;
+    }
+    replay->is_closing = true;
+    replay->closed = closed;
+    replay->closed_arg = arg;
     for (size_t i = 0; i < REPLAY_WORKERS; i++) {
         if (replay->worker[i] != NULL) {
             worker_end(replay->worker[i]);
         }
     }
-    for (size_t i = 0; i < replay->given_up_count; i++) {
-        process_close(&replay->given_up[i]);
+    for (size_t i = 0; i < replay->abandoned_count; i++) {
+        process_close(&replay->abandoned[i]);
     }
     uv_close((uv_handle_t *)&replay->poll, on_closed);
     uv_close((uv_handle_t *)&replay->timer, on_closed);
+    while (replay->queue != NULL) {
+        replay_op_drop(replay, replay->queue, "closing");
+    }
+    replay_catch_up(replay);
+    replay_resync_done(replay);
+    mount->replay = NULL;
 }
 
 /* ---- identifying workers ---- */
@@ -341,8 +389,8 @@ bool replay_is_worker(const struct mount *mount, pid_t pid)
 {
     const struct replay *replay = mount->replay;
     bool found = worker_of(replay, pid) != NULL;
-    for (size_t i = 0; replay != NULL && !found && i < replay->given_up_count; i++) {
-        found = is_caller(&replay->given_up[i], pid);
+    for (size_t i = 0; replay != NULL && !found && i < replay->abandoned_count; i++) {
+        found = is_caller(&replay->abandoned[i], pid);
     }
     return found;
 }
@@ -350,5 +398,5 @@ bool replay_is_worker(const struct mount *mount, pid_t pid)
 struct replay_op *replay_op_of(const struct mount *mount, pid_t pid)
 {
     const struct worker *worker = worker_of(mount->replay, pid);
-    return worker != NULL && worker->op != NULL && !worker->op->touched ? worker->op : NULL;
+    return worker != NULL && worker->op != NULL && !worker->op->changed_here ? worker->op : NULL;
 }

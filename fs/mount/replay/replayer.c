@@ -25,11 +25,8 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define CONTROL_FD 3 /* in zygote and workers: the one descriptor beside the standard ones */
+#define CONTROL_FD 3 /* the socket to the daemon, in the zygote and in each worker */
 #define NS_PER_S   1000000000
-
-/* Of renameat2(2). */
-#define FLAG_EXCHANGE (1u << 1)
 
 /* ---- descriptors over sockets ---- */
 
@@ -87,26 +84,34 @@ static int open_beneath(int dir, const char *path, int flags)
     return (int)syscall(SYS_openat2, dir, path, &how, sizeof how);
 }
 
+/* Closes the descriptor and returns `result`. errno stays as it is. */
+static int close_and_return(int fd, int result)
+{
+    int error = errno;
+    (void)close(fd);
+    errno = error;
+    return result;
+}
+
 /* Returns fd if it is on this device and has this nodeid (0: any). Otherwise closes it and returns -1. */
 static int checked(int fd, dev_t device, uint64_t nodeid)
 {
     struct stat found;
     if (fd >= 0 && (fstat(fd, &found) != 0 || found.st_dev != device ||
                     (nodeid != 0 && found.st_ino != nodeid))) {
-        (void)close(fd);
         errno = ENOENT;
-        return -1;
+        return close_and_return(fd, -1);
     }
     return fd;
 }
 
-/* Opens the root of the mount. With `apart`, opens a detached, writable clone of the mount instead. */
-static int open_root(const char *mountpoint, const struct replay_order *order, bool apart)
+/* Opens the root of the mount. With `as_clone`, opens a detached, writable clone of the mount instead. */
+static int open_root(const char *mountpoint, const struct replay_order *order, bool as_clone)
 {
     struct mount_attr writable = {.attr_clr = MOUNT_ATTR_RDONLY};
-    int root = apart ? open_tree(AT_FDCWD, mountpoint, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC)
-                     : open(mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (apart && root >= 0) {
+    int root = as_clone ? open_tree(AT_FDCWD, mountpoint, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC)
+                        : open(mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (as_clone && root >= 0) {
         (void)mount_setattr(root, "", AT_EMPTY_PATH, &writable, sizeof writable);
     }
     return checked(root, order->device, 0);
@@ -135,14 +140,7 @@ static int touch(int dir, const struct replay_order *order, bool both)
     }
     int fd = checked(open_beneath(dir, order->at.name, O_PATH | O_NOFOLLOW), order->device,
                      order->what.nodeid);
-    if (fd < 0) {
-        return -1;
-    }
-    int result = utimensat(fd, "", times, AT_EMPTY_PATH);
-    int error = errno;
-    (void)close(fd);
-    errno = error;
-    return result;
+    return fd < 0 ? -1 : close_and_return(fd, utimensat(fd, "", times, AT_EMPTY_PATH));
 }
 
 /* Raises MODIFY without passing a size through the kernel. The kernel would take the size in the reply as the
@@ -165,11 +163,10 @@ static int do_write(int dir, const struct replay_order *order)
         return touch(dir, order, kind != REPLAY_WRITE /* both */);
     }
     const struct timespec times[2] = {time_of(order->what.atime_ns), time_of(order->what.mtime_ns)};
-    int result = kind == REPLAY_WRITE ? modify(fd) : kind == REPLAY_TOUCH ? futimens(fd, times) : 0;
-    int error = errno;
-    (void)close(fd);
-    errno = error;
-    return result;
+    if (kind == REPLAY_TOUCH) {
+        return close_and_return(fd, futimens(fd, times));
+    }
+    return close_and_return(fd, kind == REPLAY_WRITE ? modify(fd) : 0);
 }
 
 /* Creates the file, but opens and closes it only if it has content. An empty new file may still be unfinished, and
@@ -199,24 +196,13 @@ static int do_rename(int root, int dir, const struct replay_order *order)
     /* Look up the node first, so that the kernel knows it. */
     (void)fstatat(dir, order->at.name, &found, AT_SYMLINK_NOFOLLOW);
     int result = renameat2(dir, order->at.name, to, order->to.name,
-                           order->what.kind == REPLAY_EXCHANGE ? FLAG_EXCHANGE : 0);
-    int error = errno;
+                           order->what.kind == REPLAY_EXCHANGE ? RENAME_EXCHANGE : 0);
     if (result == 0 && S_ISDIR(order->what.mode)) {
         /* The moved directory may have been a stand-in (replay.h). Looking up the real one restores the path of
          * programs that are inside it. */
         (void)fstatat(to, order->to.name, &found, AT_SYMLINK_NOFOLLOW);
     }
-    (void)close(to);
-    errno = error;
-    return result;
-}
-
-/* The name never exists; only the lookup matters. */
-static int do_greeting(int dir, const struct replay_order *order)
-{
-    struct stat found;
-    (void)fstatat(dir, order->at.name, &found, AT_SYMLINK_NOFOLLOW);
-    return 0;
+    return close_and_return(to, result);
 }
 
 static int do_in(int root, int dir, const struct replay_order *order)
@@ -245,36 +231,29 @@ static int do_in(int root, int dir, const struct replay_order *order)
     case REPLAY_EXCHANGE:
         return do_rename(root, dir, order);
     case REPLAY_GREETING:
-        return do_greeting(dir, order);
+        (void)fstatat(dir, name, &(struct stat){0}, AT_SYMLINK_NOFOLLOW);
+        return 0; /* The name never exists; only the lookup matters. */
     }
     errno = EINVAL;
     return -1;
 }
 
-/* An errno, or 0. */
-static int work_below(int root, const struct replay_order *order)
-{
-    int dir = open_place(root, order, &order->at);
-    if (dir < 0) {
-        return errno;
-    }
-    int error = do_in(root, dir, order) == 0 ? 0 : errno;
-    (void)close(dir);
-    return error;
-}
-
-/* If the mount point was made read-only (remount.c), switches to a writable clone. */
+/* Carries out an order and returns an errno, or 0. If the mount point was made read-only (remount.c), the worker
+ * switches to a writable clone for good. */
 static int work_on(const char *mountpoint, const struct replay_order *order)
 {
-    static bool apart;
+    static bool uses_clone;
     int error = EROFS;
     for (int i = 0; i < 2 && error == EROFS; i++) {
-        int root = open_root(mountpoint, order, apart);
-        error = root < 0 ? errno : work_below(root, order);
-        if (root >= 0) {
+        int root = open_root(mountpoint, order, uses_clone);
+        if (root < 0) {
+            error = errno;
+        } else {
+            int dir = open_place(root, order, &order->at);
+            error = dir >= 0 && close_and_return(dir, do_in(root, dir, order)) == 0 ? 0 : errno;
             (void)close(root);
         }
-        apart = apart || error == EROFS;
+        uses_clone = uses_clone || error == EROFS;
     }
     return error;
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The processes that repeat the changes of other hosts, so that the kernel notifies the watchers on this host
- * (docs/filesystem.md, "Watching files"). A zygote is forked before the mount and forks the workers, so none of
- * them ever holds the FUSE device. Threads would not do: a thread of a killed daemon would hang for ever in its own
- * mount. The processes live as long as the daemon.
+ * (docs/filesystem.md, "Watching files"). The daemon forks one process, the zygote, before it mounts, and the zygote
+ * forks the workers. So none of them ever holds the FUSE device. Workers are not threads, because a thread of a killed
+ * daemon would hang for ever in its own mount. The processes live as long as the daemon.
  */
 #pragma once
 
@@ -29,6 +29,17 @@ enum replay_kind {
     REPLAY_RENAME,
     REPLAY_EXCHANGE,
 };
+
+static inline bool replay_has_two_places(enum replay_kind kind)
+{
+    return kind == REPLAY_RENAME || kind == REPLAY_EXCHANGE;
+}
+
+static inline bool replay_makes_node(enum replay_kind kind)
+{
+    return kind == REPLAY_CREATE || kind == REPLAY_NODE || kind == REPLAY_DIR ||
+           kind == REPLAY_SYMLINK;
+}
 
 /* True if the worker opens the file for writing. */
 static inline bool replay_opens(enum replay_kind kind)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests about the version that readers keep (files/version.h).
+ * READ. A reader either keeps one version of the file (files/version.h) or follows the file, which means that it sees
+ * every change. A following reader gets the committed content (content.c) with the unpublished changes applied.
  *
  * The kernel caches no attributes of a version that is not current, and asks for them before each read. So GETATTR
  * is the moment to compare the version with the file, and no content is fetched for a file that nobody reads.
@@ -11,10 +12,12 @@
 
 #include <utlist.h>
 
+#include "fs/mount/files/mapped.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/files/version.h"
 
-struct version_task {
+/* A READ, or a GETATTR of a version, that has to wait. */
+struct read_task {
     struct task task;
     uint64_t nodeid;
     uint64_t offset; /* READ */
@@ -23,10 +26,10 @@ struct version_task {
 
 static struct kinode *kinode_of(struct task *task)
 {
-    return kinode_find(task->inode, ((struct version_task *)(void *)task)->nodeid);
+    return kinode_find(task->inode, ((struct read_task *)(void *)task)->nodeid);
 }
 
-/* ---- getattr ---- */
+/* ---- getattr of a version ---- */
 
 static void reply_attr(struct task *task)
 {
@@ -60,7 +63,7 @@ static void replace(struct task *task, enum err err)
 static void follow_for_tail(struct task *task)
 {
     const struct kinode *kinode = kinode_of(task);
-    pid_t tid = fuse_req_ctx(task->req)->pid;
+    pid_t tid = ops_tid(task);
     struct handle *handle =
         task->handle == NULL ? handle_find_reader(task->inode, kinode->nodeid, tid) : NULL;
     if (handle == NULL || task->mount->events_missing ||
@@ -91,9 +94,9 @@ static void check(struct task *task, enum err err)
     }
 }
 
-/* True if the caller has asked for a lock through this kinode. For fstat(2) the kernel does not say which open file is
- * used. So if any open file has asked for a lock, every thread that is not a known reader counts as having asked. */
-static bool is_asked_by_locker(struct task *task, const struct kinode *kinode)
+/* True if the caller has requested a lock through this kinode. For fstat(2) the kernel does not say which open file is
+ * used. So if any open file has requested a lock, the result is true for every thread that is not a known reader. */
+static bool is_caller_locker(struct task *task, const struct kinode *kinode)
 {
     const struct handle *handle = NULL;
     bool is_reader = false;
@@ -103,7 +106,7 @@ static bool is_asked_by_locker(struct task *task, const struct kinode *kinode)
     }
     DL_FOREACH2(task->inode->handles, handle, next)
     {
-        bool is_callers = handle->opener_tid == fuse_req_ctx(task->req)->pid;
+        bool is_callers = handle->opener_tid == ops_tid(task);
         if (handle->nodeid != kinode->nodeid) {
             continue;
         }
@@ -116,9 +119,9 @@ static bool is_asked_by_locker(struct task *task, const struct kinode *kinode)
     return has_locker && !is_reader;
 }
 
-static bool is_asked_by_nfs(struct task *task, struct kinode *kinode)
+static bool is_caller_nfs(struct task *task, struct kinode *kinode)
 {
-    pid_t tid = fuse_req_ctx(task->req)->pid;
+    pid_t tid = ops_tid(task);
     if (tid != kinode->version.reader_tid && process_serves_nfs(tid)) {
         return true;
     }
@@ -132,9 +135,9 @@ static bool is_asked_by_nfs(struct task *task, struct kinode *kinode)
 static void getattr_start(struct task *task)
 {
     struct kinode *kinode = kinode_of(task);
-    pid_t tid = fuse_req_ctx(task->req)->pid;
+    pid_t tid = ops_tid(task);
     bool is_old = kinode->readers > 0 && kinode->version.state != VERSION_CURRENT;
-    if (is_old && (is_asked_by_locker(task, kinode) || is_asked_by_nfs(task, kinode))) {
+    if (is_old && (is_caller_locker(task, kinode) || is_caller_nfs(task, kinode))) {
         if (handle_users_may_leave(task->mount, task->inode, kinode, tid)) {
             task_pause(task, getattr_start);
         } else {
@@ -152,7 +155,7 @@ static void getattr_start(struct task *task)
 void ops_version_getattr(fuse_req_t req, struct inode *inode, uint64_t nodeid,
                          const struct fuse_file_info *fi)
 {
-    struct version_task *get =
+    struct read_task *get =
         fi != NULL ? task_new_for_file(req, fi, sizeof *get) : task_new(req, inode, sizeof *get);
     if (get != NULL) {
         get->nodeid = nodeid;
@@ -162,18 +165,67 @@ void ops_version_getattr(fuse_req_t req, struct inode *inode, uint64_t nodeid,
 
 /* ---- read ---- */
 
-static void reply_bytes(fuse_req_t req, const struct content *content, uint64_t offset, size_t size)
+/* Reads through the page cache have no lock owner. */
+static bool is_for_pages(const struct fuse_file_info *fi)
+{
+    return fi->lock_owner == 0;
+}
+
+/* The part of the content that a read covers. The buffer points into the content. */
+static struct buffer slice(struct content *content, uint64_t offset, size_t size)
 {
     size_t from = offset < content->len ? (size_t)offset : content->len;
     size_t rest = content->len - from;
-    (void)fuse_reply_buf(req, (const char *)content->data + from, rest < size ? rest : size);
+    return (struct buffer){.data = content->data + from, .len = rest < size ? rest : size};
+}
+
+static void read_version(fuse_req_t req, struct content *content, uint64_t offset, size_t size)
+{
+    const struct buffer bytes = slice(content, offset, size);
+    (void)fuse_reply_buf(req, (const char *)bytes.data, bytes.len);
+}
+
+/* Answers from the newest content. Its committed part must already be fetched. */
+static void read_newest(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offset,
+                        size_t size)
+{
+    const struct handle *handle = task_handle(fi);
+    struct inode *inode = handle->inode;
+    struct buffer patched = {0};
+    if (inode->publish != NULL && publish_read(inode, handle, offset, size, &patched) != ERR_OK) {
+        (void)fuse_reply_err(req, ENOMEM);
+        buffer_done(&patched);
+        return;
+    }
+    const struct buffer bytes =
+        inode->publish != NULL ? patched : slice(inode->content, offset, size);
+    inode->pages = inode->pages || is_for_pages(fi);
+    if (is_for_pages(fi) && kinode_find(inode, handle->nodeid)->writers > 0) {
+        mapped_read(inode, offset, bytes.data, bytes.len, size);
+    }
+    (void)fuse_reply_buf(req, (const char *)bytes.data, bytes.len);
+    buffer_done(&patched);
+}
+
+static void read_fetched(struct task *task, enum err err)
+{
+    const struct read_task *read = (void *)task;
+    if (err == ERR_OK) {
+        read_newest(task->req, &task->fi, read->offset, read->size);
+        task_end(task);
+    } else if (err == ERR_STALE && read->offset >= task->inode->attr.data_bytes) {
+        (void)fuse_reply_buf(task->req, NULL, 0); /* the reader was at end of file already */
+        task_end(task);
+    } else {
+        task_fail(task, err);
+    }
 }
 
 /* The version was inherited from an earlier mount process, without content. The content can be recovered only if the
  * file still begins with it. */
 static void read_recovered(struct task *task, enum err err)
 {
-    const struct version_task *read = (void *)task;
+    const struct read_task *read = (void *)task;
     struct kinode *kinode = kinode_of(task);
     if (err == ERR_OK) {
         version_check(task->mount, task->inode, kinode);
@@ -182,23 +234,42 @@ static void read_recovered(struct task *task, enum err err)
         task_fail(task, ERR_IO);
         return;
     }
-    reply_bytes(task->req, kinode->version.content, read->offset, read->size);
+    read_version(task->req, kinode->version.content, read->offset, read->size);
     task_end(task);
 }
 
-void ops_version_read(fuse_req_t req, size_t size, off_t offset, const struct fuse_file_info *fi)
+void ops_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
+              struct fuse_file_info *fi)
 {
-    const struct handle *handle = task_handle(fi);
-    const struct content *content = kinode_find(handle->inode, handle->nodeid)->version.content;
-    if (content != NULL) {
-        reply_bytes(req, content, (uint64_t)offset, size);
+    struct handle *handle = task_handle(fi);
+    struct inode *inode = handle->inode;
+    if (task_is_refused(req, handle)) {
         return;
     }
-    struct version_task *read = task_new_for_file(req, fi, sizeof *read);
-    if (read != NULL) {
-        read->nodeid = handle->nodeid;
-        read->offset = (uint64_t)offset;
-        read->size = size;
+    bool is_of_version =
+        handle->keeps_version ||
+        (is_for_pages(fi) && kinode_find(inode, nodeid)->version.state != VERSION_NONE);
+    struct content *version =
+        is_of_version ? kinode_find(inode, handle->nodeid)->version.content : NULL;
+    if (version != NULL) {
+        read_version(req, version, (uint64_t)offset, size);
+        return;
+    }
+    if (!is_of_version &&
+        (!publish_needs_base_for(inode, handle) || content_current(inode) != NULL)) {
+        read_newest(req, fi, (uint64_t)offset, size);
+        return;
+    }
+    struct read_task *read = task_new_for_file(req, fi, sizeof *read);
+    if (read == NULL) {
+        return;
+    }
+    read->nodeid = handle->nodeid;
+    read->offset = (uint64_t)offset;
+    read->size = size;
+    if (is_of_version) {
         fetch(&read->task, read_recovered);
+    } else {
+        task_fetch(&read->task, read_fetched);
     }
 }
