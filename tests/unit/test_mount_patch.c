@@ -146,7 +146,7 @@ static void an_op_carries_all_ranges_and_times(void **state)
     assert_int_equal(op.ranges[1]->offset, 10);
     assert_memory_equal(op.ranges[1]->data.data, "ab", 2);
     assert_true(op.set_mtime && op.mtime_ns == 7);
-    patch_op_done(&op);
+    free(op.ranges);
     patch_done(&patch);
 }
 
@@ -234,7 +234,7 @@ static void check_stage(unsigned *seed, const struct patch *patch, const uint8_t
             bytes += range->data.len;
         }
         assert_true(bytes <= bytes_max);
-        patch_part_done(&part);
+        free(part.ranges);
     }
     assert_int_equal(patch_append(&again, at, append.data, append.len), ERR_OK);
     assert_int_equal(patch_apply(&again, base, base_bytes, &out), ERR_OK);

@@ -2,7 +2,7 @@
  *
  * Tests of fs/mount/publish_when: which FLUSH publishes.
  */
-#include "fs/mount/files/publish_when.h"
+#include "fs/mount/files/handle.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

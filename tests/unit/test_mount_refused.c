@@ -15,13 +15,13 @@ static void missing_bytes_can_be_written_in_pieces_from_the_start_on(void **stat
     (void)state;
     struct refused refused = {0};
     refused_write(&refused, 100, 50, ERR_QUOTA);
-    refused_is_written(&refused, 120, 30); /* leaves a hole */
+    refused_note_write(&refused, 120, 30); /* leaves a hole */
     assert_int_equal(refused.err, ERR_QUOTA);
-    refused_is_written(&refused, 0, 100);
-    refused_is_written(&refused, 90, 20);
-    refused_is_written(&refused, 110, 39);
+    refused_note_write(&refused, 0, 100);
+    refused_note_write(&refused, 90, 20);
+    refused_note_write(&refused, 110, 39);
     assert_int_equal(refused.err, ERR_QUOTA);
-    refused_is_written(&refused, 149, 1);
+    refused_note_write(&refused, 149, 1);
     assert_int_equal(refused.err, ERR_OK);
 }
 
@@ -31,9 +31,9 @@ static void several_refused_writes_are_one_missing_part(void **state)
     struct refused refused = {0};
     refused_write(&refused, 100, 10, ERR_FILE_TOO_BIG);
     refused_write(&refused, 50, 10, ERR_FILE_TOO_BIG);
-    refused_is_written(&refused, 50, 50);
+    refused_note_write(&refused, 50, 50);
     assert_int_equal(refused.err, ERR_FILE_TOO_BIG);
-    refused_is_written(&refused, 100, 10);
+    refused_note_write(&refused, 100, 10);
     assert_int_equal(refused.err, ERR_OK);
 }
 
@@ -42,9 +42,9 @@ static void a_file_that_ends_before_the_missing_part_does_not_lack_it(void **sta
     (void)state;
     struct refused refused = {0};
     refused_write(&refused, 100, 10, ERR_FILE_TOO_BIG);
-    refused_is_truncated(&refused, 101);
+    refused_note_truncate(&refused, 101);
     assert_int_equal(refused.err, ERR_FILE_TOO_BIG);
-    refused_is_truncated(&refused, 100);
+    refused_note_truncate(&refused, 100);
     assert_int_equal(refused.err, ERR_OK);
 }
 
@@ -54,15 +54,15 @@ static void a_refused_length_is_forgotten_with_the_next_change(void **state)
     struct refused refused = {0};
     refused_length(&refused, ERR_FILE_TOO_BIG);
     assert_int_equal(refused.err, ERR_FILE_TOO_BIG);
-    refused_is_written(&refused, 0, 1);
+    refused_note_write(&refused, 0, 1);
     assert_int_equal(refused.err, ERR_OK);
     refused_length(&refused, ERR_FILE_TOO_BIG);
-    refused_is_truncated(&refused, 1000);
+    refused_note_truncate(&refused, 1000);
     assert_int_equal(refused.err, ERR_OK);
     /* Forgetting the refused length must not hide a refused write. */
     refused_write(&refused, 100, 10, ERR_QUOTA);
     refused_length(&refused, ERR_FILE_TOO_BIG);
-    refused_is_written(&refused, 0, 1);
+    refused_note_write(&refused, 0, 1);
     assert_int_equal(refused.err, ERR_QUOTA);
 }
 

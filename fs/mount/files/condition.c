@@ -18,7 +18,7 @@
 
 #define CONDITIONS_MAX 4096u
 #define LINEAGE_MAX    4u  /* processes recorded: setfattr, two sudo processes and the shell */
-#define ABOVE_MAX      32u /* ancestors of a writer that are checked */
+#define ANCESTORS_MAX  32u /* ancestors of a writer that are checked */
 
 /* How long a condition still applies to the thread that set it after another thread has consumed it. */
 #define CONSUMED_MS 10000u
@@ -34,7 +34,7 @@ struct condition {
     uint64_t ino;
     uint32_t version;
     struct process_id thread; /* tgid holds the tid; 0: unknown, in another pid namespace */
-    struct process_id lineage[LINEAGE_MAX]; /* the process of this thread, its parent, and so on */
+    struct process_id lineage[LINEAGE_MAX]; /* the thread's process, its parent, and so on */
     uint64_t consumed_ms; /* CLOCK_MONOTONIC when another thread consumed it; else 0 */
     uint64_t parent;
     char name[NAME_BYTES_SHOWN + 1]; /* in `parent`; empty: unknown */
@@ -45,8 +45,6 @@ static void condition_free(struct mount *mount, struct condition *condition)
     DL_DELETE2(mount->conditions, condition, previous, next);
     free(condition);
 }
-
-/* ---- owners ---- */
 
 static void lineage_find(pid_t tid, struct process_id *lineage)
 {
@@ -88,11 +86,11 @@ static bool has_expired(const struct condition *condition)
            (owner == NULL || (owner == &condition->lineage[0] && !is_alive(&condition->thread)));
 }
 
-/* True if `above` is this process or one of its ancestors. */
-static bool is_below(pid_t tgid, pid_t above)
+/* True if `ancestor` is this process or one of its ancestors. */
+static bool descends_from(pid_t tgid, pid_t ancestor)
 {
-    for (size_t i = 0; i < ABOVE_MAX && tgid != 0; i++) {
-        if (tgid == above) {
+    for (size_t i = 0; i < ANCESTORS_MAX && tgid != 0; i++) {
+        if (tgid == ancestor) {
             return true;
         }
         tgid = process_parent(tgid);
@@ -121,23 +119,16 @@ static enum match match_of(const struct condition *condition, pid_t tid, pid_t t
     if (owner->tgid == tgid) {
         return MATCH_PROCESS;
     }
-    return is_below(tgid, owner->tgid) ? MATCH_ANCESTOR : MATCH_NONE;
+    return descends_from(tgid, owner->tgid) ? MATCH_ANCESTOR : MATCH_NONE;
 }
 
-/* ---- matching files ---- */
-
-static bool has_its_name(const struct condition *condition, const struct inode *inode)
+/* True if the condition was set on this file, or on an earlier file of the same name. */
+static bool applies_to_file(const struct condition *condition, const struct inode *inode)
 {
-    return condition->name[0] != '\0' &&
-           inode_is_named(inode, condition->parent, condition->name, strlen(condition->name));
+    size_t len = strlen(condition->name);
+    return condition->ino == inode->ino ||
+           (len > 0 && inode_is_named(inode, condition->parent, condition->name, len));
 }
-
-static bool is_about(const struct condition *condition, const struct inode *inode)
-{
-    return condition->ino == inode->ino || has_its_name(condition, inode);
-}
-
-/* ---- use ---- */
 
 /* True if `condition` replaces `old`. That is the case if the same thread set both. It is also the case if the process
  * that set `old` has exited, and `old` has passed to the new thread's process or one of its ancestors. */
@@ -157,10 +148,7 @@ static bool replaces(const struct condition *condition, const struct condition *
 
 enum err condition_set(struct mount *mount, const struct inode *inode, pid_t tid, uint32_t version)
 {
-    struct condition *condition = calloc(1, sizeof *condition);
-    struct condition *other = NULL;
-    struct condition *next = NULL;
-    size_t count = 0;
+    struct condition *condition = malloc(sizeof *condition);
     if (condition == NULL) {
         return ERR_MEMORY;
     }
@@ -172,9 +160,13 @@ enum err condition_set(struct mount *mount, const struct inode *inode, pid_t tid
     if (inode->name != NULL) {
         (void)snprintf(condition->name, sizeof condition->name, "%s", inode->name);
     }
+
+    struct condition *other = NULL;
+    struct condition *next = NULL;
+    size_t count = 0;
     DL_FOREACH_SAFE2(mount->conditions, other, next, next)
     {
-        if (has_expired(other) || (is_about(other, inode) && replaces(condition, other))) {
+        if (has_expired(other) || (applies_to_file(other, inode) && replaces(condition, other))) {
             condition_free(mount, other);
         } else {
             count++;
@@ -198,7 +190,7 @@ enum condition_found condition_take(struct mount *mount, const struct inode *ino
     pid_t tgid = 0;
     DL_FOREACH_SAFE2(mount->conditions, condition, next, next)
     {
-        if (!is_about(condition, inode)) {
+        if (!applies_to_file(condition, inode)) {
             continue;
         }
         if (has_expired(condition)) {

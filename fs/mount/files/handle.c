@@ -6,11 +6,9 @@
 
 #include <fcntl.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include <utlist.h>
 
-#include "common/check.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/version.h"
@@ -22,23 +20,22 @@
 
 struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, pid_t tid)
 {
-    struct handle *handle = calloc(1, sizeof *handle);
+    struct handle *handle = malloc(sizeof *handle);
     if (handle == NULL) {
         return NULL;
     }
-    handle->inode = inode;
-    handle->flags = flags;
-    handle->opened_ms = uv_now(mount->loop);
-    handle->opened_mark = mount->change_count;
-    handle->opened_mzxid = inode->attr.mzxid;
-    /* Most readers need no FLUSH. Readers of a file with byte-range locks do, because a process releases such locks at
-     * its first close(2). */
-    handle->flushes = handle_may_change(flags) || inode->has_range_locks;
-    handle->opener_tid = tid;
-    handle->opener.pidfd = -1;
-    if (handle_may_change(flags)) {
-        handle->opener = process_open(tid);
-    }
+    *handle = (struct handle){
+        .inode = inode,
+        .flags = flags,
+        .opened_ms = uv_now(mount->loop),
+        .opened_mark = mount->change_count,
+        .opened_mzxid = inode->attr.mzxid,
+        /* Most readers need no FLUSH. Readers of a file with byte-range locks do, because a process releases such
+         * locks at its first close(2). */
+        .flushes = handle_may_change(flags) || inode->has_range_locks,
+        .opener_tid = tid,
+        .opener = handle_may_change(flags) ? process_open(tid) : (struct process){.pidfd = -1},
+    };
     if ((flags & O_ACCMODE) == O_RDWR) {
         mapped_open(mount, inode);
     }
@@ -154,37 +151,36 @@ static void drop_gone_writers(struct handle *handle)
     handle->writer_count = kept;
 }
 
+static bool has_writer(const struct handle *handle, pid_t tgid)
+{
+    for (size_t i = 0; i < handle->writer_count; i++) {
+        if (handle->writers[i].tgid == tgid) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void handle_note_write(struct handle *handle, pid_t tid)
 {
     handle->written = true;
-    if (tid == 0) {
+    /* Most callers lead their thread group, so trying the tid first saves reading /proc. */
+    if (tid == 0 || has_writer(handle, tid)) {
         return;
-    }
-    /* Most callers lead their thread group, so try the tid before reading /proc. */
-    for (size_t i = 0; i < handle->writer_count; i++) {
-        if (handle->writers[i].tgid == tid) {
-            return;
-        }
     }
     if (handle->writer_count == HANDLE_WRITERS_MAX) {
         drop_gone_writers(handle);
     }
-    if (handle->writer_count == HANDLE_WRITERS_MAX) {
-        handle->writers_unknown = true;
-        return;
-    }
-    struct process writer = process_open(tid);
+    struct process writer = handle->writer_count < HANDLE_WRITERS_MAX
+                                ? process_open(tid)
+                                : (struct process){.pidfd = -1};
     if (writer.pidfd < 0) {
         handle->writers_unknown = true;
-        return;
+    } else if (has_writer(handle, writer.tgid)) {
+        process_close(&writer);
+    } else {
+        handle->writers[handle->writer_count++] = writer;
     }
-    for (size_t i = 0; i < handle->writer_count; i++) {
-        if (handle->writers[i].tgid == writer.tgid) {
-            process_close(&writer);
-            return;
-        }
-    }
-    handle->writers[handle->writer_count++] = writer;
 }
 
 void handle_note_page(struct inode *inode)
@@ -214,8 +210,8 @@ static bool has_copy(const struct mount *mount, const struct handle *handle, pid
 /* True if no process that could have inherited the descriptor still has it open. Checks the opener and its children. If
  * another process causes the FLUSH (the "flusher"), also checks the flusher, its children, its parent and its
  * siblings. */
-static bool is_closed_for_good(const struct mount *mount, const struct handle *handle,
-                               pid_t flusher)
+static bool is_last_copy_closed(const struct mount *mount, const struct handle *handle,
+                                pid_t flusher)
 {
     pid_t opener = handle->opener.tgid;
     if (flusher == 0 || opener == 0 || has_copy(mount, handle, opener)) {
@@ -255,20 +251,25 @@ struct publish_question handle_question(const struct mount *mount, struct handle
     /* Skip /proc if the answer is already clear. */
     bool is_decided = handle->written && question.flusher == question.opener;
     question.closed = !is_decided && !question.opener_gone && question.writers_alive == 0 &&
-                      is_closed_for_good(mount, handle, question.flusher);
+                      is_last_copy_closed(mount, handle, question.flusher);
     return question;
+}
+
+bool publish_at_flush(const struct publish_question *question)
+{
+    if (question->flusher == 0 || question->writers_alive > 0) {
+        return false;
+    }
+    bool is_opener = question->opener != 0 && question->flusher == question->opener;
+    bool replaces_opener = question->opener_gone && question->flusher_wrote;
+    return question->closed || (question->written && (is_opener || replaces_opener));
 }
 
 bool handle_is_abandoned(const struct mount *mount, const struct handle *handle, pid_t tid)
 {
-    bool has_begun = handle->truncated && !handle->written;
-    return (has_begun || (handle->is_conditional && handle_has_changes(handle))) &&
-           process_is_killed(tid) && is_closed_for_good(mount, handle, process_tgid(tid));
-}
-
-static void handle_note_removed(struct inode *inode)
-{
-    inode->gone = inode->gone || inode->handles != NULL || inode->nlookup[FACE_DIR] > 0;
+    bool is_only_truncated = handle->truncated && !handle->written;
+    return (is_only_truncated || (handle->is_conditional && handle_has_changes(handle))) &&
+           process_is_killed(tid) && is_last_copy_closed(mount, handle, process_tgid(tid));
 }
 
 void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len)
@@ -277,7 +278,7 @@ void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name
     DL_FOREACH2(mount->handles, handle, all_next)
     {
         if (inode_is_named(handle->inode, parent, name, name_len)) {
-            handle_note_removed(handle->inode);
+            handle->inode->gone = true;
         }
     }
 }

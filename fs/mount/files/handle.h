@@ -10,7 +10,6 @@
 
 #include "fs/mount/base/caller.h"
 #include "fs/mount/base/process.h"
-#include "fs/mount/files/publish_when.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
 
@@ -23,7 +22,7 @@ struct handle {
     struct handle *next;
     struct handle *all_previous; /* in mount->handles */
     struct handle *all_next;
-    uint64_t nodeid;         /* kinode that counts this handle as open (version.h); 0: none */
+    uint64_t nodeid;         /* the kinode that was opened (version.h); 0: none */
     bool keeps_version;      /* reads that kinode's version; false: sees every change of the file */
     uint64_t contents_asked; /* kinode->contents at the opener's last GETATTR */
     bool is_locker;          /* a lock was requested through this handle */
@@ -58,14 +57,13 @@ struct handle {
     struct owned *owned;   /* lifetime.c: the node removed at its close, or NULL */
 };
 
-/* tid: the opening thread. NULL: no memory. */
+/* Registers a file that thread `tid` has opened. NULL: no memory. */
 struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, pid_t tid);
 void handle_close(struct mount *mount, struct handle *handle);
-
 void handle_close_all(struct mount *mount);
 
-/* True if the kinode has readers or writers and all were opened a moment ago by threads other than `tid`. They will
- * probably close it soon. */
+/* True if the kinode will probably be unused soon: it has readers or writers, and threads other than `tid` opened all
+ * of them a moment ago. */
 bool handle_users_may_leave(const struct mount *mount, const struct inode *inode,
                             const struct kinode *kinode, pid_t tid);
 
@@ -92,9 +90,30 @@ void handle_note_write(struct handle *handle, pid_t tid);
  * handle with a mapping, not necessarily the writer's. */
 void handle_note_page(struct inode *inode);
 
-/* Collects the input of publish_at_flush for a FLUSH by this thread. */
+/* The facts about one FLUSH of one open file. */
+struct publish_question {
+    bool written;         /* the file has unpublished writes; O_TRUNC alone does not count */
+    bool closed;          /* the file has unpublished changes, and the last descriptor is closed */
+    int32_t flusher;      /* tgid; 0: unknown (another pid namespace) */
+    int32_t opener;       /* tgid; 0: unknown */
+    bool opener_gone;     /* the opener has exited */
+    bool flusher_wrote;   /* the flusher is among the writers */
+    size_t writers_alive; /* processes other than the flusher that wrote and still run */
+};
+
+/* Collects the facts about a FLUSH by this thread. */
 struct publish_question handle_question(const struct mount *mount, struct handle *handle,
                                         pid_t tid);
+
+/* Decides whether a FLUSH publishes (docs/filesystem.md, "When a file is published"). False: the file is published at
+ * RELEASE at the latest. Pure.
+ *
+ * The kernel sends a FLUSH for each close of each copy of a descriptor. Shells close a copy before anything is
+ * written, and `{ cat a; cat b; } > f` closes one after each cat, so publishing every time would show half files. A
+ * file is complete when its opener closes it and no other writer of the descriptor still runs. A program that passes
+ * the file to a child as output may close it before the child writes. The file is then complete when the last copy is
+ * closed. */
+bool publish_at_flush(const struct publish_question *question);
 
 /* Call when a local operation has removed or replaced a node, while the cached inode still has this name. Marks the
  * node as gone if it is open; programs can keep using it. */
@@ -111,7 +130,7 @@ bool handle_has_changes(const struct handle *handle);
  * `lost`. */
 enum err handle_resize(struct handle *handle, off_t length);
 
-/* These tell all handles of the inode what became of their changes:
+/* These record the outcome of the changes in all handles of the inode:
  * - sent: the changes are in flight.
  * - failed: the publish failed. Returns false if all handles that made the changes are closed.
  * - lost: the changes were a new content, which is lost with this error.

@@ -7,7 +7,6 @@
  */
 #include "fs/mount/files/mapped.h"
 
-#include <fcntl.h>
 #include <stdlib.h>
 
 #include <utlist.h>
@@ -60,27 +59,27 @@ void mapped_written(struct inode *inode, uint64_t offset, const void *bytes, siz
 
 /* ---- writeback ---- */
 
-struct place {
+struct target {
     struct mount *mount;
     struct inode *inode;
 };
 
-static enum err changed(void *arg, uint64_t offset, const void *bytes, size_t len)
+static enum err write_changed(void *arg, uint64_t offset, const void *bytes, size_t len)
 {
-    const struct place *place = arg;
-    return publish_write(place->mount, place->inode, offset, bytes, len);
+    const struct target *target = arg;
+    return publish_write(target->mount, target->inode, offset, bytes, len);
 }
 
 enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset, const void *bytes,
                       size_t len)
 {
     struct mapped *mapped = inode->mapped;
-    struct place place = {.mount = mount, .inode = inode};
+    struct target target = {.mount = mount, .inode = inode};
     if (mapped == NULL) {
-        return changed(&place, offset, bytes, len);
+        return publish_write(mount, inode, offset, bytes, len);
     }
     mapped->written = true;
-    return pages_write_back(&mapped->pages, offset, bytes, len, changed, &place);
+    return pages_write_back(&mapped->pages, offset, bytes, len, write_changed, &target);
 }
 
 bool mapped_is_written(const struct inode *inode)

@@ -12,8 +12,6 @@
 #include "common/err.h"
 #include "fs/mount/nodes/inode.h"
 
-struct mapped;
-
 /* Call at the open and the close of a handle that can be mapped for writing. */
 void mapped_open(struct mount *mount, struct inode *inode);
 void mapped_close(struct inode *inode);
@@ -33,9 +31,9 @@ enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset,
 bool mapped_is_written(const struct inode *inode);
 void mapped_is_published(struct inode *inode);
 
-/* These make the kernel write back and drop cached pages; answers and the waiters of order.h wait for that. False:
- * there are no such pages and no invalidation is in flight. mapped_forget acts on any file. mapped_write_back_of acts
- * only if the file may have a writable mapping. mapped_write_back acts on all such files. */
+/* These queue an invalidation, which makes the kernel write back and drop its cached pages (order.h). False: the file
+ * has no cached pages and no invalidation in flight. mapped_forget acts on any file. mapped_write_back_of acts only if
+ * the file may have a writable mapping. mapped_write_back acts on all such files. */
 bool mapped_forget(struct mount *mount, struct inode *inode);
 bool mapped_write_back_of(struct mount *mount, struct inode *inode);
 void mapped_write_back(struct mount *mount);

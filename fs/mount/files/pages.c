@@ -9,13 +9,14 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-/* Every other page size is a multiple of this. */
-#define PAGE_SIZE 4096u
+/* The page size of every machine is a multiple of this. */
+#define PAGE_BYTES 4096u
 
 /* A page with this many changed bytes is taken as one run from the first change to the last. Otherwise bytes that
  * match by chance would split it into many runs. */
-#define DENSE_BYTES (PAGE_SIZE / 8 * 7)
+#define DENSE_BYTES (PAGE_BYTES / 8 * 7)
 
 void pages_done(struct pages *pages)
 {
@@ -27,7 +28,7 @@ void pages_done(struct pages *pages)
 /* Makes room for the pages before `end`. */
 static bool reserve(struct pages *pages, uint64_t end)
 {
-    size_t count = (size_t)((end + PAGE_SIZE - 1) / PAGE_SIZE);
+    size_t count = (size_t)((end + PAGE_BYTES - 1) / PAGE_BYTES);
     if (count <= pages->count) {
         return true;
     }
@@ -36,7 +37,7 @@ static bool reserve(struct pages *pages, uint64_t end)
         return false;
     }
     pages->known = known;
-    uint8_t *bytes = realloc(pages->bytes, count * PAGE_SIZE);
+    uint8_t *bytes = realloc(pages->bytes, count * PAGE_BYTES);
     if (bytes == NULL) {
         return false;
     }
@@ -46,32 +47,27 @@ static bool reserve(struct pages *pages, uint64_t end)
     return true;
 }
 
-static size_t smaller(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Stores a page, padded with zeros after `len`. */
-static void keep(struct pages *pages, size_t page, const uint8_t *bytes, size_t len)
+static void store_page(struct pages *pages, size_t page, const uint8_t *bytes, size_t len)
 {
-    uint8_t *to = pages->bytes + page * PAGE_SIZE;
+    uint8_t *to = pages->bytes + page * PAGE_BYTES;
     if (len > 0) {
         memcpy(to, bytes, len);
     }
-    memset(to + len, 0, PAGE_SIZE - len);
+    memset(to + len, 0, PAGE_BYTES - len);
     pages->known[page] = 1;
 }
 
 void pages_given(struct pages *pages, uint64_t offset, const void *bytes, size_t len, size_t size)
 {
     const uint8_t *from = bytes;
-    if (offset % PAGE_SIZE != 0 || !reserve(pages, offset + size)) {
+    if (offset % PAGE_BYTES != 0 || !reserve(pages, offset + size)) {
         return;
     }
-    size_t page = (size_t)(offset / PAGE_SIZE);
-    for (size_t at = 0; at < size; at += PAGE_SIZE) {
-        size_t there = at < len ? smaller(len - at, PAGE_SIZE) : 0;
-        keep(pages, page++, there > 0 ? from + at : NULL, there);
+    size_t page = (size_t)(offset / PAGE_BYTES);
+    for (size_t at = 0; at < size; at += PAGE_BYTES) {
+        size_t page_len = at < len ? MIN(len - at, PAGE_BYTES) : 0;
+        store_page(pages, page++, page_len > 0 ? from + at : NULL, page_len);
     }
 }
 
@@ -82,15 +78,15 @@ void pages_written(struct pages *pages, uint64_t offset, const void *bytes, size
         return;
     }
     while (len > 0) {
-        size_t page = (size_t)(offset / PAGE_SIZE);
-        size_t there = smaller(len, PAGE_SIZE - (size_t)(offset % PAGE_SIZE));
-        if (pages->known[page] != 0 || there == PAGE_SIZE) {
-            memcpy(pages->bytes + offset, from, there);
+        size_t page = (size_t)(offset / PAGE_BYTES);
+        size_t page_len = MIN(len, PAGE_BYTES - (size_t)(offset % PAGE_BYTES));
+        if (pages->known[page] != 0 || page_len == PAGE_BYTES) {
+            memcpy(pages->bytes + offset, from, page_len);
             pages->known[page] = 1;
         } /* Else the kernel first reads the rest of the page, which makes it known. */
-        from += there;
-        offset += there;
-        len -= there;
+        from += page_len;
+        offset += page_len;
+        len -= page_len;
     }
 }
 
@@ -101,7 +97,7 @@ struct run {
     size_t end;
 };
 
-/* The first run of differing bytes from `start` on; empty if there is none. */
+/* The first run of differing bytes from `start` on; empty if page_len is none. */
 static struct run next_run(const uint8_t *old, const uint8_t *new, size_t start, size_t len)
 {
     while (start < len && old[start] == new[start]) {
@@ -122,7 +118,7 @@ static struct run dense_run(const uint8_t *old, const uint8_t *new, size_t len)
     size_t changed = 0;
     for (size_t i = 0; i < len; i++) {
         if (old[i] != new[i]) {
-            all.start = smaller(all.start, i);
+            all.start = MIN(all.start, i);
             all.end = i + 1;
             changed++;
         }
@@ -131,29 +127,25 @@ static struct run dense_run(const uint8_t *old, const uint8_t *new, size_t len)
 }
 
 enum err pages_write_back(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
-                          enum err (*changed)(void *arg, uint64_t offset, const void *bytes,
-                                              size_t len),
-                          void *arg)
+                          pages_changed_fn *changed, void *arg)
 {
     const uint8_t *new = bytes;
     enum err err = ERR_OK;
-    for (size_t at = 0; at < len && err == ERR_OK; at += PAGE_SIZE) {
-        size_t page = (size_t)((offset + at) / PAGE_SIZE);
-        size_t there = smaller(len - at, PAGE_SIZE);
-        if (offset % PAGE_SIZE != 0 || page >= pages->count || pages->known[page] == 0) {
-            err = changed(arg, offset + at, new + at, there);
+    for (size_t at = 0; at < len && err == ERR_OK; at += PAGE_BYTES) {
+        size_t page = (size_t)((offset + at) / PAGE_BYTES);
+        size_t page_len = MIN(len - at, PAGE_BYTES);
+        if (offset % PAGE_BYTES != 0 || page >= pages->count || pages->known[page] == 0) {
+            err = changed(arg, offset + at, new + at, page_len);
             continue;
         }
-        const uint8_t *old = pages->bytes + page * PAGE_SIZE;
-        struct run run = dense_run(old, new + at, there);
-        if (run.end > run.start) {
-            err = changed(arg, offset + at + run.start, new + at + run.start, run.end - run.start);
-            continue;
+        const uint8_t *old = pages->bytes + page * PAGE_BYTES;
+        struct run run = dense_run(old, new + at, page_len);
+        if (run.end == run.start) {
+            run = next_run(old, new + at, 0, page_len);
         }
-        run = next_run(old, new + at, 0, there);
         while (run.end > run.start && err == ERR_OK) {
             err = changed(arg, offset + at + run.start, new + at + run.start, run.end - run.start);
-            run = next_run(old, new + at, run.end, there);
+            run = next_run(old, new + at, run.end, page_len);
         }
     }
     if (err == ERR_OK) {

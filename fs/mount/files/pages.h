@@ -29,9 +29,9 @@ void pages_given(struct pages *pages, uint64_t offset, const void *bytes, size_t
 /* Records a write(2) that also went into the page cache. */
 void pages_written(struct pages *pages, uint64_t offset, const void *bytes, size_t len);
 
+typedef enum err pages_changed_fn(void *arg, uint64_t offset, const void *bytes, size_t len);
+
 /* Handles a writeback. Calls `changed` for each run of modified bytes, and for the whole of an unknown page. Stops
  * at the first error and returns it, leaving the copy unchanged. */
 enum err pages_write_back(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
-                          enum err (*changed)(void *arg, uint64_t offset, const void *bytes,
-                                              size_t len),
-                          void *arg);
+                          pages_changed_fn *changed, void *arg);

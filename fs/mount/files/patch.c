@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "common/limits.h"
@@ -49,11 +50,8 @@ bool patch_needs_base(const struct patch *patch)
 static uint64_t length_before_append(const struct patch *patch, uint64_t base_bytes)
 {
     uint64_t length = patch->truncate ? patch->truncate_bytes : base_bytes;
-    if (patch->range_count > 0) {
-        uint64_t end = range_end(&patch->ranges[patch->range_count - 1]);
-        length = end > length ? end : length;
-    }
-    return length;
+    size_t count = patch->range_count;
+    return count > 0 ? MAX(length, range_end(&patch->ranges[count - 1])) : length;
 }
 
 uint64_t patch_length(const struct patch *patch, uint64_t base_bytes)
@@ -134,12 +132,11 @@ static enum err range_extend(struct patch_range *range, uint64_t offset, const v
 
 /* Merges the ranges [first, last) and the write into one range. */
 static enum err range_merge(struct patch *patch, size_t first, size_t last, uint64_t offset,
-                            const struct buffer *bytes)
+                            const void *bytes, size_t len)
 {
     struct patch_range *ranges = patch->ranges;
-    uint64_t start = ranges[first].offset < offset ? ranges[first].offset : offset;
-    uint64_t end = range_end(&ranges[last - 1]);
-    end = end > offset + bytes->len ? end : offset + bytes->len;
+    uint64_t start = MIN(ranges[first].offset, offset);
+    uint64_t end = MAX(range_end(&ranges[last - 1]), offset + len);
 
     struct buffer merged = {0};
     uint8_t *to = buffer_reserve(&merged, (size_t)(end - start));
@@ -151,7 +148,7 @@ static enum err range_merge(struct patch *patch, size_t first, size_t last, uint
         memcpy(to + (ranges[i].offset - start), ranges[i].bytes.data, ranges[i].bytes.len);
         buffer_done(&ranges[i].bytes);
     }
-    memcpy(to + (offset - start), bytes->data, bytes->len);
+    memcpy(to + (offset - start), bytes, len);
     ranges[first] = (struct patch_range){.offset = start, .bytes = merged};
     memmove(&ranges[first + 1], &ranges[last], (patch->range_count - last) * sizeof *ranges);
     patch->range_count -= last - first - 1;
@@ -171,8 +168,7 @@ static enum err range_write(struct patch *patch, uint64_t offset, const void *by
     if (last == first + 1 && patch->ranges[first].offset <= offset) {
         return range_extend(&patch->ranges[first], offset, bytes, len);
     }
-    const struct buffer view = {.data = (uint8_t *)(uintptr_t)bytes, .len = len};
-    return range_merge(patch, first, last, offset, &view);
+    return range_merge(patch, first, last, offset, bytes, len);
 }
 
 /* Drops the data at and after offset `bytes`. */
@@ -181,9 +177,7 @@ static void ranges_clip(struct patch *patch, uint64_t bytes)
     while (patch->range_count > 0) {
         struct patch_range *range = &patch->ranges[patch->range_count - 1];
         if (range->offset < bytes) {
-            if (range_end(range) > bytes) {
-                range->bytes.len = (size_t)(bytes - range->offset);
-            }
+            range->bytes.len = (size_t)(MIN(range_end(range), bytes) - range->offset);
             return;
         }
         buffer_done(&range->bytes);
@@ -192,7 +186,7 @@ static void ranges_clip(struct patch *patch, uint64_t bytes)
 }
 
 /* Turns the appended bytes into a range at the known end of the data (invariant 2, at the top of this file). */
-static enum err append_fold(struct patch *patch, uint64_t base_bytes)
+static enum err turn_append_into_range(struct patch *patch, uint64_t base_bytes)
 {
     if (patch->append.len == 0) {
         return ERR_OK;
@@ -215,7 +209,7 @@ enum err patch_truncate(struct patch *patch, struct patch_place place, uint64_t 
     if (bytes == 0) {
         buffer_done(&patch->append);
     }
-    enum err err = append_fold(patch, place.base_bytes);
+    enum err err = turn_append_into_range(patch, place.base_bytes);
     if (err != ERR_OK) {
         return err;
     }
@@ -229,12 +223,11 @@ enum err patch_truncate(struct patch *patch, struct patch_place place, uint64_t 
          * byte. */
         static const uint8_t zero = 0;
         err = range_write(patch, bytes - 1, &zero, 1);
-        if (err != ERR_OK) {
-            return err;
-        }
     }
-    patch->set_mtime = false;
-    return ERR_OK;
+    if (err == ERR_OK) {
+        patch->set_mtime = false;
+    }
+    return err;
 }
 
 enum err patch_write(struct patch *patch, struct patch_place place, uint64_t offset,
@@ -246,7 +239,7 @@ enum err patch_write(struct patch *patch, struct patch_place place, uint64_t off
     if (offset > place.bytes_max || len > place.bytes_max - offset) {
         return ERR_FILE_TOO_BIG;
     }
-    enum err err = append_fold(patch, place.base_bytes);
+    enum err err = turn_append_into_range(patch, place.base_bytes);
     if (err == ERR_OK) {
         err = range_write(patch, offset, bytes, len);
     }
@@ -272,56 +265,43 @@ enum err patch_append(struct patch *patch, struct patch_place place, const void 
     return err;
 }
 
-/* Lengthens with zeros to `len`, if shorter. */
-static enum err buffer_lengthen(struct buffer *buffer, size_t len)
-{
-    if (buffer->len < len) {
-        uint8_t *to = buffer_reserve(buffer, len - buffer->len);
-        if (to == NULL) {
-            return ERR_MEMORY;
-        }
-        memset(to, 0, len - buffer->len);
-        buffer->len = len;
-    }
-    return ERR_OK;
-}
-
 enum err patch_apply(const struct patch *patch, const void *base, size_t base_bytes,
                      struct buffer *out)
 {
-    buffer_clear(out);
     size_t length = (size_t)patch_length(patch, base_bytes);
-    if (length > 0 && buffer_reserve(out, length) == NULL) {
+    buffer_clear(out);
+    if (length == 0) {
+        return ERR_OK;
+    }
+    uint8_t *bytes = buffer_reserve(out, length);
+    if (bytes == NULL) {
         return ERR_MEMORY;
     }
-    size_t start = patch->truncate ? (size_t)patch->truncate_bytes : base_bytes;
-    enum err err = buffer_append(out, base, start < base_bytes ? start : base_bytes);
-    if (err == ERR_OK) {
-        err = buffer_lengthen(out, start);
-    }
-    for (size_t i = 0; i < patch->range_count && err == ERR_OK; i++) {
-        const struct patch_range *range = &patch->ranges[i];
-        err = buffer_lengthen(out, (size_t)range_end(range));
-        if (err == ERR_OK) {
-            memcpy(out->data + range->offset, range->bytes.data, range->bytes.len);
-        }
-    }
-    if (err == ERR_OK) {
-        err = buffer_append(out, patch->append.data, patch->append.len);
-    }
-    CHECK(err != ERR_OK || out->len == length);
-    return err;
+    patch_read_base(base, base_bytes, 0, bytes, length);
+    patch_apply_range(patch, base_bytes, 0, bytes, length);
+    out->len = length;
+    return ERR_OK;
 }
 
-/* Copies the overlap of `data`, which starts at `from`, into the part at `offset`. */
-static void overlay(uint64_t offset, uint8_t *bytes, size_t len, uint64_t from,
-                    const struct buffer *data)
+/* `bytes` holds the file from `offset` on, `data` from `from` on. Copies their overlap into `bytes`. */
+static void copy_overlap(uint64_t offset, uint8_t *bytes, size_t len, uint64_t from,
+                         const struct buffer *data)
 {
-    uint64_t begin = from > offset ? from : offset;
-    uint64_t end = from + data->len < offset + len ? from + data->len : offset + len;
+    uint64_t begin = MAX(from, offset);
+    uint64_t end = MIN(from + data->len, offset + len);
     if (begin < end) {
         memcpy(bytes + (begin - offset), data->data + (begin - from), (size_t)(end - begin));
     }
+}
+
+void patch_read_base(const uint8_t *base, size_t base_bytes, uint64_t offset, uint8_t *bytes,
+                     size_t len)
+{
+    size_t copied = offset < base_bytes ? (size_t)MIN(base_bytes - offset, len) : 0;
+    if (copied > 0) {
+        memcpy(bytes, base + offset, copied);
+    }
+    memset(bytes + copied, 0, len - copied);
 }
 
 void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t offset,
@@ -331,13 +311,11 @@ void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t 
         uint64_t kept = patch->truncate_bytes > offset ? patch->truncate_bytes - offset : 0;
         memset(bytes + kept, 0, len - (size_t)kept);
     }
-    for (size_t i = range_find(patch, offset); i < patch->range_count; i++) {
-        if (patch->ranges[i].offset >= offset + len) {
-            break;
-        }
-        overlay(offset, bytes, len, patch->ranges[i].offset, &patch->ranges[i].bytes);
+    for (size_t i = range_find(patch, offset);
+         i < patch->range_count && patch->ranges[i].offset < offset + len; i++) {
+        copy_overlap(offset, bytes, len, patch->ranges[i].offset, &patch->ranges[i].bytes);
     }
-    overlay(offset, bytes, len, length_before_append(patch, base_bytes), &patch->append);
+    copy_overlap(offset, bytes, len, length_before_append(patch, base_bytes), &patch->append);
 }
 
 enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes)
@@ -365,63 +343,22 @@ enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes
 
 /* ---- wire ---- */
 
-/* Allocates `count` ranges in one block: the pointers, then the structs. */
-static Wire__Range **ranges_new(size_t count)
-{
-    return malloc(count * (sizeof(Wire__Range *) + sizeof(Wire__Range)));
-}
-
-/* Fills the n-th of `count` ranges. */
-static void ranges_set(Wire__Range **ranges, size_t count, size_t n, uint64_t offset,
-                       ProtobufCBinaryData data)
-{
-    Wire__Range *range = (Wire__Range *)(void *)(ranges + count) + n;
-    wire__range__init(range);
-    range->offset = offset;
-    range->data = data;
-    ranges[n] = range;
-}
-
 enum err patch_op(const struct patch *patch, bool with_bytes, Wire__WriteOp *op)
 {
-    size_t count = with_bytes ? patch->range_count : 0;
+    Wire__StageOp all = WIRE__STAGE_OP__INIT;
+    enum err err =
+        with_bytes ? patch_part(patch, &(struct patch_cursor){0}, SIZE_MAX, &all) : ERR_OK;
     op->truncate = patch->truncate;
     op->truncate_bytes = patch->truncate_bytes;
+    op->n_ranges = all.n_ranges;
+    op->ranges = all.ranges;
+    op->append = all.append;
     op->set_mtime = patch->set_mtime;
     op->mtime_ns = patch->mtime_ns;
     op->set_atime = patch->set_atime;
     op->atime_ns = patch->atime_ns;
     op->kill_suid_sgid = patch->kill_suid_sgid;
-    op->n_ranges = 0;
-    op->ranges = NULL;
-    if (with_bytes) {
-        op->append = wire_bytes(patch->append.data, patch->append.len);
-    }
-    if (count == 0) {
-        return ERR_OK;
-    }
-    op->ranges = ranges_new(count);
-    if (op->ranges == NULL) {
-        return ERR_MEMORY;
-    }
-    for (size_t i = 0; i < count; i++) {
-        ranges_set(op->ranges, count, i, patch->ranges[i].offset,
-                   wire_bytes(patch->ranges[i].bytes.data, patch->ranges[i].bytes.len));
-    }
-    op->n_ranges = count;
-    return ERR_OK;
-}
-
-void patch_op_done(Wire__WriteOp *op)
-{
-    free(op->ranges);
-    op->ranges = NULL;
-    op->n_ranges = 0;
-}
-
-static size_t smaller(size_t a, size_t b)
-{
-    return a < b ? a : b;
+    return err;
 }
 
 enum err patch_part(const struct patch *patch, struct patch_cursor *cursor, size_t bytes_max,
@@ -430,18 +367,18 @@ enum err patch_part(const struct patch *patch, struct patch_cursor *cursor, size
     size_t left = bytes_max;
     size_t count = patch->range_count - cursor->range;
     op->n_ranges = 0;
-    op->ranges = NULL;
-    if (count > 0) {
-        op->ranges = ranges_new(count);
-        if (op->ranges == NULL) {
-            return ERR_MEMORY;
-        }
+    /* One block holds the pointers and then the structs. */
+    op->ranges = count > 0 ? malloc(count * (sizeof(Wire__Range *) + sizeof(Wire__Range))) : NULL;
+    if (count > 0 && op->ranges == NULL) {
+        return ERR_MEMORY;
     }
     while (op->n_ranges < count && left > 0) {
         const struct patch_range *range = &patch->ranges[cursor->range];
-        size_t len = smaller(range->bytes.len - cursor->range_offset, left);
-        ranges_set(op->ranges, count, op->n_ranges++, range->offset + cursor->range_offset,
-                   wire_bytes(range->bytes.data + cursor->range_offset, len));
+        size_t len = MIN(range->bytes.len - cursor->range_offset, left);
+        Wire__Range *to = (Wire__Range *)(void *)(op->ranges + count) + op->n_ranges;
+        *to = *WIRE(Range, range, .offset = range->offset + cursor->range_offset,
+                    .data = wire_bytes(range->bytes.data + cursor->range_offset, len));
+        op->ranges[op->n_ranges++] = to;
         left -= len;
         cursor->range_offset += len;
         if (cursor->range_offset == range->bytes.len) {
@@ -449,17 +386,10 @@ enum err patch_part(const struct patch *patch, struct patch_cursor *cursor, size
             cursor->range_offset = 0;
         }
     }
-    size_t len = smaller(patch->append.len - cursor->append_offset, left);
+    size_t len = MIN(patch->append.len - cursor->append_offset, left);
     if (len > 0) {
         op->append = wire_bytes(patch->append.data + cursor->append_offset, len);
         cursor->append_offset += len;
     }
     return ERR_OK;
-}
-
-void patch_part_done(Wire__StageOp *op)
-{
-    free(op->ranges);
-    op->ranges = NULL;
-    op->n_ranges = 0;
 }

@@ -38,7 +38,7 @@ struct patch {
     bool kill_suid_sgid;
 };
 
-/* Frees what the patch holds; it is empty again. */
+/* Frees the memory of the patch, which is then empty again. */
 void patch_done(struct patch *patch);
 
 bool patch_is_empty(const struct patch *patch);
@@ -72,20 +72,21 @@ enum err patch_append(struct patch *patch, struct patch_place place, const void 
 enum err patch_apply(const struct patch *patch, const void *base, size_t base_bytes,
                      struct buffer *out);
 
-/* Applies the patch in place to `bytes`, which holds [offset, offset + len) of the base data, padded with zeros past
- * its end. */
+/* patch_read_base fills `bytes` with [offset, offset + len) of the base data, padded with zeros past its end.
+ * patch_apply_range applies the patch to such bytes in place. */
+void patch_read_base(const uint8_t *base, size_t base_bytes, uint64_t offset, uint8_t *bytes,
+                     size_t len);
 void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t offset,
                        uint8_t *bytes, size_t len);
 
 /* Replaces all ranges by one that holds the whole file. ERR_MEMORY changes nothing. */
 enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes);
 
-/* Fills the times of `op`, and its data if `with_bytes`. `op` points into the patch, except for the array of ranges,
- * which the caller frees with patch_op_done. ERR_MEMORY. */
+/* Fills the times of `op`, and its data if `with_bytes`. `op` points into the patch, except for op->ranges,
+ * which the caller frees. ERR_MEMORY. */
 enum err patch_op(const struct patch *patch, bool with_bytes, Wire__WriteOp *op);
-void patch_op_done(Wire__WriteOp *op);
 
-/* A place in the ranges and the appended bytes; zeroed: the start. */
+/* A position in the ranges and the appended bytes; zeroed: the start. */
 struct patch_cursor {
     size_t range;
     size_t range_offset;
@@ -93,7 +94,6 @@ struct patch_cursor {
 };
 
 /* Fills `op` with at most bytes_max bytes from the cursor (none at the end) and advances the cursor. `op` points
- * into the patch as with patch_op; free it with patch_part_done. ERR_MEMORY. */
+ * into the patch as with patch_op, and the caller frees op->ranges. ERR_MEMORY. */
 enum err patch_part(const struct patch *patch, struct patch_cursor *cursor, size_t bytes_max,
                     Wire__StageOp *op);
-void patch_part_done(Wire__StageOp *op);

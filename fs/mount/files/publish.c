@@ -13,11 +13,10 @@
 #include "fs/mount/files/publish_internal.h"
 
 #include <stdlib.h>
-#include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
-#include "common/check.h"
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/logging.h"
@@ -80,7 +79,7 @@ struct inode *publish_find(const struct mount *mount, uint64_t parent, const cha
 
 /* ---- changes ---- */
 
-static struct publish *publish_make(struct mount *mount, struct inode *inode)
+static struct publish *publish_get_or_new(struct mount *mount, struct inode *inode)
 {
     if (inode->publish != NULL) {
         return inode->publish;
@@ -98,7 +97,8 @@ static struct publish *publish_make(struct mount *mount, struct inode *inode)
     return publish;
 }
 
-void publish_count_pending(struct publish *publish)
+/* Updates the memory totals after the pending patch has changed. */
+static void count_pending_bytes(struct publish *publish)
 {
     uint64_t bytes = patch_bytes(&publish->pending.patch);
     publish->mount->publishes->patch_bytes += bytes - publish->pending.bytes;
@@ -106,13 +106,13 @@ void publish_count_pending(struct publish *publish)
 }
 
 /* Call after each change of the pending patch, even a failed one. `length`: the file's length before. */
-static enum err changed(struct publish *publish, uint64_t length, enum err err)
+static enum err end_change(struct publish *publish, uint64_t length, enum err err)
 {
     struct inode *inode = publish->inode;
     if ((length > 0) != (publish_length(inode) > 0)) {
         stale_data_name(publish->mount, inode);
     }
-    publish_count_pending(publish);
+    count_pending_bytes(publish);
     if (err == ERR_OK) {
         publish->changed_ns = clock_realtime_ns();
         publish_view_drop(publish);
@@ -141,87 +141,90 @@ static bool is_full(const struct mount *mount, size_t len)
 
 enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t bytes)
 {
-    struct publish *publish = publish_make(mount, inode);
+    struct publish *publish = publish_get_or_new(mount, inode);
     if (publish == NULL) {
         return ERR_MEMORY;
     }
     uint64_t length = publish_length(inode);
     enum err err = patch_truncate(&publish->pending.patch, place_of(mount, inode), bytes);
     if (err == ERR_OK) {
-        refused_is_truncated(&publish->pending.refused, bytes);
+        refused_note_truncate(&publish->pending.refused, bytes);
     }
     if (err == ERR_OK && bytes == 0 && publish_length_below(inode) > 0 &&
         publish->pending.replaces_ns == 0) {
         publish->pending.replaces_ns = clock_monotonic_ns();
     }
-    return changed(publish, length, err);
+    return end_change(publish, length, err);
 }
 
-/* Merges too many ranges into one, if the base data is available. */
-static enum err collapse(struct publish *publish)
+/* True if the data that the pending patch applies to is available, or not needed. */
+static bool can_collapse(const struct publish *publish)
 {
-    if (patch_needs_base(&publish->pending.patch) && patch_needs_base(&publish->sent.patch) &&
-        content_current(publish->inode) == NULL) {
-        return ERR_LIMIT;
+    return !patch_needs_base(&publish->pending.patch) || !patch_needs_base(&publish->sent.patch) ||
+           content_current(publish->inode) != NULL;
+}
+
+enum err publish_collapse(struct publish *publish)
+{
+    struct content *below = publish_content_below(publish);
+    if (below == NULL) {
+        return ERR_MEMORY;
     }
-    struct buffer below = {0};
-    enum err err = publish_data_below(publish, &below);
-    if (err == ERR_OK) {
-        err = patch_collapse(&publish->pending.patch, below.data, below.len);
-    }
-    buffer_done(&below);
+    enum err err = patch_collapse(&publish->pending.patch, below->data, below->len);
+    content_unref(below);
+    count_pending_bytes(publish);
     return err;
 }
 
 enum err publish_write(struct mount *mount, struct inode *inode, uint64_t offset, const void *bytes,
                        size_t len)
 {
-    struct publish *publish = is_full(mount, len) ? NULL : publish_make(mount, inode);
+    struct publish *publish = is_full(mount, len) ? NULL : publish_get_or_new(mount, inode);
     if (publish == NULL) {
         return ERR_MEMORY;
     }
     uint64_t length = publish_length(inode);
     struct patch_place place = place_of(mount, inode);
     enum err err = patch_write(&publish->pending.patch, place, offset, bytes, len);
-    if (err == ERR_LIMIT) {
-        err = collapse(publish);
+    if (err == ERR_LIMIT && can_collapse(publish)) { /* The patch has too many ranges. */
+        err = publish_collapse(publish);
         if (err == ERR_OK) {
             err = patch_write(&publish->pending.patch, place, offset, bytes, len);
         }
     }
     if (err == ERR_OK) {
-        refused_is_written(&publish->pending.refused, offset, len);
+        refused_note_write(&publish->pending.refused, offset, len);
     }
-    return changed(publish, length, err);
+    return end_change(publish, length, err);
 }
 
 enum err publish_append(struct mount *mount, struct inode *inode, const void *bytes, size_t len)
 {
-    struct publish *publish = is_full(mount, len) ? NULL : publish_make(mount, inode);
+    struct publish *publish = is_full(mount, len) ? NULL : publish_get_or_new(mount, inode);
     if (publish == NULL) {
         return ERR_MEMORY;
     }
     uint64_t length = publish_length(inode);
     enum err err = patch_append(&publish->pending.patch, place_of(mount, inode), bytes, len);
     if (err == ERR_OK) {
-        refused_is_written(&publish->pending.refused, length, len);
+        refused_note_write(&publish->pending.refused, length, len);
     }
     if (err == ERR_OK && publish->append_due_ms == 0 &&
         patch_is_append_only(&publish->pending.patch)) {
         publish->append_due_ms = uv_now(mount->loop) + APPEND_DELAY_MS;
         timer_start(mount->publishes->appends, APPEND_DELAY_MS / 2);
     }
-    return changed(publish, length, err);
+    return end_change(publish, length, err);
 }
 
 enum err publish_touch(struct mount *mount, struct inode *inode)
 {
-    struct publish *publish = publish_make(mount, inode);
+    struct publish *publish = publish_get_or_new(mount, inode);
     if (publish == NULL) {
         return ERR_MEMORY;
     }
     publish_set_mtime(inode, clock_realtime_ns());
-    return changed(publish, publish_length(inode), ERR_OK);
+    return end_change(publish, publish_length(inode), ERR_OK);
 }
 
 void publish_kill_suid_sgid(struct inode *inode)
@@ -312,7 +315,7 @@ bool publish_is_of_others(const struct inode *inode, const struct handle *handle
 void publish_require_version(struct mount *mount, struct inode *inode, const struct handle *handle,
                              uint32_t version)
 {
-    struct publish *publish = publish_make(mount, inode);
+    struct publish *publish = publish_get_or_new(mount, inode);
     if (publish != NULL) {
         publish->pending.precondition =
             (struct precondition){.is_set = true, .version = version, .by = handle};
@@ -363,11 +366,11 @@ bool publish_is_ready(const struct inode *inode)
 void publish_closed(const struct handle *handle)
 {
     struct publish *publish = handle->inode->publish;
-    if (publish != NULL) {
-        publish->sent.precondition.by =
-            publish->sent.precondition.by == handle ? NULL : publish->sent.precondition.by;
-        publish->pending.precondition.by =
-            publish->pending.precondition.by == handle ? NULL : publish->pending.precondition.by;
+    if (publish != NULL && publish->sent.precondition.by == handle) {
+        publish->sent.precondition.by = NULL;
+    }
+    if (publish != NULL && publish->pending.precondition.by == handle) {
+        publish->pending.precondition.by = NULL;
     }
 }
 
@@ -382,7 +385,7 @@ void publish_guard(struct inode *inode, uint64_t fence)
 {
     if (fence != 0 && publish_is_pending(inode)) {
         uint64_t before = inode->publish->pending.fence;
-        inode->publish->pending.fence = before != 0 && before < fence ? before : fence;
+        inode->publish->pending.fence = before != 0 ? MIN(before, fence) : fence;
     }
 }
 

@@ -36,8 +36,8 @@ struct publish_view {
     bool kills_suid_sgid; /* the publish clears these bits */
 };
 
-/* The file as seen through `viewer`; NULL: as seen by everybody else. The two differ while conditional changes are
- * uncommitted. */
+/* These describe the file as the open file `viewer` sees it; NULL: as seen by path. Uncommitted conditional changes are
+ * visible only to their writer. */
 void publish_view_for(const struct inode *inode, const struct handle *viewer,
                       struct publish_view *view);
 uint64_t publish_length_for(const struct inode *inode, const struct handle *viewer);
@@ -60,8 +60,8 @@ void publish_guard(struct inode *inode, uint64_t fence);
  * the author. */
 void publish_made_by(struct inode *inode, struct caller *caller, pid_t tid, uint32_t uid);
 
-bool publish_is_guarded(
-    const struct inode *inode); /* True if a pending change was made under a lock. */
+/* True if a pending change was made under a lock. */
+bool publish_is_guarded(const struct inode *inode);
 
 /* Call when this session releases its lock on the inode normally. Unsent changes then no longer depend on a lock. */
 void publish_unguard(struct inode *inode, uint64_t session);
@@ -74,7 +74,7 @@ void publish_unguard(struct inode *inode, uint64_t session);
 void publish_refuse_write(struct handle *handle, uint64_t offset, size_t len, enum err err);
 void publish_refuse_length(struct handle *handle, enum err err);
 
-/* Bytes by which files other than this one shrink once everything is published. */
+/* The bytes that the unpublished changes of all other files will free. */
 uint64_t publish_bytes_given_back(const struct mount *mount, const struct inode *inode);
 
 /* True if some pending changes did not come through this handle (NULL: if any are pending). */
@@ -95,7 +95,7 @@ void publish_abandon(const struct handle *handle);
 /* Call when the handle is closed. Its conditional changes are then invisible until committed. */
 void publish_closed(const struct handle *handle);
 
-/* The node of this name, if it has local changes; else NULL. */
+/* Returns the node with this name if it has unpublished changes; else NULL. */
 struct inode *publish_find(const struct mount *mount, uint64_t parent, const char *name,
                            size_t name_len);
 
@@ -187,7 +187,7 @@ struct publishes {
     uint64_t progress_ms;   /* loop time of the last progress of any publish */
     struct timer *appends;
     uint64_t patch_bytes; /* size of all patches */
-    uint64_t lost_closes; /* publishes at RELEASE that failed for good */
+    uint64_t lost_closes; /* failed publishes that no program was told about */
     uint64_t last_stage;  /* send.c: last id of a staged write */
     /* Called when the ensemble refuses a change made under this lock. Set by modules.c. */
     void (*refused)(struct mount *mount, const struct inode *inode, uint64_t fence);

@@ -25,12 +25,21 @@ struct change {
     uint64_t replaces_ns; /* CLOCK_MONOTONIC when the change emptied a non-empty file; else 0 */
     struct precondition precondition;
     struct rights rights;
-    /* while a refused write is missing, the change is not sent; the writer already got the error */
+    /* The change is not sent while refused bytes are missing. The writer has already got the error. */
     struct refused refused;
     uint64_t fence;        /* oldest lock under which a part was written; 0: none */
     struct caller *caller; /* the first writer; one reference, or NULL */
     struct author author;  /* the last writer */
     struct publish_waiter *waiters;
+};
+
+/* The progress of a patch that is sent in parts (send.c). */
+struct stage {
+    uint64_t id;    /* 0: the patch is sent as one entry */
+    uint32_t parts; /* number of parts sent */
+    unsigned parts_in_flight;
+    struct patch_cursor cursor;
+    enum err err; /* the first failure; no more parts are sent after it */
 };
 
 struct publish {
@@ -44,12 +53,14 @@ struct publish {
     bool wanted; /* publish `pending` as soon as possible */
     bool in_flight;
     struct change sent; /* in flight */
+    struct stage stage;
+    uint32_t timeout_ms; /* timeout of each call for `sent`; 0: none */
 
     struct publish *queued_previous; /* in publishes->queued */
     struct publish *queued_next;
     bool is_queued;
     uint64_t sent_bytes;    /* this inode's share of publishes->sent_bytes */
-    uint64_t progress_ms;   /* loop time of the last part that arrived */
+    uint64_t progress_ms;   /* loop time at which the last part reached the log */
     int64_t changed_ns;     /* time of the last local change */
     uint64_t append_due_ms; /* 0: no append is due */
     struct content *view;   /* cache of publish_content, or NULL */
@@ -57,12 +68,18 @@ struct publish {
 };
 
 /* These return the length and the data that the pending patch applies to, assuming that the patch in flight succeeds.
- * publish_data_below replaces *out and may fail with ERR_MEMORY. */
+ * The content has one reference; NULL: no memory. */
 uint64_t publish_length_below(const struct inode *inode);
-enum err publish_data_below(const struct publish *publish, struct buffer *out);
+struct content *publish_content_below(const struct publish *publish);
 
-/* Updates the totals of memory after the pending patch has changed. */
-void publish_count_pending(struct publish *publish);
+/* Makes the pending patch hold the whole file, so that it no longer depends on earlier data. ERR_MEMORY. */
+enum err publish_collapse(struct publish *publish);
+
+/* Sends the change in flight (send.c). ERR_OK: the loop or client_close will call publish_answered once. Errors as
+ * client_call. publish_progressed is called whenever a part of a large patch has reached the log. */
+enum err publish_send(struct publish *publish);
+void publish_answered(void *publish, enum err err, const Wire__Answer *answer);
+void publish_progressed(struct publish *publish);
 
 /* Frees `publish` if no change is left. The inode may be gone afterwards. */
 void publish_free_if_done(struct publish *publish);

@@ -5,6 +5,7 @@
 #include "fs/mount/files/publish_internal.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -14,7 +15,6 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/files/send.h"
 #include "fs/mount/nodes/stale.h"
 
 /* Maximum of bytes in flight. More would not fit into the client's queue. Further patches wait in publishes->queued,
@@ -32,7 +32,6 @@ static void change_done(struct mount *mount, struct change *change)
     *change = (struct change){0};
 }
 
-/* inode->publish must exist only while a change is pending or in flight (invariant 1 of publish.c). */
 void publish_free_if_done(struct publish *publish)
 {
     if (publish->in_flight || !patch_is_empty(&publish->pending.patch)) {
@@ -56,35 +55,33 @@ void publish_free_if_done(struct publish *publish)
 /* The content after the patch in flight, or NULL if it cannot be derived. */
 static struct content *content_after(const struct publish *publish, const Wire__Answer *answer)
 {
-    struct inode *inode = publish->inode;
-    struct content *base = content_current(inode);
-    if (answer->attr->mzxid != answer->zxid) {
+    const struct patch *patch = &publish->sent.patch;
+    const Wire__Attr *attr = answer->attr;
+    struct content *base = patch_needs_base(patch) ? content_current(publish->inode) : NULL;
+    if (attr->mzxid != answer->zxid ||
+        patch_length(patch, base != NULL ? base->len : 0) != attr->data_bytes) {
         return NULL;
     }
-    if (!patch_needs_base(&publish->sent.patch)) {
-        base = NULL;
-    } else if (base == NULL || answer->attr->version != inode->attr.version + 1) {
+    if (patch_needs_base(patch) &&
+        (base == NULL || attr->version != publish->inode->attr.version + 1)) {
         return NULL; /* Another change came in between. */
-    } else if (base->refs == 1 && base->len == answer->attr->data_bytes &&
-               patch_length(&publish->sent.patch, base->len) == base->len) {
-        /* No other reader, same length: patch in place, to avoid copying a large file. */
-        patch_apply_range(&publish->sent.patch, base->len, 0, base->data, base->len);
-        base->mzxid = answer->attr->mzxid;
-        base->hash = 0;
-        return content_ref(base);
     }
-    struct buffer after = {0};
     struct content *content = NULL;
-    if (patch_apply(&publish->sent.patch, base != NULL ? base->data : NULL,
-                    base != NULL ? base->len : 0, &after) == ERR_OK &&
-        after.len == answer->attr->data_bytes) {
-        content = content_new(after.data, after.len, answer->attr->mzxid);
+    if (base != NULL && base->refs == 1 && base->len == attr->data_bytes) {
+        /* The content has no other reader and keeps its length. Patching it in place saves a copy. */
+        patch_apply_range(patch, base->len, 0, base->data, base->len);
+        content = content_ref(base);
+    } else {
+        content = publish_content_below(publish);
     }
-    buffer_done(&after);
+    if (content != NULL) {
+        content->mzxid = attr->mzxid;
+        content->hash = 0;
+    }
     return content;
 }
 
-static void take_success(struct publish *publish, const Wire__Answer *answer)
+static void apply_success(struct publish *publish, const Wire__Answer *answer)
 {
     struct mount *mount = publish->mount;
     struct inode *inode = publish->inode;
@@ -104,23 +101,19 @@ static void take_success(struct publish *publish, const Wire__Answer *answer)
 }
 
 /* The file was removed meanwhile. As on a local disk, programs that have it open still see its data. */
-static void take_gone(struct publish *publish)
+static void apply_to_removed(struct publish *publish)
 {
     struct inode *inode = publish->inode;
     inode->gone = true;
     if (patch_needs_base(&publish->sent.patch) && inode->content == NULL) {
         return;
     }
-    struct buffer after = {0};
-    struct content *content = NULL;
-    if (publish_data_below(publish, &after) == ERR_OK) {
-        content = content_new(after.data, after.len, inode->attr.mzxid);
-    }
+    struct content *content = publish_content_below(publish);
     if (content != NULL) {
+        content->mzxid = inode->attr.mzxid;
         inode->attr.data_bytes = content->len;
         content_set(publish->mount, inode, content);
     }
-    buffer_done(&after);
 }
 
 /* True if a waiter reports the outcome to a program. */
@@ -167,27 +160,27 @@ static struct publish_waiter *drop_later_writes(struct publish *publish, enum er
 {
     const struct patch *lost = &publish->sent.patch;
     struct change *pending = &publish->pending;
-    struct publish_waiter *waiters = NULL;
     if (!patch_needs_base(&pending->patch)) {
         return NULL;
     }
     if (!patch_needs_base(lost)) {
         handle_changes_lost(publish->inode, err);
-        waiters = drop_pending(publish, err, err);
-    } else if (publish->inode->attr.data_bytes == 0) {
+        return drop_pending(publish, err, err);
+    }
+    if (publish->inode->attr.data_bytes == 0) {
         note_missing(pending, lost, err);
     }
-    return waiters;
+    return NULL;
 }
 
-static void take_failure(struct publish *publish, enum err err)
+static void apply_failure(struct publish *publish, enum err err)
 {
     struct mount *mount = publish->mount;
     struct inode *inode = publish->inode;
     bool is_known = publish->sent.refused.err != ERR_OK; /* The writer already got the error. */
-    bool is_noticed = is_known || handle_changes_failed(inode, err);
+    bool gets_reported = is_known || handle_changes_failed(inode, err);
     if (!is_known && !is_reported(publish->sent.waiters)) {
-        mount->publishes->lost_closes += is_noticed ? 0 : 1;
+        mount->publishes->lost_closes += gets_reported ? 0 : 1;
         log_error("publish", "lost_write", "ino=%llu error=%s lost_closes=%llu",
                   (unsigned long long)inode->ino, err_name(err),
                   (unsigned long long)mount->publishes->lost_closes);
@@ -209,7 +202,7 @@ static void notify_waiters(struct publish_waiter *waiters, enum err err)
 static void publish_finish(struct publish *publish, enum err err, const Wire__Answer *answer)
 {
     struct publish_waiter *waiters = publish->sent.waiters;
-    struct publish_waiter *waiters_on_top = NULL;
+    struct publish_waiter *later_waiters = NULL;
     CHECK(publish->in_flight);
     publish->mount->publishes->sent_bytes -= publish->sent_bytes;
     publish->sent_bytes = 0;
@@ -220,16 +213,16 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
         err = unnamed_became(publish, answer);
     }
     if (err == ERR_OK) {
-        take_success(publish, answer);
+        apply_success(publish, answer);
     } else if (publish->unnamed != NULL) {
         unnamed_refused(publish);
     } else if (err == ERR_STALE || err == ERR_NO_NODE) {
         rights_apply_locally(publish->inode);
-        take_gone(publish);
+        apply_to_removed(publish);
         err = ERR_OK;
     } else {
-        take_failure(publish, err);
-        waiters_on_top = drop_later_writes(publish, err);
+        apply_failure(publish, err);
+        later_waiters = drop_later_writes(publish, err);
     }
     publish->in_flight = false;
     change_done(publish->mount, &publish->sent);
@@ -240,7 +233,7 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
         publish_free_if_done(publish);
     }
     notify_waiters(waiters, err);
-    notify_waiters(waiters_on_top, err);
+    notify_waiters(later_waiters, err);
 }
 
 void publish_forget_pending(struct publish *publish, enum err err, enum err lost)
@@ -260,12 +253,12 @@ void publish_forget_pending(struct publish *publish, enum err err, enum err lost
 
 static void send_queued(struct mount *mount);
 
-static void publish_answered(void *arg, enum err err, const Wire__Answer *answer)
+void publish_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct publish *publish = arg;
     struct mount *mount = publish->mount;
     Wire__Answer last;
-    if (answer != NULL && answer->n_parts > 0) { /* Sent with rights; the write is the last part. */
+    if (answer != NULL && answer->n_parts > 0) { /* A transaction: the rights, then the write. */
         last = *answer;
         last.attr = answer->parts[answer->n_parts - 1]->attr;
         answer = &last;
@@ -278,35 +271,11 @@ static void publish_answered(void *arg, enum err err, const Wire__Answer *answer
     send_queued(mount);
 }
 
-static void publish_progressed(void *arg)
+void publish_progressed(struct publish *publish)
 {
-    struct publish *publish = arg;
     publish->progress_ms = uv_now(publish->mount->loop);
     publish->mount->publishes->progress_ms = publish->progress_ms;
     rights_check(publish);
-}
-
-static enum err publish_send(struct publish *publish)
-{
-    struct mount *mount = publish->mount;
-    const struct sending sending = {
-        .ino = publish->inode->ino,
-        .create = unnamed_create(publish->unnamed),
-        .patch = &publish->sent.patch,
-        .rights = &publish->sent.rights,
-        .if_version = publish->sent.precondition.is_set,
-        .version = publish->sent.precondition.version,
-        .fence = &publish->sent.fence,
-        .caller = publish->sent.caller,
-        .author = &publish->sent.author,
-        /* If no program would hear of a failure, retry as long as the session lives. */
-        .timeout_ms = is_reported(publish->sent.waiters) ? mount_call_timeout_ms(mount) : 0,
-        .done = publish_answered,
-        .progress = publish_progressed,
-        .arg = publish,
-    };
-    publish_progressed(publish);
-    return send_patch(mount, &sending);
 }
 
 static void leave_queue(struct publish *publish)
@@ -323,16 +292,17 @@ static void send_queued(struct mount *mount)
     struct publishes *publishes = mount->publishes;
     while (publishes->queued != NULL) {
         struct publish *publish = publishes->queued;
-        uint64_t bytes = patch_bytes(&publish->sent.patch);
-        if (bytes > 2 * FILE_BYTES_MAX) {
-            bytes = 2 * FILE_BYTES_MAX; /* send.c sends the rest later. */
-        }
+        /* A larger patch is sent in parts, of which only a few are in flight. */
+        uint64_t bytes = MIN(patch_bytes(&publish->sent.patch), 2 * FILE_BYTES_MAX);
         if (publishes->sent_bytes > 0 && publishes->sent_bytes + bytes > SENT_BYTES_MAX) {
             return;
         }
         leave_queue(publish);
         publish->sent_bytes = bytes;
         publishes->sent_bytes += bytes;
+        /* If no program would hear of a failure, the client retries as long as the session lives. */
+        publish->timeout_ms = is_reported(publish->sent.waiters) ? mount_call_timeout_ms(mount) : 0;
+        publish_progressed(publish);
         enum err err = publish_send(publish);
         if (err != ERR_OK) {
             publish_finish(publish, err, NULL);
@@ -363,26 +333,18 @@ static void publish_start(struct publish *publish)
 bool publish_now(struct inode *inode, struct publish_waiter *waiter)
 {
     struct publish *publish = inode->publish;
-    if (publish == NULL) {
-        return false;
-    }
-    bool pending = publish_is_ready(inode);
-    if (!pending && !publish->in_flight) {
+    bool is_ready = publish_is_ready(inode);
+    if (!is_ready && !publish_is_in_flight(inode)) {
         return false;
     }
     if (waiter != NULL) {
+        struct change *awaited = is_ready ? &publish->pending : &publish->sent;
         waiter->publish = publish;
-        if (pending) {
-            LL_APPEND(publish->pending.waiters, waiter);
-        } else {
-            LL_APPEND(publish->sent.waiters, waiter);
-        }
+        LL_APPEND(awaited->waiters, waiter);
     }
-    if (pending) {
-        publish->wanted = true;
-        if (!publish->in_flight) {
-            publish_start(publish);
-        }
+    publish->wanted = publish->wanted || is_ready;
+    if (is_ready && !publish->in_flight) {
+        publish_start(publish);
     }
     return true;
 }
@@ -424,7 +386,7 @@ bool publish_all(struct mount *mount)
     bool is_any_in_flight = false;
     DL_FOREACH_SAFE2(mount->publishes->first, publish, next, next)
     {
-        publish->pending.precondition.is_whole = true; /* Nobody will write more. */
+        publish->pending.precondition.is_whole = true; /* No more writes will come. */
         (void)publish_now(publish->inode, NULL);
     }
     DL_FOREACH2(mount->publishes->first, publish, next)

@@ -6,9 +6,9 @@
  * A conditional change may still fail, if another writer commits first. So until the change is committed, it is visible
  * only through the open file that made it.
  */
-#include <string.h>
-
 #include "fs/mount/files/publish_internal.h"
+
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "fs/mount/files/handle.h"
@@ -16,28 +16,66 @@
 /* A program that replaces the content of a file finishes within this time. */
 #define REPLACING_NS 500000000u
 
-static const struct patch nothing;
+static const struct patch empty_patch;
 
-/* The patches that are seen through an open file (NULL: by path). */
+/* The patches that one viewer sees on top of the committed data. */
 struct layers {
     const struct patch *in_flight;
     const struct patch *pending;
 };
 
-static const struct patch *layer(const struct patch *patch, const struct precondition *precondition,
-                                 const struct handle *viewer)
+/* `viewer` is an open file, or NULL for access by path. */
+static const struct patch *visible_patch(const struct change *change, const struct handle *viewer)
 {
-    return !precondition->is_set || (precondition->by != NULL && precondition->by == viewer)
-               ? patch
-               : &nothing;
+    bool is_writer = viewer != NULL && change->precondition.by == viewer;
+    return !change->precondition.is_set || is_writer ? &change->patch : &empty_patch;
 }
 
-static struct layers layers_of(const struct publish *publish, const struct handle *viewer)
+static struct layers layers_of(const struct inode *inode, const struct handle *viewer)
 {
-    return (struct layers){
-        .in_flight = layer(&publish->sent.patch, &publish->sent.precondition, viewer),
-        .pending = layer(&publish->pending.patch, &publish->pending.precondition, viewer),
-    };
+    if (inode->publish == NULL) {
+        return (struct layers){.in_flight = &empty_patch, .pending = &empty_patch};
+    }
+    return (struct layers){.in_flight = visible_patch(&inode->publish->sent, viewer),
+                           .pending = visible_patch(&inode->publish->pending, viewer)};
+}
+
+static uint64_t length_of(struct layers layers, uint64_t base_bytes)
+{
+    return patch_length(layers.pending, patch_length(layers.in_flight, base_bytes));
+}
+
+static bool needs_base(struct layers layers)
+{
+    return patch_needs_base(layers.pending) && patch_needs_base(layers.in_flight);
+}
+
+/* The committed data that the layers apply to; empty if it is not loaded or not needed. */
+static const struct content *base_of(const struct inode *inode, struct layers layers)
+{
+    static const struct content empty_content;
+    return inode->content != NULL && needs_base(layers) ? inode->content : &empty_content;
+}
+
+static void read_range(const struct content *base, struct layers layers, uint64_t offset,
+                       uint8_t *bytes, size_t len)
+{
+    patch_read_base(base->data, base->len, offset, bytes, len);
+    patch_apply_range(layers.in_flight, base->len, offset, bytes, len);
+    patch_apply_range(layers.pending, patch_length(layers.in_flight, base->len), offset, bytes,
+                      len);
+}
+
+/* NULL: no memory. */
+static struct content *make_content(const struct inode *inode, struct layers layers)
+{
+    const struct content *base = base_of(inode, layers);
+    struct content *content =
+        content_new(NULL, (size_t)length_of(layers, base->len), 0 /* not committed */);
+    if (content != NULL) {
+        read_range(base, layers, 0, content->data, content->len);
+    }
+    return content;
 }
 
 const struct handle *publish_conditional_writer(const struct inode *inode)
@@ -66,11 +104,7 @@ uint64_t publish_length_below(const struct inode *inode)
 uint64_t publish_length_for(const struct inode *inode, const struct handle *viewer)
 {
     uint64_t bytes = inode->attr.data_bytes;
-    if (inode->publish == NULL) {
-        return bytes;
-    }
-    struct layers layers = layers_of(inode->publish, viewer);
-    return patch_length(layers.pending, patch_length(layers.in_flight, bytes));
+    return inode->publish != NULL ? length_of(layers_of(inode, viewer), bytes) : bytes;
 }
 
 void publish_view_for(const struct inode *inode, const struct handle *viewer,
@@ -80,7 +114,7 @@ void publish_view_for(const struct inode *inode, const struct handle *viewer,
     if (publish == NULL) {
         return;
     }
-    struct layers layers = layers_of(publish, viewer);
+    struct layers layers = layers_of(inode, viewer);
     const struct patch *newest = patch_is_empty(layers.pending) ? layers.in_flight : layers.pending;
     if (patch_is_empty(newest)) {
         return;
@@ -94,37 +128,13 @@ void publish_view_for(const struct inode *inode, const struct handle *viewer,
 
 bool publish_needs_base_for(const struct inode *inode, const struct handle *viewer)
 {
-    if (inode->publish == NULL) {
-        return true;
-    }
-    struct layers layers = layers_of(inode->publish, viewer);
-    return patch_needs_base(layers.pending) && patch_needs_base(layers.in_flight);
+    return needs_base(layers_of(inode, viewer));
 }
 
-enum err publish_data_below(const struct publish *publish, struct buffer *out)
+struct content *publish_content_below(const struct publish *publish)
 {
-    const struct content *base = publish->inode->content;
-    return patch_apply(&publish->sent.patch, base != NULL ? base->data : NULL,
-                       base != NULL ? base->len : 0, out);
-}
-
-static struct content *make_content(const struct publish *publish, const struct layers *layers)
-{
-    const struct content *base = publish->inode->content;
-    struct content *content = NULL;
-    struct buffer below = {0};
-    struct buffer whole = {0};
-    enum err err = patch_apply(layers->in_flight, base != NULL ? base->data : NULL,
-                               base != NULL ? base->len : 0, &below);
-    if (err == ERR_OK) {
-        err = patch_apply(layers->pending, below.data, below.len, &whole);
-    }
-    if (err == ERR_OK) {
-        content = content_new(whole.data, whole.len, 0 /* not committed */);
-    }
-    buffer_done(&below);
-    buffer_done(&whole);
-    return content;
+    return make_content(publish->inode, (struct layers){.in_flight = &publish->sent.patch,
+                                                        .pending = &empty_patch});
 }
 
 struct content *publish_content_for(struct inode *inode, const struct handle *viewer)
@@ -133,15 +143,15 @@ struct content *publish_content_for(struct inode *inode, const struct handle *vi
     if (publish == NULL) {
         return content_ref(inode->content);
     }
-    struct layers layers = layers_of(publish, viewer);
+    struct layers layers = layers_of(inode, viewer);
     if (publish->sent.precondition.is_set || publish->pending.precondition.is_set) {
-        return make_content(publish, &layers); /* Not cached: the content depends on the viewer. */
+        return make_content(inode, layers); /* Not cached: the content depends on the viewer. */
     }
     if (publish->view_of != inode->content_number) {
         publish_view_drop(publish);
     }
     if (publish->view == NULL) {
-        publish->view = make_content(publish, &layers);
+        publish->view = make_content(inode, layers);
         publish->view_of = inode->content_number;
     }
     return publish->view != NULL ? content_ref(publish->view) : NULL;
@@ -174,10 +184,10 @@ bool publish_is_only_emptied(const struct inode *inode)
 
 struct content *publish_replaced_content(struct inode *inode)
 {
-    struct layers layers = layers_of(inode->publish, NULL);
-    layers.pending = &nothing;
+    struct layers layers = layers_of(inode, NULL);
+    layers.pending = &empty_patch;
     return patch_is_empty(layers.in_flight) ? content_ref(inode->content)
-                                            : make_content(inode->publish, &layers);
+                                            : make_content(inode, layers);
 }
 
 void publish_view_drop(struct publish *publish)
@@ -189,28 +199,19 @@ void publish_view_drop(struct publish *publish)
 enum err publish_read(const struct inode *inode, const struct handle *viewer, uint64_t offset,
                       size_t size, struct buffer *out)
 {
-    struct layers layers = layers_of(inode->publish, viewer);
-    const struct content *base = inode->content;
-    uint64_t base_bytes = base != NULL ? base->len : 0;
-    uint64_t below = patch_length(layers.in_flight, base_bytes);
-    uint64_t length = patch_length(layers.pending, below);
+    struct layers layers = layers_of(inode, viewer);
+    const struct content *base = base_of(inode, layers);
+    uint64_t length = length_of(layers, base->len);
     buffer_clear(out);
     if (offset >= length) {
         return ERR_OK;
     }
-    size_t len = size < length - offset ? size : (size_t)(length - offset);
+    size_t len = (size_t)MIN(size, length - offset);
     uint8_t *bytes = buffer_reserve(out, len);
     if (bytes == NULL) {
         return ERR_MEMORY;
     }
-    size_t from_base = offset < base_bytes ? (size_t)(base_bytes - offset) : 0;
-    from_base = from_base < len ? from_base : len;
-    if (from_base > 0) {
-        memcpy(bytes, base->data + offset, from_base);
-    }
-    memset(bytes + from_base, 0, len - from_base);
-    patch_apply_range(layers.in_flight, base_bytes, offset, bytes, len);
-    patch_apply_range(layers.pending, below, offset, bytes, len);
+    read_range(base, layers, offset, bytes, len);
     out->len = len;
     return ERR_OK;
 }

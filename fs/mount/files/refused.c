@@ -5,6 +5,7 @@
 #include "fs/mount/files/refused.h"
 
 #include <stdbool.h>
+#include <sys/param.h>
 
 static bool is_data_missing(const struct refused *refused)
 {
@@ -15,9 +16,8 @@ void refused_write(struct refused *refused, uint64_t offset, uint64_t bytes, enu
 {
     uint64_t end = offset + bytes;
     if (is_data_missing(refused)) {
-        uint64_t old_end = refused->offset + refused->bytes;
-        offset = refused->offset < offset ? refused->offset : offset;
-        end = old_end > end ? old_end : end;
+        offset = MIN(offset, refused->offset);
+        end = MAX(end, refused->offset + refused->bytes);
     }
     *refused = (struct refused){.err = err, .offset = offset, .bytes = end - offset};
 }
@@ -29,7 +29,7 @@ void refused_length(struct refused *refused, enum err err)
     }
 }
 
-void refused_is_written(struct refused *refused, uint64_t offset, uint64_t bytes)
+void refused_note_write(struct refused *refused, uint64_t offset, uint64_t bytes)
 {
     uint64_t end = offset + bytes;
     if (!is_data_missing(refused) ||
@@ -41,7 +41,7 @@ void refused_is_written(struct refused *refused, uint64_t offset, uint64_t bytes
     }
 }
 
-void refused_is_truncated(struct refused *refused, uint64_t length)
+void refused_note_truncate(struct refused *refused, uint64_t length)
 {
     if (!is_data_missing(refused) || length <= refused->offset) {
         *refused = (struct refused){0};

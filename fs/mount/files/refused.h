@@ -27,5 +27,5 @@ void refused_write(struct refused *refused, uint64_t offset, uint64_t bytes, enu
 void refused_length(struct refused *refused, enum err err);
 
 /* These record accepted changes. */
-void refused_is_written(struct refused *refused, uint64_t offset, uint64_t bytes);
-void refused_is_truncated(struct refused *refused, uint64_t length);
+void refused_note_write(struct refused *refused, uint64_t offset, uint64_t bytes);
+void refused_note_truncate(struct refused *refused, uint64_t length);

@@ -40,7 +40,7 @@ static bool are_waiting(const struct rights *rights, const Wire__Attr *attr)
 }
 
 /* The newest deferred rights; NULL if the node's committed rights apply. */
-static struct rights *find(const struct inode *inode)
+static struct rights *find_waiting(const struct inode *inode)
 {
     struct publish *publish = inode->publish;
     if (publish != NULL && are_waiting(&publish->pending.rights, &inode->attr)) {
@@ -53,7 +53,7 @@ static struct rights *find(const struct inode *inode)
 
 struct rights rights_of(const struct inode *inode)
 {
-    const struct rights *rights = find(inode);
+    const struct rights *rights = find_waiting(inode);
     const Wire__Attr *attr = &inode->attr;
     return rights != NULL ? merge(rights, attr)
                           : (struct rights){.mode = attr->mode, .uid = attr->uid, .gid = attr->gid};
@@ -61,7 +61,7 @@ struct rights rights_of(const struct inode *inode)
 
 bool rights_are_waiting(const struct inode *inode)
 {
-    return find(inode) != NULL;
+    return find_waiting(inode) != NULL;
 }
 
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out)
@@ -75,7 +75,7 @@ void rights_to_wire(const struct rights *rights, Wire__Address *at, struct right
 
 void rights_send_first(struct inode *inode, Wire__Address *at, struct rights_op *out)
 {
-    struct rights *rights = find(inode);
+    struct rights *rights = find_waiting(inode);
     CHECK(rights != NULL);
     rights->are_ahead = true;
     rights->aversion = inode->attr.aversion;
@@ -84,7 +84,7 @@ void rights_send_first(struct inode *inode, Wire__Address *at, struct rights_op 
 
 void rights_undo_send_first(struct inode *inode)
 {
-    struct rights *rights = find(inode);
+    struct rights *rights = find_waiting(inode);
     if (rights != NULL) {
         rights->are_ahead = false;
     }
@@ -104,7 +104,8 @@ bool rights_take_acl(struct rights *rights, const void *acl, size_t len)
     for (size_t at = sizeof header; at + sizeof entry <= len; at += sizeof entry) {
         memcpy(&entry, (const char *)acl + at, sizeof entry);
         unsigned tag = le16toh(entry.e_tag);
-        unsigned shift = tag == ACL_USER_OBJ ? 6 : tag == ACL_OTHER ? 0 : 3;
+        unsigned shift = tag == ACL_USER_OBJ ? 6 : 3;
+        shift = tag == ACL_OTHER ? 0 : shift;
         if (tag != ACL_USER && tag != ACL_GROUP) {
             permissions = (permissions & ~(7u << shift)) | (le16toh(entry.e_perm) & 7u) << shift;
         }
@@ -120,7 +121,7 @@ bool rights_take_acl(struct rights *rights, const void *acl, size_t len)
 
 /* True if this process created the file and has its only handle. Changes by other processes must reach other hosts
  * at once, because the file may stay open for long. */
-static bool is_maker(const struct inode *inode, pid_t tid)
+static bool is_sole_creator(const struct inode *inode, pid_t tid)
 {
     const struct handle *handle = inode->handles;
     return handle != NULL && handle->next == NULL && (handle->flags & O_CREAT) != 0 &&
@@ -137,8 +138,8 @@ static bool is_new(const struct mount *mount, const struct inode *inode)
            !mount->events_missing;
 }
 
-/* True if a content is pending and will be published unless a host refuses it. */
-static bool has_content(const struct publish *publish)
+/* True if content is pending and nothing on this host can still keep it from being published. */
+static bool has_pending_content(const struct publish *publish)
 {
     return publish != NULL && !publish->in_flight && publish->unnamed == NULL &&
            !patch_is_empty(&publish->pending.patch) && !publish->pending.precondition.is_set &&
@@ -157,13 +158,7 @@ static bool removes_no_permission(const struct rights *rights, const Wire__Attr 
            (rights->gid == attr->gid || is_private);
 }
 
-/* True if setuid or setgid is involved. These bits give privileges, and each write clears them. */
-static bool gives_privilege(const struct rights *rights, const Wire__Attr *attr)
-{
-    return ((rights->mode | attr->mode) & (S_ISUID | S_ISGID)) != 0;
-}
-
-/* The replica checks the permissions of an untrusted client, and may refuse the change. */
+/* True if the replica accepts the change without a check. It may refuse the change of an untrusted client. */
 static bool is_trusted(const struct mount *mount)
 {
     struct client_status status;
@@ -174,10 +169,11 @@ static bool is_trusted(const struct mount *mount)
 bool rights_wait(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted)
 {
     struct publish *publish = inode->publish;
-    if (!has_content(publish) || !is_new(mount, inode) || !is_maker(inode, tid) ||
-        !removes_no_permission(wanted, &inode->attr) || gives_privilege(wanted, &inode->attr) ||
-        !is_trusted(mount) || mount_is_without_leader(mount) ||
-        mount->feature_level < FEATURE_RIGHTS) {
+    /* Setuid and setgid give privileges, and each write clears them. */
+    bool is_privileged = ((wanted->mode | inode->attr.mode) & (S_ISUID | S_ISGID)) != 0;
+    if (!has_pending_content(publish) || !is_new(mount, inode) || !is_sole_creator(inode, tid) ||
+        !removes_no_permission(wanted, &inode->attr) || is_privileged || !is_trusted(mount) ||
+        mount_is_without_leader(mount) || mount->feature_level < FEATURE_RIGHTS) {
         return false;
     }
     publish->pending.rights = (struct rights){

@@ -13,10 +13,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "fs/mount/base/mount.h"
 #include "fs/mount/nodes/inode.h"
-
-struct publish;
 
 struct rights {
     bool are_set;
@@ -26,7 +23,7 @@ struct rights {
     uint32_t mode; /* 07777 */
     uint32_t uid;
     uint32_t gid;
-    /* the node's rights when the change was made; fields that others change later are not overwritten */
+    /* The node's rights when the change was made. A field that another host changes later is not overwritten. */
     struct {
         uint32_t mode;
         uint32_t uid;

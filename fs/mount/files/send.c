@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends patches. A large patch is sent in parts, several at a time. A final entry then refers to these parts by the id
- * of their stage. A failed stage is dropped by one more entry, or at the end of the session.
+ * Sends a change to the log. A patch of up to FILE_BYTES_MAX bytes is one entry. A larger patch is sent as invisible
+ * parts (a "stage"), several at a time, followed by an entry that applies them to the file (wire.proto, StageOp). A
+ * failed stage is dropped by one more entry, or at the end of the session.
  */
-#include "fs/mount/files/send.h"
-#include "fs/mount/base/process.h"
-#include "fs/mount/files/publish.h"
+#include "fs/mount/files/publish_internal.h"
 
 #include <stdlib.h>
 
@@ -16,192 +15,139 @@
 #define PART_BYTES          (512u * KIB)
 #define PARTS_IN_FLIGHT_MAX 4u
 
-/* A stage in flight. */
-struct staging {
-    struct mount *mount;
-    struct sending sending;
-    uint64_t stage;
-    uint32_t parts; /* number of parts sent */
-    unsigned in_flight;
-    struct patch_cursor cursor;
-    enum err err; /* the first failure: no more is sent */
-};
-
-static enum err call(struct mount *mount, Wire__Request *request, uint32_t timeout_ms,
-                     client_answer_fn *done, void *arg)
+static enum err call(struct publish *publish, Wire__Request *request, client_answer_fn *done)
 {
-    struct call_options options = {.timeout_ms = timeout_ms, .done = done, .arg = arg};
-    enum err err = timeout_ms != 0 && mount_is_without_leader(mount) ? ERR_NO_LEADER : ERR_OK;
-    if (err == ERR_OK) {
-        (void)client_call(mount->client, request, &options, &err);
+    if (publish->timeout_ms != 0 && mount_is_without_leader(publish->mount)) {
+        return ERR_NO_LEADER;
     }
+    struct call_options options = {.timeout_ms = publish->timeout_ms, .done = done, .arg = publish};
+    enum err err = ERR_OK;
+    (void)client_call(publish->mount->client, request, &options, &err);
     return err;
 }
 
-/* Rights and content as one entry. */
-struct pair {
-    struct rights_op rights;
-    Wire__Part parts[2];
-    Wire__Part *pointers[2];
-    Wire__MultiOp multi;
-};
-
-/* Turns the write into a transaction that sets the permissions first, so no event shows the new content with the old
- * permissions. If another host has changed the permissions meanwhile, its change wins. */
-static void put_rights_before(const struct rights *rights, Wire__Op *op, struct pair *out)
+/* Sends the write in a transaction that sets the rights first, so that no event shows the new content with the old
+ * rights. If another host has changed the rights meanwhile, its change wins. */
+static enum err call_with_rights(struct publish *publish, Wire__Request *request,
+                                 client_answer_fn *done)
 {
-    *out = (struct pair){
-        .parts = {*WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR,
-                        .setattr = &out->rights.setattr),
-                  *WIRE(Part, part, .body_case = WIRE__PART__BODY_WRITE, .write = op->write)},
-        .pointers = {&out->parts[0], &out->parts[1]},
-        .multi = *WIRE(MultiOp, multi_op, .parts = out->pointers, .n_parts = 2),
+    Wire__WriteOp *write = request->op->write;
+    struct rights_op rights;
+    rights_to_wire(&publish->sent.rights, write->at, &rights);
+    Wire__Part *parts[] = {
+        WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR, .setattr = &rights.setattr),
+        WIRE(Part, part, .body_case = WIRE__PART__BODY_WRITE, .write = write),
     };
-    rights_to_wire(rights, op->write->at, &out->rights);
-    op->body_case = WIRE__OP__BODY_MULTI;
-    op->multi = &out->multi;
+    Wire__Op op = *request->op;
+    op.body_case = WIRE__OP__BODY_MULTI;
+    op.multi = WIRE(MultiOp, multi_op, .parts = parts, .n_parts = 2);
+    Wire__Request transaction = *request;
+    transaction.op = &op;
+    return call(publish, &transaction, done);
 }
 
 /* Sends the entry that changes the data or creates the file. With a stage, the staged parts supply the bytes. */
-static enum err send_write(struct mount *mount, const struct sending *sending,
-                           const struct staging *staging, client_answer_fn *done, void *arg)
+static enum err send_write(struct publish *publish, client_answer_fn *done)
 {
-    Wire__Request *request = REQUEST_WRITE(AT_INO(sending->ino), .if_version = sending->if_version,
-                                           .version = sending->version);
+    const struct change *change = &publish->sent;
+    Wire__Request *request =
+        REQUEST_WRITE(AT_INO(publish->inode->ino), .if_version = change->precondition.is_set,
+                      .version = change->precondition.version, .stage = publish->stage.id,
+                      .stage_parts = publish->stage.parts);
     Wire__WriteOp *write = request->op->write;
-    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
-    struct pair pair;
-    enum err err = patch_op(sending->patch, staging == NULL /* with its bytes */, write);
+    enum err err = patch_op(&change->patch, publish->stage.id == 0 /* with_bytes */, write);
     if (err != ERR_OK) {
         return err;
     }
-    if (sending->create != NULL) {
-        create = *sending->create;
+    request->fence = change->fence;
+    request->identity = change->caller != NULL ? &change->caller->identity : NULL;
+    process_set_author(&change->author, request);
+
+    const Wire__CreateOp *naming = unnamed_create(publish->unnamed);
+    Wire__CreateOp create;
+    if (naming != NULL) {
+        create = *naming;
         create.content = write;
         request->op->body_case = WIRE__OP__BODY_CREATE;
         request->op->create = &create;
-    } else if (sending->rights->are_set && !sending->rights->are_ahead) {
-        put_rights_before(sending->rights, request->op, &pair);
     }
-    if (staging != NULL) {
-        write->stage = staging->stage;
-        write->stage_parts = staging->parts;
-    }
-    request->fence = *sending->fence;
-    request->identity = sending->caller != NULL ? &sending->caller->identity : NULL;
-    process_set_author(sending->author, request);
-    err = call(mount, request, sending->timeout_ms, done, arg);
-    patch_op_done(write);
+    bool has_rights = naming == NULL && change->rights.are_set && !change->rights.are_ahead;
+    err = has_rights ? call_with_rights(publish, request, done) : call(publish, request, done);
+    free(write->ranges);
     return err;
 }
 
 /* ---- stages ---- */
 
-static void dropped(void *arg, enum err err, const Wire__Answer *answer)
+/* `arg` may have been freed. */
+static void stage_dropped(void *arg, enum err err, const Wire__Answer *answer)
 {
-    (void)arg;
-    (void)answer;
+    (void)arg, (void)answer;
     if (err != ERR_OK) {
         log_warn("send", "stage_left", "error=%s", err_name(err));
     }
 }
 
-static void stage_drop(const struct staging *staging)
+static void stage_end(void *arg, enum err err, const Wire__Answer *answer)
 {
-    /* If this call fails, the end of the session drops the stage. */
-    (void)call(staging->mount, REQUEST_STAGE(staging->stage, .drop = true),
-               staging->sending.timeout_ms, dropped, NULL);
-}
-
-static void stage_end(struct staging *staging, enum err err, const Wire__Answer *answer)
-{
-    struct sending sending = staging->sending;
-    if (err != ERR_OK) {
-        stage_drop(staging);
+    struct publish *publish = arg;
+    if (err != ERR_OK) { /* If this call fails too, the end of the session drops the stage. */
+        (void)call(publish, REQUEST_STAGE(publish->stage.id, .drop = true), stage_dropped);
     }
-    free(staging);
-    sending.done(sending.arg, err, answer);
+    publish_answered(publish, err, answer);
 }
 
-static void written(void *arg, enum err err, const Wire__Answer *answer)
+static void part_answered(void *arg, enum err err, const Wire__Answer *answer);
+
+/* Sends parts until PARTS_IN_FLIGHT_MAX are in flight, none is left, or one has failed. */
+static void send_parts(struct publish *publish)
 {
-    stage_end(arg, err, answer);
+    struct stage *stage = &publish->stage;
+    while (stage->err == ERR_OK && stage->parts_in_flight < PARTS_IN_FLIGHT_MAX) {
+        Wire__Request *request = REQUEST_STAGE(stage->id, .part = stage->parts);
+        Wire__StageOp *part = request->op->stage;
+        stage->err = patch_part(&publish->sent.patch, &stage->cursor, PART_BYTES, part);
+        if (stage->err != ERR_OK || (part->n_ranges == 0 && part->append.len == 0)) {
+            return;
+        }
+        stage->err = call(publish, request, part_answered);
+        free(part->ranges);
+        if (stage->err == ERR_OK) {
+            stage->parts++;
+            stage->parts_in_flight++;
+        }
+    }
 }
-
-static void stage_go_on(struct staging *staging);
 
 static void part_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
-    struct staging *staging = arg;
+    struct publish *publish = arg;
+    struct stage *stage = &publish->stage;
     (void)answer;
-    CHECK(staging->in_flight > 0);
-    staging->in_flight--;
-    if (staging->err == ERR_OK) {
-        staging->err = err;
-    }
+    CHECK(stage->parts_in_flight > 0);
+    stage->parts_in_flight--;
     if (err == ERR_OK) {
-        staging->sending.progress(staging->sending.arg);
+        publish_progressed(publish);
+    } else if (stage->err == ERR_OK) {
+        stage->err = err;
     }
-    stage_go_on(staging);
-}
-
-/* False: no part is left, or sending failed. */
-static bool send_part(struct staging *staging)
-{
-    Wire__Request *request = REQUEST_STAGE(staging->stage, .part = staging->parts);
-    Wire__StageOp *stage = request->op->stage;
-    enum err err = patch_part(staging->sending.patch, &staging->cursor, PART_BYTES, stage);
-    if (err == ERR_OK && stage->n_ranges == 0 && stage->append.len == 0) {
-        return false;
-    }
-    if (err == ERR_OK) {
-        err = call(staging->mount, request, staging->sending.timeout_ms, part_answered, staging);
-    }
-    patch_part_done(stage);
-    if (err != ERR_OK) {
-        staging->err = err;
-        return false;
-    }
-    staging->parts++;
-    staging->in_flight++;
-    return true;
-}
-
-static void stage_go_on(struct staging *staging)
-{
-    while (staging->err == ERR_OK && staging->in_flight < PARTS_IN_FLIGHT_MAX &&
-           send_part(staging)) {
-    }
-    if (staging->in_flight > 0) {
+    send_parts(publish);
+    if (stage->parts_in_flight > 0) {
         return;
     }
-    enum err err = staging->err;
-    if (err == ERR_OK) {
-        err = send_write(staging->mount, &staging->sending, staging, written, staging);
-    }
+    err = stage->err == ERR_OK ? send_write(publish, stage_end) : stage->err;
     if (err != ERR_OK) {
-        stage_end(staging, err, NULL);
+        stage_end(publish, err, NULL);
     }
 }
 
-enum err send_patch(struct mount *mount, const struct sending *sending)
+enum err publish_send(struct publish *publish)
 {
-    if (patch_bytes(sending->patch) <= FILE_BYTES_MAX) {
-        return send_write(mount, sending, NULL, sending->done, sending->arg);
+    publish->stage = (struct stage){0};
+    if (patch_bytes(&publish->sent.patch) <= FILE_BYTES_MAX) {
+        return send_write(publish, publish_answered);
     }
-    struct staging *staging = calloc(1, sizeof *staging);
-    if (staging == NULL) {
-        return ERR_MEMORY;
-    }
-    staging->mount = mount;
-    staging->sending = *sending;
-    staging->stage = ++mount->publishes->last_stage;
-    while (staging->in_flight < PARTS_IN_FLIGHT_MAX && send_part(staging)) {
-    }
-    if (staging->in_flight == 0) {
-        enum err err = staging->err;
-        free(staging);
-        return err;
-    }
-    return ERR_OK;
+    publish->stage.id = ++publish->mount->publishes->last_stage;
+    send_parts(publish);
+    return publish->stage.parts_in_flight > 0 ? ERR_OK : publish->stage.err;
 }

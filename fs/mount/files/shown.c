@@ -4,6 +4,8 @@
  */
 #include "fs/mount/files/shown.h"
 
+#include <sys/param.h>
+
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/rights.h"
 #include "fs/mount/files/version.h"
@@ -47,27 +49,27 @@ void shown_stat(const struct mount *mount, const struct inode *inode, enum face 
     publish_view(inode, &view);
     const struct rights rights = rights_of(inode);
     const struct mount_options *options = mount->options;
-    *out = (struct stat){0};
-    out->st_ino = inode_nodeid(mount, inode->ino, face);
-    out->st_mode = inode_type(attr, face) |
-                   (options->show_mode ? options->mode : mode_of(attr, &rights, face));
-    if (view.kills_suid_sgid && face == FACE_FILE) {
-        out->st_mode &= ~(mode_t)(S_ISUID | S_ISGID);
-    }
-    out->st_nlink = (nlink_t)(inode->gone ? 0 : attr->links > 1 ? attr->links : 1);
-    out->st_uid = options->show_uid ? options->uid : rights.uid;
-    out->st_gid = options->show_gid ? options->gid : rights.gid;
-    out->st_rdev = attr->rdev;
-    out->st_size = (off_t)view.bytes;
-    out->st_atim = timespec_of(view.atime_ns);
-    out->st_mtim = timespec_of(view.mtime_ns);
-    out->st_ctim = timespec_of(view.ctime_ns);
+    *out = (struct stat){
+        .st_ino = inode_nodeid(mount, inode->ino, face),
+        .st_mode = inode_type(attr, face) |
+                   (options->show_mode ? options->mode : mode_of(attr, &rights, face)),
+        .st_nlink = inode->gone ? 0 : MAX(attr->links, 1),
+        .st_uid = options->show_uid ? options->uid : rights.uid,
+        .st_gid = options->show_gid ? options->gid : rights.gid,
+        .st_rdev = attr->rdev,
+        .st_size = (off_t)view.bytes,
+        .st_blksize = BLOCK_BYTES,
+        .st_atim = timespec_of(view.atime_ns),
+        .st_mtim = timespec_of(view.mtime_ns),
+        .st_ctim = timespec_of(view.ctime_ns),
+    };
     if (face == FACE_DIR) {
         out->st_nlink = (nlink_t)(inode->gone ? 0 : 2 + attr->subdirs);
         out->st_size = 4096;
         out->st_mtim = timespec_of(attr->children_mtime_ns);
+    } else if (view.kills_suid_sgid) {
+        out->st_mode &= ~(mode_t)(S_ISUID | S_ISGID);
     }
-    out->st_blksize = BLOCK_BYTES;
     out->st_blocks = (blkcnt_t)((uint64_t)out->st_size + 511) / 512;
 }
 

@@ -64,7 +64,7 @@ enum err unnamed_new(struct mount *mount, const Wire__Attr *attr, struct inode *
 }
 
 /* The index of the attribute with this name; xattr_count if there is none. */
-static size_t place_of(const struct unnamed *unnamed, const char *name)
+static size_t xattr_index(const struct unnamed *unnamed, const char *name)
 {
     size_t at = 0;
     while (at < unnamed->xattr_count &&
@@ -78,7 +78,7 @@ static size_t place_of(const struct unnamed *unnamed, const char *name)
 /* Moves the ACL out of the list of attributes, because CreateOp has a separate field for it. */
 static void move_acl_to_field(struct unnamed *unnamed)
 {
-    size_t at = place_of(unnamed, ACL_OF_USERS);
+    size_t at = xattr_index(unnamed, ACL_OF_USERS);
     if (at < unnamed->xattr_count) {
         Wire__XattrOp *acl = unnamed->xattrs[at];
         unnamed->xattrs[at] = unnamed->xattrs[--unnamed->create.n_xattrs];
@@ -123,19 +123,6 @@ enum err unnamed_became(struct publish *publish, const Wire__Answer *answer)
     return ERR_OK;
 }
 
-/* Merges the sent patch into the pending one. */
-static enum err merge_sent_patch(struct publish *publish)
-{
-    struct buffer below = {0};
-    enum err err = publish_data_below(publish, &below);
-    if (err == ERR_OK) {
-        err = patch_collapse(&publish->pending.patch, below.data, below.len);
-        publish_count_pending(publish);
-    }
-    buffer_done(&below);
-    return err;
-}
-
 void unnamed_refused(struct publish *publish)
 {
     struct change *pending = &publish->pending;
@@ -145,7 +132,7 @@ void unnamed_refused(struct publish *publish)
         *pending = publish->sent;
         pending->waiters = waiters;
         publish->sent = (struct change){0};
-    } else if (patch_needs_base(&pending->patch) && merge_sent_patch(publish) != ERR_OK) {
+    } else if (patch_needs_base(&pending->patch) && publish_collapse(publish) != ERR_OK) {
         log_error("unnamed", "lost_write", "ino=%llu error=%s",
                   (unsigned long long)publish->inode->ino, err_name(ERR_MEMORY));
         handle_changes_lost(publish->inode, ERR_MEMORY);
@@ -169,45 +156,24 @@ const Wire__XattrOp *unnamed_xattr(const struct inode *inode, size_t n)
     return n < unnamed->xattr_count ? unnamed->xattrs[n] : NULL;
 }
 
-static Wire__XattrOp *xattr_new(const char *name, const void *value, size_t len)
+static enum err xattr_add(struct unnamed *unnamed, const char *name, const void *value, size_t len)
 {
+    Wire__XattrOp **xattrs = realloc(unnamed->xattrs, (unnamed->xattr_count + 1) * sizeof *xattrs);
+    if (xattrs == NULL) {
+        return ERR_MEMORY;
+    }
+    unnamed->xattrs = xattrs;
     size_t name_len = strlen(name);
     Wire__XattrOp *xattr = malloc(sizeof *xattr + name_len + len);
-    if (xattr != NULL) {
-        uint8_t *bytes = (uint8_t *)(xattr + 1);
-        memcpy(bytes, name, name_len);
-        if (len > 0) {
-            memcpy(bytes + name_len, value, len);
-        }
-        *xattr = *WIRE(XattrOp, xattr_op, .name = wire_bytes(bytes, name_len),
-                       .value = wire_bytes(bytes + name_len, len));
-    }
-    return xattr;
-}
-
-static size_t xattr_bytes(const Wire__XattrOp *xattr)
-{
-    return xattr->name.len + xattr->value.len;
-}
-
-static void remove_at(struct unnamed *unnamed, size_t at)
-{
-    unnamed->xattr_bytes -= xattr_bytes(unnamed->xattrs[at]);
-    free(unnamed->xattrs[at]);
-    unnamed->xattrs[at] = unnamed->xattrs[--unnamed->xattr_count];
-}
-
-static enum err add(struct unnamed *unnamed, const char *name, const void *value, size_t len)
-{
-    Wire__XattrOp **xattrs =
-        realloc(unnamed->xattrs, (unnamed->xattr_count + 1) * sizeof(Wire__XattrOp *));
-    Wire__XattrOp *xattr = xattrs != NULL ? xattr_new(name, value, len) : NULL;
-    unnamed->xattrs = xattrs != NULL ? xattrs : unnamed->xattrs;
     if (xattr == NULL) {
         return ERR_MEMORY;
     }
-    unnamed->xattrs[unnamed->xattr_count++] = xattr;
-    unnamed->xattr_bytes += xattr_bytes(xattr);
+    void *value_copy = mempcpy(xattr + 1, name, name_len);
+    memcpy(value_copy, value, len);
+    *xattr = *WIRE(XattrOp, xattr_op, .name = wire_bytes(xattr + 1, name_len),
+                   .value = wire_bytes(value_copy, len));
+    xattrs[unnamed->xattr_count++] = xattr;
+    unnamed->xattr_bytes += name_len + len;
     return ERR_OK;
 }
 
@@ -215,21 +181,23 @@ enum err unnamed_set_xattr(const struct inode *inode, const char *name, const vo
                            size_t len)
 {
     struct unnamed *unnamed = inode->publish->unnamed;
-    size_t at = place_of(unnamed, name);
+    size_t at = xattr_index(unnamed, name);
     if (unnamed->is_being_named) {
         return ERR_BUSY; /* The attributes are being sent. */
     }
-    bool is_there = at < unnamed->xattr_count;
-    if (value == NULL && !is_there) {
+    bool exists = at < unnamed->xattr_count;
+    if (value == NULL && !exists) {
         return ERR_XATTR_NONE;
     }
-    size_t old_bytes = is_there ? xattr_bytes(unnamed->xattrs[at]) : 0;
+    size_t old_bytes = exists ? strlen(name) + unnamed->xattrs[at]->value.len : 0;
     if (value != NULL && unnamed->xattr_bytes - old_bytes + strlen(name) + len > XATTRS_BYTES_MAX) {
         return ERR_XATTRS_FULL;
     }
-    enum err err = value != NULL ? add(unnamed, name, value, len) : ERR_OK;
-    if (err == ERR_OK && is_there) {
-        remove_at(unnamed, at);
+    enum err err = value != NULL ? xattr_add(unnamed, name, value, len) : ERR_OK;
+    if (err == ERR_OK && exists) {
+        unnamed->xattr_bytes -= old_bytes;
+        free(unnamed->xattrs[at]);
+        unnamed->xattrs[at] = unnamed->xattrs[--unnamed->xattr_count];
     }
     return err;
 }

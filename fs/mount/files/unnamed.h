@@ -6,7 +6,7 @@
  * content is a pending change. The first link creates the node with everything in one log entry. A file that never
  * gets a name is never stored.
  *
- *     (none) --open--> unnamed --link--> being named --done--> a file as all others
+ *     (none) --open--> unnamed --link--> being named --done--> an ordinary file
  *                         |   ^               |
  *                      forgotten +--- refused --+
  */
@@ -35,10 +35,9 @@ void unnamed_name(const struct inode *inode, uint64_t parent, const char *name, 
 /* Call when the kernel forgets a nodeid. Discards the file if it is still unnamed. */
 void unnamed_forgotten(struct mount *mount, uint64_t nodeid);
 
-/* ---- extended attributes; the n-th, or NULL after the last ---- */
-
+/* Returns the n-th extended attribute, or NULL after the last. */
 const Wire__XattrOp *unnamed_xattr(const struct inode *inode, size_t n);
-/* A NULL value removes the attribute. ERR_BUSY (the file is being named), ERR_XATTR_NONE, ERR_XATTRS_FULL,
+/* Sets an attribute; a NULL value removes it. ERR_BUSY (the file is being named), ERR_XATTR_NONE, ERR_XATTRS_FULL,
  * ERR_MEMORY. */
 enum err unnamed_set_xattr(const struct inode *inode, const char *name, const void *value,
                            size_t len);

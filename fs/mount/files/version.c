@@ -5,10 +5,10 @@
  * Invariant 1: a kinode has a version exactly while it has readers, and then it has no writers.
  * Invariant 2: the handover has the length and hash of each version, so that the next mount process can tell whether
  * the file still begins with it.
- * Invariant 3: the kernel may cache the attributes of a version only once it surely has the version's length. The
- * kernel ignores a reply with attributes if an invalidation arrives first, and then reads with its old length. Uncached
- * attributes need no invalidation. The kernel has the length once a reader has asked for it and then asks again or
- * closes the file.
+ * Invariant 3: the kernel may cache the attributes of a version only after it has accepted the version's length. The
+ * reason: if an invalidation overtakes a reply with attributes, the kernel ignores the reply and reads with its old
+ * length. The mount avoids that race, because attributes that are not cached need no invalidation. The length counts as
+ * accepted once a reader has asked for it, and then asks again or closes the file.
  */
 #include "fs/mount/files/version.h"
 
@@ -23,7 +23,7 @@
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/overlay.h"
 
-/* Takes the reference. `is_newest`: the content has all changes of this host. */
+/* Takes the reference to `content`. `is_newest`: the content has all changes of this host. */
 static void set_content(struct mount *mount, const struct inode *inode, struct kinode *kinode,
                         struct content *content, bool is_newest)
 {
@@ -48,8 +48,8 @@ static void invalidate(struct mount *mount, const struct inode *inode, const str
     }
 }
 
-static enum err begin(struct mount *mount, struct inode *inode, struct kinode *kinode,
-                      uint64_t began_ns)
+static enum err version_begin(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                              uint64_t began_ns)
 {
     bool is_newest =
         !publish_is_only_emptied(inode) && publish_replaces_since_ns(inode) <= began_ns;
@@ -70,7 +70,7 @@ static enum err begin(struct mount *mount, struct inode *inode, struct kinode *k
     return ERR_OK;
 }
 
-static void finish(struct mount *mount, struct inode *inode, struct kinode *kinode)
+static void version_finish(struct mount *mount, struct inode *inode, struct kinode *kinode)
 {
     if (kinode_is_current(kinode)) {
         inode->pages = true;
@@ -88,7 +88,7 @@ static bool is_poller(const struct handle *handle)
     return handle->keeps_version && (handle->flags & O_NONBLOCK) != 0;
 }
 
-static void count(struct handle *handle, struct kinode *kinode, bool keeps_version)
+static void count_open(struct handle *handle, struct kinode *kinode, bool keeps_version)
 {
     handle->nodeid = kinode->nodeid;
     handle->keeps_version = keeps_version;
@@ -109,7 +109,7 @@ enum err version_open(struct mount *mount, struct handle *handle, struct kinode 
     if (!keeps_version) {
         version_end(mount, inode, kinode);
     } else if (kinode->version.state == VERSION_NONE) {
-        enum err err = begin(mount, inode, kinode, began_ns);
+        enum err err = version_begin(mount, inode, kinode, began_ns);
         if (err != ERR_OK) {
             return err;
         }
@@ -119,7 +119,7 @@ enum err version_open(struct mount *mount, struct handle *handle, struct kinode 
         inode->written_nodeid = kinode->nodeid;
         inode->writer_is_unnamed = inode->writer_is_unnamed && kinode->writers > 0;
     }
-    count(handle, kinode, keeps_version);
+    count_open(handle, kinode, keeps_version);
     return ERR_OK;
 }
 
@@ -133,10 +133,11 @@ void version_adopt(struct mount *mount, struct handle *handle, struct kinode *ki
                                            .mtime_ns = handle->inode->attr.mtime_ns,
                                            .ctime_ns = handle->inode->attr.ctime_ns};
     }
-    count(handle, kinode, keeps_version);
+    count_open(handle, kinode, keeps_version);
 }
 
-static void note_reader_came_again(struct kinode *kinode, const struct handle *handle)
+/* The kernel has the length of the version once a reader that has asked for it comes back (invariant 3). */
+static void note_length_is_known(struct kinode *kinode, const struct handle *handle)
 {
     if (handle->keeps_version && handle->contents_asked == kinode->contents) {
         kinode->is_outdated = false;
@@ -147,7 +148,7 @@ void version_close(struct mount *mount, struct handle *handle)
 {
     struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
     if (kinode != NULL) {
-        note_reader_came_again(kinode, handle);
+        note_length_is_known(kinode, handle);
         version_leave(mount, handle);
         kinode->opens--;
         kinode->writers -= handle_may_change(handle->flags) ? 1 : 0;
@@ -165,7 +166,7 @@ void version_leave(struct mount *mount, struct handle *handle)
     kinode->pollers -= is_poller(handle) ? 1 : 0;
     handle->keeps_version = false;
     if (--kinode->readers == 0) {
-        finish(mount, handle->inode, kinode);
+        version_finish(mount, handle->inode, kinode);
     }
 }
 
@@ -189,8 +190,8 @@ bool version_may_grow(const struct inode *inode, const struct kinode *kinode)
                                     : publish_length(inode) > version->content->len;
 }
 
-static bool continues(const struct mount *mount, const struct kinode *kinode,
-                      struct content *newest)
+static bool extends_version(const struct mount *mount, const struct kinode *kinode,
+                            struct content *newest)
 {
     const struct content *content = kinode->version.content;
     if (content == NULL) {
@@ -202,7 +203,7 @@ static bool continues(const struct mount *mount, const struct kinode *kinode,
            (newest->len >= content->len && memcmp(newest->data, content->data, content->len) == 0);
 }
 
-/* Takes the reference. */
+/* Makes `newest` the version and takes its reference. `is_other`: it need not begin with the old version. */
 static void take_newest(struct mount *mount, struct inode *inode, struct kinode *kinode,
                         struct content *newest, bool is_other)
 {
@@ -226,7 +227,7 @@ void version_check(struct mount *mount, struct inode *inode, struct kinode *kino
     if (newest == NULL) {
         return; /* The next check tries again. */
     }
-    if (continues(mount, kinode, newest)) {
+    if (extends_version(mount, kinode, newest)) {
         take_newest(mount, inode, kinode, newest, false /* is_other */);
     } else {
         kinode->version.state = VERSION_OLD;
@@ -263,7 +264,7 @@ void version_note_getattr(struct inode *inode, struct kinode *kinode, struct han
     }
     handle = handle != NULL ? handle : handle_find_reader(inode, kinode->nodeid, tid);
     if (handle != NULL) {
-        note_reader_came_again(kinode, handle);
+        note_length_is_known(kinode, handle);
         handle->contents_asked = kinode->contents;
     }
 }

@@ -54,5 +54,5 @@ void version_note_getattr(struct inode *inode, struct kinode *kinode, struct han
  * O_NONBLOCK share its version. True: the kernel is told to drop the pages. */
 bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid);
 
-/* True if a program reads a version that the next mount program could not find in the tree. */
+/* True if a program reads an old version, which the next mount process could not fetch from the tree. */
 bool version_is_any_old(const struct mount *mount);

@@ -11,7 +11,7 @@
 
 /* Fails a conditional change, because the data will never have the expected version. The failure is permanent: later
  * writes through this handle belong to the same change. */
-static enum err lose(struct handle *handle)
+static enum err fail_conditional(struct handle *handle)
 {
     if (handle != NULL) {
         /* If other writers have pending changes, this handle's truncation, if any, now counts as theirs. */
@@ -27,26 +27,26 @@ static enum err lose(struct handle *handle)
 enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *handle, pid_t tid)
 {
     uint32_t version = handle != NULL ? handle->version_wanted : 0;
-    bool precondition = handle != NULL && handle->is_conditional;
+    bool is_conditional = handle != NULL && handle->is_conditional;
     if (handle != NULL && handle->lost != ERR_OK) {
         (void)condition_take(mount, inode, tid, true /* only_own */, &version);
         return handle->lost;
     }
-    switch (condition_take(mount, inode, tid, precondition, &version)) {
+    switch (condition_take(mount, inode, tid, is_conditional, &version)) {
     case CONDITION_REPLACED:
-        return lose(handle);
+        return fail_conditional(handle);
     case CONDITION_VERSION:
-        precondition = true;
+        is_conditional = true;
         break;
     case CONDITION_NONE:
         break;
     }
-    if (!precondition) {
+    if (!is_conditional) {
         publish_overtake(inode, handle);
         return ERR_OK;
     }
     if (publish_is_of_others(inode, handle)) {
-        return lose(handle);
+        return fail_conditional(handle);
     }
     if (handle != NULL) {
         handle->is_conditional = true; /* If this change fails, the next one is conditional too. */
@@ -74,7 +74,7 @@ void writer_is_late(struct inode *inode, pid_t tid)
     {
         if (handle->opener_tid == tid && handle->truncated && !handle->written) {
             publish_abandon(handle);
-            (void)lose(handle);
+            (void)fail_conditional(handle);
         }
     }
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * FLUSH, RELEASE, FSYNC, FSYNCDIR, POLL: operations on an open file other than reading and writing. Written data is
- * published here at the latest (publish_when.h), and locks are released after the publish.
+ * published here at the latest (files/handle.h), and locks are released after the publish.
  */
 #include "fs/mount/ops/ops.h"
 
