@@ -344,6 +344,11 @@ void device_epoch(struct device *device)
     current->epochs++;
 }
 
+void device_hide_epochs(struct device *device)
+{
+    (void)device;
+}
+
 void device_forget_attr(struct device *device, uint64_t nodeid)
 {
     (void)device;

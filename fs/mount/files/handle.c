@@ -73,10 +73,8 @@ void handle_close_all(struct mount *mount)
 bool handle_users_may_leave(const struct mount *mount, const struct inode *inode,
                             const struct kinode *kinode, pid_t tid)
 {
-    const struct handle *handle = NULL;
     bool is_any = false;
-    DL_FOREACH2(inode->handles, handle, next)
-    {
+    for (const struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
         if (handle->nodeid != kinode->nodeid ||
             !(handle->keeps_version || handle_may_change(handle->flags))) {
             continue;
@@ -111,10 +109,8 @@ struct handle *handle_find_unwritten(const struct inode *inode, pid_t tid)
 
 bool handle_is_written_by(const struct inode *inode, pid_t tid)
 {
-    const struct handle *handle = NULL;
     pid_t tgid = process_tgid(tid);
-    DL_FOREACH2(inode->handles, handle, next)
-    {
+    for (const struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
         if (handle_has_changes(handle) && handle->opener.tgid == tgid) {
             return true;
         }
@@ -185,9 +181,7 @@ void handle_note_write(struct handle *handle, pid_t tid)
 
 void handle_note_page(struct inode *inode)
 {
-    struct handle *handle = NULL;
-    DL_FOREACH2(inode->handles, handle, next)
-    {
+    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
         if ((handle->flags & O_ACCMODE) == O_RDWR) {
             handle->written = true;
         }
@@ -198,10 +192,8 @@ void handle_note_page(struct inode *inode)
 static bool has_copy(const struct mount *mount, const struct handle *handle, pid_t tgid)
 {
     const struct inode *inode = handle->inode;
-    const struct handle *other = NULL;
     size_t others = 0;
-    DL_FOREACH2(inode->handles, other, next)
-    {
+    for (const struct handle *other = inode->handles; other != NULL; other = other->next) {
         others += other != handle && other->opener.tgid == tgid ? 1 : 0;
     }
     return process_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE)) > others;
@@ -274,9 +266,7 @@ bool handle_is_abandoned(const struct mount *mount, const struct handle *handle,
 
 void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len)
 {
-    struct handle *handle = NULL;
-    DL_FOREACH2(mount->handles, handle, all_next)
-    {
+    for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
         if (inode_is_named(handle->inode, parent, name, name_len)) {
             handle->inode->gone = true;
         }
@@ -296,9 +286,7 @@ enum err handle_resize(struct handle *handle, off_t length)
 
 void handle_changes_sent(struct inode *inode)
 {
-    struct handle *handle = NULL;
-    DL_FOREACH2(inode->handles, handle, next)
-    {
+    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
         handle->sent = handle_has_changes(handle);
         handle->is_conditional = handle->is_conditional && !handle->sent;
         handle->written = false;
@@ -308,10 +296,8 @@ void handle_changes_sent(struct inode *inode)
 
 bool handle_changes_failed(struct inode *inode, enum err err)
 {
-    struct handle *handle = NULL;
     bool is_any = false;
-    DL_FOREACH2(inode->handles, handle, next)
-    {
+    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
         handle->failed = handle->sent ? err : handle->failed;
         is_any = is_any || handle->sent;
     }
@@ -320,18 +306,14 @@ bool handle_changes_failed(struct inode *inode, enum err err)
 
 void handle_changes_lost(struct inode *inode, enum err lost)
 {
-    struct handle *handle = NULL;
-    DL_FOREACH2(inode->handles, handle, next)
-    {
+    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
         handle->lost = handle->sent ? lost : handle->lost;
     }
 }
 
 void handle_changes_dropped(struct inode *inode, enum err err, enum err lost)
 {
-    struct handle *handle = NULL;
-    DL_FOREACH2(inode->handles, handle, next)
-    {
+    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
         if (handle_has_changes(handle) && lost != ERR_OK) {
             handle->lost = lost;
         } else if (handle_has_changes(handle) && !handle->dead) {

@@ -110,9 +110,7 @@ bool mapped_write_back_of(struct mount *mount, struct inode *inode)
 
 void mapped_write_back(struct mount *mount)
 {
-    struct handle *handle = NULL;
-    DL_FOREACH2(mount->handles, handle, all_next)
-    {
+    for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
         (void)mapped_write_back_of(mount, handle->inode);
     }
 }

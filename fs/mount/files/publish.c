@@ -270,9 +270,7 @@ static bool is_new_content(const struct publish *publish)
 /* True if all pending changes came through this handle. */
 static bool is_only_writer(const struct handle *handle)
 {
-    const struct handle *other = NULL;
-    DL_FOREACH2(handle->inode->handles, other, next)
-    {
+    for (const struct handle *other = handle->inode->handles; other != NULL; other = other->next) {
         if (other != handle && handle_has_changes(other)) {
             return false;
         }

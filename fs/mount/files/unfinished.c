@@ -44,10 +44,8 @@ static void finish(struct mount *mount, const struct handle *handle, bool closes
 static void on_timer(void *arg)
 {
     struct mount *mount = arg;
-    struct handle *handle = NULL;
     bool is_any_left = false;
-    DL_FOREACH2(mount->handles, handle, all_next)
-    {
+    for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
         if (handle->owes_finish && uv_now(mount->loop) - handle->opened_ms >= FINISH_MS) {
             handle->owes_finish = false;
             finish(mount, handle, false /* closes */);

@@ -271,9 +271,7 @@ void version_note_getattr(struct inode *inode, struct kinode *kinode, struct han
 
 bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid)
 {
-    const struct handle *handle = NULL;
-    DL_FOREACH2(inode->handles, handle, next)
-    {
+    for (const struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
         if (!is_poller(handle) || handle->opener_tid != tid) {
             continue;
         }
@@ -289,9 +287,7 @@ bool version_note_lookup(struct mount *mount, struct inode *inode, pid_t tid)
 
 bool version_is_any_old(const struct mount *mount)
 {
-    const struct handle *handle = NULL;
-    DL_FOREACH2(mount->handles, handle, all_next)
-    {
+    for (const struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
         const struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
         if (handle->keeps_version && kinode->version.content != NULL &&
             kinode->version.state != VERSION_CURRENT) {

@@ -5,6 +5,9 @@
  * libfuse 3.14 predates some kernel features that we need. Its custom I/O hooks let us see each message. There we add
  * flags to the INIT reply, read request flags that libfuse drops, and write notifications of our own
  * (docs/decisions.md, "Own FUSE transport").
+ *
+ * The kernel sends INIT only once per connection. So the handover keeps a copy with the negotiated flags, and a process
+ * that inherits the connection feeds that copy to libfuse. Its reply must have the same flags.
  */
 #include "fs/mount/kernel/device.h"
 
@@ -13,7 +16,6 @@
 #include <fcntl.h>
 #include <fuse_lowlevel.h>
 #include <linux/fuse.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,17 +26,19 @@
 
 #include "common/check.h"
 #include "common/logging.h"
+#include "fs/mount/base/process.h"
 #include "fs/mount/kernel/latency.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/kernel/opened.h"
 #include "fs/mount/kernel/statx.h"
-#include "fs/mount/kernel/takeover.h"
 
 /* Limit per loop turn, so that the replica's answers and events are not starved. */
 #define REQUESTS_PER_TURN 64
 
 /* Newer than the header of Debian 12. */
 #define FUSE_2_DIRECT_IO_ALLOW_MMAP (1u << 4) /* in flags2 */
+#define FUSE_2_HAS_RESEND           (1u << 7) /* in flags2: the kernel can repeat requests (Linux 6.9) */
+#define MINOR_WITH_EPOCH            44u /* the protocol version that knows NOTIFY_INC_EPOCH (Linux 6.16) */
 #define NOTIFY_RESEND               7
 #define NOTIFY_INC_EPOCH            8
 #define SETATTR_KILL_SUIDGID        (1u << 11) /* FATTR_KILL_SUIDGID */
@@ -49,18 +53,22 @@ struct device {
     unsigned minor; /* minor device number of the mount */
     uv_poll_t poll;
     struct fuse_buf buffer;
+
     /* The kernel's INIT request. */
     uint64_t init_unique;
     uint32_t init_flags;
     uint32_t init_flags2;
-    atomic_bool init_answered;
-    struct takeover *takeover; /* NULL: the connection is not inherited */
-    bool
-        repeats_init; /* the next read gives libfuse the saved INIT; the kernel sends it only once */
-    bool disagrees;   /* our INIT reply differs from that of the previous process */
+    bool init_answered;
+
+    /* A connection of the previous process. */
+    bool is_inherited;
+    bool repeats_init; /* the next read gives libfuse the saved INIT */
+    bool init_differs; /* our INIT reply differs from that of the previous process */
+    struct process old_workers[HANDOVER_WORKERS_MAX];
+
     struct opened *opened;
-    struct latency *latency;
-    bool kill_privilege;
+    struct latency latency;
+    bool kill_privilege;       /* the current request asks to clear suid and sgid */
     struct statx_asked *statx; /* STATX requests not answered yet */
     uint64_t unique;           /* id of the current request */
     uint64_t stream_unique;    /* id of an OPEN whose reply gets FOPEN_STREAM */
@@ -70,38 +78,42 @@ struct device {
 
 /* ---- inspecting and patching messages ---- */
 
-/* QUORUMFS_KERNEL=6.1 hides newer features, so that tests see the behaviour of Debian 12's kernel. */
-static void hide_new_features(struct device *device)
+/* The INIT request that the handover keeps for the next process. */
+static struct fuse_init_in *saved_init(const struct device *device)
 {
+    return (void *)(device->mount->handover->head->init + sizeof(struct fuse_in_header));
+}
+
+static void note_init(struct device *device, const struct fuse_in_header *header, size_t body_len)
+{
+    const struct fuse_init_in *init = (const void *)(header + 1);
+    struct handover_head *head = device->mount->handover->head;
+    if (body_len < offsetof(struct fuse_init_in, flags2)) {
+        return;
+    }
+    if (!device->is_inherited) {
+        size_t bytes = sizeof *header + body_len;
+        head->init_bytes = bytes <= sizeof head->init ? (uint32_t)bytes : 0;
+        memcpy(head->init, header, head->init_bytes);
+    }
+    device->init_unique = header->unique;
+    device->init_flags = init->flags;
+    if ((init->flags & FUSE_INIT_EXT) != 0 && body_len >= sizeof *init) {
+        device->init_flags2 = init->flags2;
+    }
+    device->mount->names_promised = init->minor >= MINOR_WITH_EPOCH;
+
+    /* QUORUMFS_KERNEL=6.1 hides newer features, so that tests see the behaviour of Debian 12's kernel. */
     const char *kernel = getenv("QUORUMFS_KERNEL");
     if (kernel != NULL && strcmp(kernel, "6.1") == 0) {
         device->init_flags2 &= ~(FUSE_2_DIRECT_IO_ALLOW_MMAP | FUSE_2_HAS_RESEND);
         device->mount->names_promised = false;
     }
-}
-
-static void see_init(struct device *device, const struct fuse_in_header *header, const void *body,
-                     size_t len)
-{
-    const struct fuse_init_in *init = body;
-    if (len < offsetof(struct fuse_init_in, flags2)) {
-        return;
-    }
-    if (device->takeover == NULL) {
-        takeover_note_init(device->mount->handover, header, len);
-    }
-    device->init_unique = header->unique;
-    device->init_flags = init->flags;
-    if ((init->flags & FUSE_INIT_EXT) != 0 && len >= sizeof *init) {
-        device->init_flags2 = init->flags2;
-    }
-    device->mount->names_promised = init->minor >= MINOR_WITH_EPOCH;
-    hide_new_features(device);
     device->mount->direct_maps = (device->init_flags2 & FUSE_2_DIRECT_IO_ALLOW_MMAP) != 0;
 }
 
 /* Reads the flags for clearing suid and sgid, which libfuse does not pass on. */
-static bool see_kill_privilege(uint32_t opcode, const void *body, size_t len)
+static bool asks_to_kill_privilege(uint32_t opcode, const void *body, size_t len)
 {
     if (opcode == FUSE_WRITE && len >= sizeof(struct fuse_write_in)) {
         const struct fuse_write_in *in = body;
@@ -122,34 +134,45 @@ static bool see_kill_privilege(uint32_t opcode, const void *body, size_t len)
     return false;
 }
 
-/* True if the request goes on to libfuse; otherwise it has been answered here. */
-static bool admit(struct device *device, int fd, void *bytes, size_t len)
+/* True if `pid` is a replay worker of the previous process (replayer.h). Its requests must be refused, because this
+ * process would execute them as real changes. The worker has been killed and exits on any reply. */
+static bool is_old_worker(const struct device *device, pid_t pid)
 {
-    const struct fuse_in_header *header = bytes;
-    int result = takeover_is_old_worker(device->takeover, (pid_t)header->pid)
-                     ? -EIO
-                     : opened_request(device->opened, bytes, len);
-    if (result == 1) {
-        return true;
+    for (size_t i = 0; device->is_inherited && i < HANDOVER_WORKERS_MAX; i++) {
+        const struct process *worker = &device->old_workers[i];
+        if (worker->tgid != 0 && worker->tgid == pid && !process_is_gone(worker)) {
+            return true;
+        }
     }
-    const struct fuse_out_header answer = {
-        .len = sizeof answer, .error = result, .unique = header->unique};
-    (void)!write(fd, &answer, sizeof answer);
     return false;
 }
 
+/* Like read(2). A request that must not reach libfuse is answered here, and the result is then EINTR. */
 static ssize_t read_request(struct device *device, int fd, void *bytes, size_t len)
 {
     if (device->repeats_init) {
+        const struct handover_head *head = device->mount->handover->head;
+        size_t init_bytes = head->init_bytes <= len ? head->init_bytes : 0;
         device->repeats_init = false;
-        return (ssize_t)takeover_copy_init(device->takeover, bytes, len);
+        memcpy(bytes, head->init, init_bytes);
+        return (ssize_t)init_bytes;
     }
+    const struct fuse_in_header *header = bytes;
     ssize_t got = read(fd, bytes, len);
-    if (got >= (ssize_t)sizeof(struct fuse_in_header) && !admit(device, fd, bytes, (size_t)got)) {
-        errno = EINTR;
-        return -1;
+    if (got < (ssize_t)sizeof *header) {
+        return got;
     }
-    return got;
+    int result = is_old_worker(device, (pid_t)header->pid)
+                     ? -EIO
+                     : opened_request(device->opened, bytes, (size_t)got);
+    if (result == OPENED_PASS) {
+        return got;
+    }
+    const struct fuse_out_header reply = {
+        .len = sizeof reply, .error = result, .unique = header->unique};
+    (void)!write(fd, &reply, sizeof reply);
+    errno = EINTR;
+    return -1;
 }
 
 /* Converts SETXATTR to the older, shorter header that libfuse expects. Returns the new length. */
@@ -167,27 +190,26 @@ static ssize_t device_read(int fd, void *bytes, size_t len, void *userdata)
 {
     struct device *device = ((struct mount *)userdata)->device;
     ssize_t got = read_request(device, fd, bytes, len);
-    if (got >= (ssize_t)sizeof(struct fuse_in_header)) {
-        struct fuse_in_header *header = bytes;
-        const void *body = header + 1;
-        size_t body_len = (size_t)got - sizeof *header;
-        if (header->opcode == FUSE_INIT) {
-            see_init(device, header, body, body_len);
-        } else if (header->opcode == FUSE_TMPFILE) {
-            header->opcode = FUSE_CREATE; /* The kernel sends TMPFILE_NAME. */
-        } else if (statx_is_asked(header)) {
-            statx_ask(&device->statx, header,
-                      device->users.birth_ns(device->mount, header->nodeid));
-        }
-        device->unique = header->unique;
-        latency_begin(device->latency, header->opcode, header->unique);
-        device->kill_privilege = see_kill_privilege(header->opcode, body, body_len);
-        device->mount->requests += header->opcode != FUSE_FORGET &&
-                                   header->opcode != FUSE_BATCH_FORGET &&
-                                   header->opcode != FUSE_INTERRUPT;
-        if (header->opcode == FUSE_SETXATTR && (device->init_flags & FUSE_SETXATTR_EXT) != 0) {
-            got = shorten_setxattr(header, body_len);
-        }
+    struct fuse_in_header *header = bytes;
+    if (got < (ssize_t)sizeof *header) {
+        return got;
+    }
+    size_t body_len = (size_t)got - sizeof *header;
+    if (header->opcode == FUSE_INIT) {
+        note_init(device, header, body_len);
+    } else if (header->opcode == FUSE_TMPFILE) {
+        header->opcode = FUSE_CREATE; /* The kernel sends TMPFILE_NAME. */
+    } else if (header->opcode == OPCODE_STATX) {
+        statx_ask(&device->statx, header, device->users.birth_ns(device->mount, header->nodeid));
+    }
+    device->unique = header->unique;
+    latency_begin(&device->latency, header->opcode, header->unique);
+    device->kill_privilege = asks_to_kill_privilege(header->opcode, header + 1, body_len);
+    device->mount->requests += header->opcode != FUSE_FORGET &&
+                               header->opcode != FUSE_BATCH_FORGET &&
+                               header->opcode != FUSE_INTERRUPT;
+    if (header->opcode == FUSE_SETXATTR && (device->init_flags & FUSE_SETXATTR_EXT) != 0) {
+        got = shorten_setxattr(header, body_len);
     }
     return got;
 }
@@ -201,50 +223,41 @@ static ssize_t write_init(struct device *device, int fd, const struct iovec *iov
     out.flags |= device->init_flags & (FUSE_INIT_EXT | FUSE_HANDLE_KILLPRIV_V2 |
                                        FUSE_PARALLEL_DIROPS | FUSE_SETXATTR_EXT);
     out.flags2 |= device->init_flags2 & FUSE_2_DIRECT_IO_ALLOW_MMAP;
-    if (device->takeover != NULL) {
-        device->disagrees = !takeover_agrees(device->takeover, &out);
+    struct fuse_init_in *saved = saved_init(device);
+    if (device->is_inherited) { /* The kernel already has a reply. */
+        device->init_differs =
+            out.flags != saved->flags || out.flags2 != (saved->flags2 & ~FUSE_2_HAS_RESEND);
         return (ssize_t)(iov[0].iov_len + iov[1].iov_len);
     }
-    takeover_note_agreed(device->mount->handover, &out);
-    return writev(fd, patched, 2);
-}
-
-/* Writes an OPEN reply with FOPEN_STREAM, which libfuse 3.14 does not know. */
-static ssize_t write_stream(int fd, const struct iovec *iov)
-{
-    struct fuse_open_out out;
-    struct iovec patched[2] = {iov[0], {.iov_base = &out, .iov_len = sizeof out}};
-    memcpy(&out, iov[1].iov_base, sizeof out);
-    out.open_flags |= FOPEN_STREAM;
+    /* The next process is offered the flags that this process has accepted. */
+    saved->flags = out.flags;
+    saved->flags2 = out.flags2 | (saved->flags2 & FUSE_2_HAS_RESEND);
     return writev(fd, patched, 2);
 }
 
 static ssize_t write_answer(struct device *device, int fd, struct iovec *iov, int count)
 {
-    const struct fuse_out_header *first = iov[0].iov_base;
+    const struct fuse_out_header *header = iov[0].iov_base;
+    size_t body_len = count == 2 ? iov[1].iov_len : 0;
     ssize_t written = 0;
-    if (first->unique != 0 && device->statx != NULL &&
-        statx_answer(&device->statx, fd, iov, count, &written)) {
+    if (statx_answer(&device->statx, fd, iov, count, &written)) {
         return written;
     }
-    if (first->unique != 0 && first->unique == device->stream_unique && count == 2 &&
-        iov[1].iov_len == sizeof(struct fuse_open_out)) {
+    if (header->unique == device->stream_unique && body_len == sizeof(struct fuse_open_out)) {
         device->stream_unique = 0;
-        return write_stream(fd, iov);
+        ((struct fuse_open_out *)iov[1].iov_base)->open_flags |=
+            FOPEN_STREAM; /* unknown to libfuse 3.14 */
     }
-    if (!atomic_load_explicit(&device->init_answered, memory_order_relaxed)) {
-        const struct fuse_out_header *header = iov[0].iov_base;
-        if (header->unique == device->init_unique && header->error == 0 && count == 2 &&
-            iov[1].iov_len == sizeof(struct fuse_init_out)) {
-            atomic_store_explicit(&device->init_answered, true, memory_order_relaxed);
-            device->ready = true;
-            return write_init(device, fd, iov);
-        }
+    if (!device->init_answered && header->unique == device->init_unique && header->error == 0 &&
+        body_len == sizeof(struct fuse_init_out)) {
+        device->init_answered = true;
+        device->ready = true;
+        return write_init(device, fd, iov);
     }
     return writev(fd, iov, count);
 }
 
-/* Runs on any thread, because notifications are written through it too. */
+/* Notifications (`unique` 0) pass through here on any thread, replies only on the loop thread. */
 static ssize_t device_writev(int fd, struct iovec *iov, int count, void *userdata)
 {
     struct device *device = ((struct mount *)userdata)->device;
@@ -259,14 +272,14 @@ static ssize_t device_writev(int fd, struct iovec *iov, int count, void *userdat
     ssize_t written = write_answer(device, fd, iov, count);
     int error = errno;
     opened_answered(device->opened, unique, written >= 0);
-    latency_answered(device->latency, unique);
+    latency_answered(&device->latency, unique);
     errno = error;
     return written;
 }
 
 /* ---- the loop ---- */
 
-static void device_end(struct device *device)
+void device_cut(struct device *device)
 {
     if (device->polled) {
         device->polled = false;
@@ -288,11 +301,11 @@ static void on_readable(uv_poll_t *poll, int status, int events)
             return;
         }
         if (result <= 0 || fuse_session_exited(device->session)) {
-            device_end(device);
+            device_cut(device);
             return;
         }
         fuse_session_process_buf(device->session, &device->buffer);
-        latency_end(device->latency);
+        latency_end(&device->latency);
         if (device->ready) {
             device->ready = false;
             device->users.serving(device->users.arg);
@@ -302,47 +315,32 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 /* ---- open, close ---- */
 
-/* Builds the arguments for libfuse. With replay the kernel must let the workers write, so we enforce `ro` ourselves
- * (ops_may_change). */
+/* Builds the arguments for libfuse. With replay the kernel must let the workers write, so the mount enforces `ro` itself
+ * (ops_may_change). Only flags that differ from libfuse's defaults are passed, because libfuse 3.15 refuses `atime`. */
 static enum err make_arguments(const struct mount *mount, struct fuse_args *args)
 {
     const struct mount_options *options = mount->options;
-    char *list = NULL;
-    struct buffer text = {0};
-    enum err err = ERR_MEMORY;
-    if (fuse_opt_add_arg(args, "quorumfs") != 0 ||
-        fuse_opt_add_opt(&list, "subtype=quorumfs") != 0) {
-        goto out;
-    }
-    err = buffer_printf(&text, "fsname=%s", options->fsname);
-    if (err != ERR_OK) {
-        goto out;
-    }
-    err = ERR_MEMORY;
-    if (fuse_opt_add_opt_escaped(&list, (const char *)text.data) != 0) {
-        goto out;
-    }
-    buffer_clear(&text);
-    /* Pass only flags that differ from libfuse's defaults, because libfuse 3.15 and later refuse `atime`. */
-    err = buffer_printf(&text, "%s%s%s%s%s%s%s%s%s", list,
-                        (options->kernel_flags & MS_NOSUID) == 0 ? ",suid" : "",
-                        (options->kernel_flags & MS_NODEV) == 0 ? ",dev" : "",
-                        (options->kernel_flags & MS_NOEXEC) != 0 ? ",noexec" : "",
-                        (options->kernel_flags & MS_NOATIME) != 0 ? ",noatime" : "",
-                        options->read_only && mount->replay == NULL ? ",ro" : "",
-                        options->allow_other ? ",allow_other" : "",
-                        options->default_permissions ? ",default_permissions" : "",
-                        options->kernel.len > 0 ? (const char *)options->kernel.data : "");
-    if (err != ERR_OK) {
-        goto out;
-    }
-    err = fuse_opt_add_arg(args, "-o") == 0 && fuse_opt_add_arg(args, (const char *)text.data) == 0
-              ? ERR_OK
-              : ERR_MEMORY;
-out:
-    free(list);
-    buffer_done(&text);
-    return err;
+    char *escaped = NULL;
+    struct buffer fsname = {0};
+    struct buffer list = {0};
+    bool is_made = buffer_printf(&fsname, "fsname=%s", options->fsname) == ERR_OK &&
+                   fuse_opt_add_opt_escaped(&escaped, (const char *)fsname.data) == 0 &&
+                   buffer_printf(&list, "subtype=quorumfs,%s%s%s%s%s%s%s%s%s", escaped,
+                                 (options->kernel_flags & MS_NOSUID) == 0 ? ",suid" : "",
+                                 (options->kernel_flags & MS_NODEV) == 0 ? ",dev" : "",
+                                 (options->kernel_flags & MS_NOEXEC) != 0 ? ",noexec" : "",
+                                 (options->kernel_flags & MS_NOATIME) != 0 ? ",noatime" : "",
+                                 options->read_only && mount->replay == NULL ? ",ro" : "",
+                                 options->allow_other ? ",allow_other" : "",
+                                 options->default_permissions ? ",default_permissions" : "",
+                                 options->kernel.len > 0 ? (const char *)options->kernel.data
+                                                         : "") == ERR_OK &&
+                   fuse_opt_add_arg(args, "quorumfs") == 0 && fuse_opt_add_arg(args, "-o") == 0 &&
+                   fuse_opt_add_arg(args, (const char *)list.data) == 0;
+    free(escaped);
+    buffer_done(&fsname);
+    buffer_done(&list);
+    return is_made ? ERR_OK : ERR_MEMORY;
 }
 
 static enum err poll_begin(struct device *device)
@@ -358,13 +356,13 @@ static bool notify(const struct device *device, int code)
 }
 
 /* Gives libfuse the INIT that the previous process negotiated with the kernel. */
-static enum err agree(struct device *device)
+static enum err repeat_init(struct device *device)
 {
     device->repeats_init = true;
     if (fuse_session_receive_buf(device->session, &device->buffer) > 0) {
         fuse_session_process_buf(device->session, &device->buffer);
     }
-    if (!device->ready || device->disagrees) {
+    if (!device->ready || device->init_differs) {
         log_warn("device", "disagrees", "%s",
                  "cannot take over the FUSE connection of an earlier version");
         return ERR_INVALID;
@@ -386,14 +384,14 @@ static enum err start_polling(struct device *device, struct buffer *error)
                                    "install a build that has it");
         return ERR_IO;
     }
-    if (device->takeover != NULL && agree(device) != ERR_OK) {
+    if (device->is_inherited && repeat_init(device) != ERR_OK) {
         return ERR_INVALID;
     }
     if (uv_poll_init(device->mount->loop, &device->poll, device->fd) != 0) {
         return ERR_IO;
     }
     device->poll.data = device;
-    return device->takeover != NULL ? ERR_OK : poll_begin(device);
+    return device->is_inherited ? ERR_OK : poll_begin(device);
 }
 
 enum err device_go_on(struct device *device)
@@ -421,7 +419,7 @@ static bool connect_kernel(struct device *device)
 {
     struct mount *mount = device->mount;
     char path[32];
-    if (device->takeover != NULL) {
+    if (device->is_inherited) {
         (void)snprintf(path, sizeof path, "/dev/fd/%d", device->users.descriptor);
         return fuse_session_mount(device->session, path) == 0;
     }
@@ -429,54 +427,69 @@ static bool connect_kernel(struct device *device)
     return fuse_session_mount(device->session, mount->options->mountpoint) == 0;
 }
 
-enum err device_open(struct mount *mount, const struct device_users *users, struct buffer *error)
+static enum err open_session(struct device *device, struct buffer *error)
 {
+    struct mount *mount = device->mount;
     struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
-    struct device *device = calloc(1, sizeof *device);
-    enum err err = ERR_MEMORY;
-    if (device == NULL) {
-        goto out;
+    enum err err = make_arguments(mount, &args);
+    if (err == ERR_OK) {
+        device->session = fuse_session_new(&args, device->users.operations,
+                                           sizeof(struct fuse_lowlevel_ops), mount);
     }
-    device->mount = mount;
-    device->users = *users;
-    mount->device = device;
-    err = make_arguments(mount, &args);
+    fuse_opt_free_args(&args);
     if (err != ERR_OK) {
-        goto out;
+        return err;
     }
-    device->latency = latency_new();
-    err = device->latency != NULL ? opened_new(mount->handover, &device->opened) : ERR_MEMORY;
-    if (err == ERR_OK && users->descriptor >= 0) {
-        err = takeover_new(mount->handover, &device->takeover);
-    }
-    if (err != ERR_OK) {
-        goto out;
-    }
-    err = ERR_IO;
-    device->session = fuse_session_new(&args, users->operations, sizeof *users->operations, mount);
     if (device->session == NULL || !connect_kernel(device)) {
         mountpoint_explain_failure(mount->options->mountpoint, error);
-        goto out;
+        return ERR_IO;
     }
     err = start_polling(device, error);
     if (err != ERR_OK) {
         fuse_session_unmount(device->session);
-        goto out;
-    }
-    device->minor = mountpoint_minor(mount->options->mountpoint);
-out:
-    fuse_opt_free_args(&args);
-    if (err != ERR_OK && device != NULL) {
-        if (device->session != NULL) {
-            fuse_session_destroy(device->session);
-        }
-        takeover_free(device->takeover);
-        opened_free(device->opened);
-        latency_free(device->latency);
-        mount->device = NULL;
-        free(device);
     }
     return err;
+}
+
+static void device_free(struct device *device)
+{
+    if (device->session != NULL) {
+        fuse_session_destroy(device->session);
+    }
+    for (size_t i = 0; device->is_inherited && i < HANDOVER_WORKERS_MAX; i++) {
+        process_close(&device->old_workers[i]);
+    }
+    opened_free(device->opened);
+    latency_done(&device->latency);
+    statx_done(&device->statx);
+    free(device->buffer.mem);
+    free(device);
+}
+
+enum err device_open(struct mount *mount, const struct device_users *users, struct buffer *error)
+{
+    struct device *device = calloc(1, sizeof *device);
+    if (device == NULL) {
+        return ERR_MEMORY;
+    }
+    device->mount = mount;
+    device->users = *users;
+    device->is_inherited = users->descriptor >= 0;
+    for (size_t i = 0; device->is_inherited && i < HANDOVER_WORKERS_MAX; i++) {
+        device->old_workers[i] = process_open(mount->handover->head->workers[i]);
+    }
+    mount->device = device;
+    enum err err = opened_new(mount->handover, &device->opened);
+    if (err == ERR_OK) {
+        err = open_session(device, error);
+    }
+    if (err != ERR_OK) {
+        mount->device = NULL;
+        device_free(device);
+        return err;
+    }
+    device->minor = mountpoint_minor(mount->options->mountpoint);
+    return ERR_OK;
 }
 
 /* One attempt to unmount. */
@@ -484,7 +497,7 @@ struct detaching {
     uv_work_t work;
     bool force;
     unsigned minor;
-    char *mountpoint;
+    char mountpoint[];
 };
 
 /* Runs in the thread pool, because unmounting may wait for the loop to answer requests. */
@@ -499,25 +512,20 @@ static void detach_work(uv_work_t *work)
 
 static void detach_done(uv_work_t *work, int status)
 {
-    struct detaching *detaching = work->data;
     (void)status;
-    free(detaching->mountpoint);
-    free(detaching);
+    free(work->data);
 }
 
 void device_detach(struct device *device, bool force)
 {
-    struct detaching *detaching = calloc(1, sizeof *detaching);
-    char *mountpoint = strdup(device->mount->options->mountpoint);
-    if (detaching == NULL || mountpoint == NULL) {
-        free(detaching);
-        free(mountpoint);
+    const char *mountpoint = device->mount->options->mountpoint;
+    size_t bytes = strlen(mountpoint) + 1;
+    struct detaching *detaching = malloc(sizeof *detaching + bytes);
+    if (detaching == NULL) {
         return;
     }
-    detaching->mountpoint = mountpoint;
-    detaching->force = force;
-    detaching->minor = device->minor;
-    detaching->work.data = detaching;
+    *detaching = (struct detaching){.work.data = detaching, .force = force, .minor = device->minor};
+    memcpy(detaching->mountpoint, mountpoint, bytes);
     CHECK(uv_queue_work(device->mount->loop, &detaching->work, detach_work, detach_done) == 0);
 }
 
@@ -526,24 +534,13 @@ void device_abort(const struct device *device)
     mountpoint_abort(device->minor);
 }
 
-void device_cut(struct device *device)
-{
-    device_end(device);
-}
-
 static void on_closed(uv_handle_t *handle)
 {
     struct device *device = handle->data;
     void (*closed)(void *arg) = device->closed;
     void *arg = device->closed_arg;
     fuse_session_unmount(device->session);
-    fuse_session_destroy(device->session);
-    opened_free(device->opened);
-    latency_free(device->latency);
-    takeover_free(device->takeover);
-    statx_done(&device->statx);
-    free(device->buffer.mem);
-    free(device);
+    device_free(device);
     closed(arg);
 }
 
@@ -572,6 +569,11 @@ void device_epoch(struct device *device)
     }
 }
 
+void device_hide_epochs(struct device *device)
+{
+    saved_init(device)->minor = MINOR_WITH_EPOCH - 1;
+}
+
 void device_forget_attr(struct device *device, uint64_t nodeid)
 {
     (void)fuse_lowlevel_notify_inval_inode(device->session, nodeid, -1 /* no pages */, 0);
@@ -579,7 +581,7 @@ void device_forget_attr(struct device *device, uint64_t nodeid)
 
 const struct latency *device_latency(const struct device *device)
 {
-    return device->latency;
+    return &device->latency;
 }
 
 bool device_kills_privilege(const struct device *device)

@@ -13,7 +13,6 @@
 #include "common/err.h"
 #include "fs/mount/base/mount.h"
 
-struct device;
 struct fuse_lowlevel_ops;
 struct fuse_session;
 struct latency;
@@ -68,6 +67,9 @@ struct fuse_session *device_session(struct device *device);
 
 /* Sends FUSE_NOTIFY_INC_EPOCH. */
 void device_epoch(struct device *device);
+
+/* Makes the next process that inherits the connection assume a kernel without epochs. */
+void device_hide_epochs(struct device *device);
 
 /* Invalidates the attributes of a kinode. Safe within an operation: it takes no lock that an operation could hold. */
 void device_forget_attr(struct device *device, uint64_t nodeid);

@@ -10,7 +10,7 @@
  * After we reply to a lookup, the kernel knows the inode only once the calling program has woken and consumed the
  * reply. Until then an invalidation fails with ENOENT, and afterwards the kernel trusts the old attributes. So such
  * invalidations are retried for a while. Answers wait only for the first few attempts, because the program may be gone.
- * If that program still exists, order.c makes all other programs look up the name again.
+ * In case it is only slow, order.c makes all other programs look up the name again.
  */
 #include "fs/mount/kernel/inval.h"
 
@@ -20,7 +20,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -41,9 +41,9 @@
 #define NO_NUMBER UINT64_MAX
 
 /* Interval at which waiters check how long the running invalidation has taken. */
-#define LOOK_MS 500u
+#define PROGRESS_MS 500u
 
-/* The key is nodeid and name, without gaps. */
+/* The hash key: the nodeid, directly followed by the name. */
 struct item_key {
     uint64_t nodeid;
     char name[NAME_BYTES_SHOWN + 1];
@@ -51,7 +51,7 @@ struct item_key {
 
 struct item {
     UT_hash_handle hh;
-    struct item *prev; /* in queue->again */
+    struct item *prev; /* in queue->retries */
     struct item *next;
     uint64_t number; /* NO_NUMBER: no answer waits for this item any more */
     unsigned tries;
@@ -68,16 +68,14 @@ struct queue {
     pthread_t thread;
     pthread_mutex_t mutex;
     pthread_cond_t arrived;
-    struct item *items; /* guarded by mutex, like all fields below */
-    struct item *again; /* items to retry: the kernel did not know the inode */
-    uint64_t given;
-    uint64_t paused_until_ms; /* no item starts before this time */
-    bool is_working;
-    uint64_t working;        /* number of the running item, or NO_NUMBER */
-    uint64_t working_nodeid; /* nodeid of the running item */
-    uint64_t working_ms;     /* start time of the running item */
-    bool forgotten;          /* the kernel has forgotten working_nodeid meanwhile */
-    bool missed;             /* an ENOENT that inval_inodes_missed has not reported yet */
+    struct item *items;         /* guarded by mutex, like all fields below */
+    struct item *retries;       /* items to retry: the kernel did not know the inode */
+    uint64_t last_number;       /* the number of the newest item */
+    uint64_t paused_until_ms;   /* no item starts before this time */
+    const struct item *running; /* the item that the thread is sending to the kernel, or NULL */
+    uint64_t running_since_ms;
+    bool forgotten; /* the kernel has forgotten the nodeid of the running item meanwhile */
+    bool missed;    /* an ENOENT that inval_inodes_missed has not reported yet */
     bool stop;
 };
 
@@ -93,13 +91,11 @@ struct inval {
     void *closed_arg;
 };
 
-/* The item in `again` that is due first, or NULL. */
-static struct item *again_first(const struct queue *queue)
+/* The item in `retries` that is due first, or NULL. */
+static struct item *first_retry(const struct queue *queue)
 {
-    struct item *first = queue->again;
-    struct item *item = NULL;
-    DL_FOREACH(queue->again, item)
-    {
+    struct item *first = queue->retries;
+    for (struct item *item = queue->retries; item != NULL; item = item->next) {
         if (item->due_ms < first->due_ms) {
             first = item;
         }
@@ -110,7 +106,7 @@ static struct item *again_first(const struct queue *queue)
 /* Waits until an item arrives or becomes due. */
 static void queue_wait(struct queue *queue)
 {
-    const struct item *first = again_first(queue);
+    const struct item *first = first_retry(queue);
     if (first == NULL && queue->items == NULL) {
         CHECK(pthread_cond_wait(&queue->arrived, &queue->mutex) == 0);
         return;
@@ -125,9 +121,9 @@ static void queue_wait(struct queue *queue)
 /* Removes and returns an item that may start now; NULL: none. */
 static struct item *queue_next(struct queue *queue)
 {
-    struct item *item = again_first(queue);
+    struct item *item = first_retry(queue);
     if (item != NULL && item->due_ms <= clock_monotonic_ms()) {
-        DL_DELETE(queue->again, item);
+        DL_DELETE(queue->retries, item);
         return item;
     }
     item = clock_monotonic_ms() < queue->paused_until_ms ? NULL : queue->items;
@@ -145,10 +141,8 @@ static struct item *queue_take(struct queue *queue)
     while (!queue->stop && (item = queue_next(queue)) == NULL) {
         queue_wait(queue);
     }
-    queue->is_working = item != NULL;
-    queue->working = item != NULL ? item->number : NO_NUMBER;
-    queue->working_nodeid = item != NULL ? item->key.nodeid : 0;
-    queue->working_ms = clock_monotonic_ms();
+    queue->running = item;
+    queue->running_since_ms = clock_monotonic_ms();
     queue->forgotten = false;
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
     return item;
@@ -158,8 +152,7 @@ static struct item *queue_take(struct queue *queue)
 static void queue_finish(struct queue *queue, struct item *item, bool found)
 {
     CHECK(pthread_mutex_lock(&queue->mutex) == 0);
-    queue->is_working = false;
-    queue->working = NO_NUMBER;
+    queue->running = NULL;
     if (found || queue->forgotten || item->tries == TRIES_MAX) {
         free(item);
     } else {
@@ -167,7 +160,7 @@ static void queue_finish(struct queue *queue, struct item *item, bool found)
         item->due_ms = clock_monotonic_ms() + (1u << item->tries);
         item->tries++;
         item->number = item->tries > TRIES_AWAITED ? NO_NUMBER : item->number;
-        DL_APPEND(queue->again, item);
+        DL_APPEND(queue->retries, item);
     }
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
 }
@@ -228,9 +221,9 @@ static void queue_clear(struct queue *queue)
         HASH_DEL(queue->items, item);
         free(item);
     }
-    DL_FOREACH_SAFE(queue->again, item, next)
+    DL_FOREACH_SAFE(queue->retries, item, next)
     {
-        DL_DELETE(queue->again, item);
+        DL_DELETE(queue->retries, item);
         free(item);
     }
 }
@@ -238,7 +231,6 @@ static void queue_clear(struct queue *queue)
 static void queue_open(struct queue *queue, struct inval *inval)
 {
     queue->inval = inval;
-    queue->working = NO_NUMBER;
     CHECK(pthread_mutex_init(&queue->mutex, NULL) == 0);
     CHECK(pthread_cond_init(&queue->arrived, NULL) == 0);
     CHECK(pthread_create(&queue->thread, NULL, queue_run, queue) == 0);
@@ -256,67 +248,67 @@ static void queue_close(struct queue *queue)
     CHECK(pthread_mutex_destroy(&queue->mutex) == 0);
 }
 
-/* Adds an item, or merges it into a waiting item with the same key. */
-static enum err queue_put(struct queue *queue, const struct item *like, size_t count_max)
+/* Call with the mutex locked. `count_max` 0: no limit. */
+static enum err queue_add_or_merge(struct queue *queue, const struct item *like, size_t count_max)
 {
-    enum err err = ERR_OK;
     unsigned key_len = (unsigned)(sizeof like->key.nodeid + like->name_len);
     struct item *item = NULL;
-    CHECK(pthread_mutex_lock(&queue->mutex) == 0);
     HASH_FIND(hh, queue->items, &like->key, key_len, item);
     if (item != NULL) {
-        item->attr_only = item->attr_only && like->attr_only;
         if (!like->attr_only) {
+            item->attr_only = false;
             item->bytes = like->bytes;
             item->last_byte = like->last_byte;
         }
-        goto out;
+        return ERR_OK;
     }
     if (count_max != 0 && HASH_COUNT(queue->items) >= count_max) {
-        err = ERR_LIMIT;
-        goto out;
+        return ERR_LIMIT;
     }
-    size_t bytes =
-        /* names are mostly short; libfuse reads the NUL */
-        offsetof(struct item, key) + key_len + 1;
+    /* The allocation ends after the NUL of the name, because most names are short. */
+    size_t bytes = offsetof(struct item, key) + key_len + 1;
     item = malloc(bytes);
     if (item == NULL) {
-        err = ERR_MEMORY;
-        goto out;
+        return ERR_MEMORY;
     }
     memcpy(item, like, bytes);
-    item->number = queue->given + 1;
     HASH_ADD_KEYPTR(hh, queue->items, &item->key, key_len, item);
     if (item->hh.tbl == NULL) {
         free(item);
-        err = ERR_MEMORY;
-        goto out;
+        return ERR_MEMORY;
     }
-    queue->given++;
+    item->number = ++queue->last_number;
     CHECK(pthread_cond_signal(&queue->arrived) == 0);
-out:
+    return ERR_OK;
+}
+
+static enum err queue_put(struct queue *queue, const struct item *like, size_t count_max)
+{
+    CHECK(pthread_mutex_lock(&queue->mutex) == 0);
+    enum err err = queue_add_or_merge(queue, like, count_max);
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
     return err;
 }
 
-/* All items up to this number have taken effect. */
+/* Returns the number up to which all items have taken effect. */
 static uint64_t queue_done(struct queue *queue)
 {
-    const struct item *item = NULL;
     CHECK(pthread_mutex_lock(&queue->mutex) == 0);
-    uint64_t first = queue->given + 1;
-    if (queue->items != NULL) {
-        first = queue->items->number;
+    uint64_t first = queue->items != NULL ? queue->items->number : queue->last_number + 1;
+    if (queue->running != NULL) {
+        first = MIN(first, queue->running->number);
     }
-    if (queue->working < first) {
-        first = queue->working;
-    }
-    DL_FOREACH(queue->again, item)
-    {
-        first = item->number < first ? item->number : first;
+    for (const struct item *item = queue->retries; item != NULL; item = item->next) {
+        first = MIN(first, item->number);
     }
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
     return first - 1;
+}
+
+/* Call with the mutex locked. 0: no item is running. */
+static uint64_t running_nodeid(const struct queue *queue)
+{
+    return queue->running != NULL ? queue->running->key.nodeid : 0;
 }
 
 static void on_async(uv_async_t *async)
@@ -328,7 +320,7 @@ static void on_async(uv_async_t *async)
 static void on_timer(uv_timer_t *timer)
 {
     struct inval *inval = timer->data;
-    if (inval_inodes_done(inval) == inval->inodes.given) {
+    if (inval_inodes_done(inval) == inval->inodes.last_number) {
         CHECK(uv_timer_stop(timer) == 0);
     }
     inval->progress(inval->arg);
@@ -381,7 +373,7 @@ void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg)
 static enum err put_inode(struct inval *inval, const struct item *like)
 {
     if (!uv_is_active((uv_handle_t *)&inval->timer)) {
-        CHECK(uv_timer_start(&inval->timer, on_timer, LOOK_MS, LOOK_MS) == 0);
+        CHECK(uv_timer_start(&inval->timer, on_timer, PROGRESS_MS, PROGRESS_MS) == 0);
     }
     return queue_put(&inval->inodes, like, 0 /* bounded by the nodes that the kernel references */);
 }
@@ -412,17 +404,17 @@ void inval_inode_forget(struct inval *inval, uint64_t nodeid)
     struct item *next = NULL;
     bool dropped = false;
     CHECK(pthread_mutex_lock(&queue->mutex) == 0);
-    queue->forgotten = queue->forgotten || queue->working_nodeid == nodeid;
+    queue->forgotten = queue->forgotten || running_nodeid(queue) == nodeid;
     HASH_FIND(hh, queue->items, &nodeid, sizeof nodeid, item);
     if (item != NULL) {
         HASH_DEL(queue->items, item);
         free(item);
         dropped = true;
     }
-    DL_FOREACH_SAFE(queue->again, item, next)
+    DL_FOREACH_SAFE(queue->retries, item, next)
     {
         if (item->key.nodeid == nodeid) {
-            DL_DELETE(queue->again, item);
+            DL_DELETE(queue->retries, item);
             free(item);
             dropped = true;
         }
@@ -436,7 +428,7 @@ void inval_inode_forget(struct inval *inval, uint64_t nodeid)
 
 uint64_t inval_inodes_queued(const struct inval *inval)
 {
-    return inval->inodes.given; /* only this thread changes it */
+    return inval->inodes.last_number; /* Only this thread changes it. */
 }
 
 uint64_t inval_inodes_done(struct inval *inval)
@@ -449,12 +441,10 @@ bool inval_inode_waits(struct inval *inval, uint64_t nodeid)
     struct queue *queue = &inval->inodes;
     struct item *item = NULL;
     CHECK(pthread_mutex_lock(&queue->mutex) == 0);
-    bool waits = queue->working != NO_NUMBER && queue->working_nodeid == nodeid;
-    if (!waits) {
-        HASH_FIND(hh, queue->items, &nodeid, sizeof nodeid, item);
-        waits = item != NULL;
-    }
-    DL_FOREACH(queue->again, item)
+    HASH_FIND(hh, queue->items, &nodeid, sizeof nodeid, item);
+    bool waits = item != NULL || (queue->running != NULL && queue->running->key.nodeid == nodeid &&
+                                  queue->running->number != NO_NUMBER);
+    DL_FOREACH(queue->retries, item)
     {
         waits = waits || (item->key.nodeid == nodeid && item->number != NO_NUMBER);
     }
@@ -466,11 +456,10 @@ uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid)
 {
     struct queue *queue = &inval->inodes;
     CHECK(pthread_mutex_lock(&queue->mutex) == 0);
-    bool works = queue->is_working;
-    uint64_t since_ms = queue->working_ms;
-    *out_nodeid = queue->working_nodeid;
+    uint64_t ms = queue->running != NULL ? clock_monotonic_ms() - queue->running_since_ms : 0;
+    *out_nodeid = running_nodeid(queue);
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
-    return works ? clock_monotonic_ms() - since_ms : 0;
+    return ms;
 }
 
 bool inval_inodes_missed(struct inval *inval)
@@ -485,7 +474,7 @@ bool inval_inodes_missed(struct inval *inval)
 
 bool inval_names_wait(struct inval *inval)
 {
-    return queue_done(&inval->names) < inval->names.given;
+    return queue_done(&inval->names) < inval->names.last_number;
 }
 
 void inval_names_drop(struct inval *inval)
@@ -498,7 +487,7 @@ void inval_names_drop(struct inval *inval)
 uint64_t inval_names_dir(struct inval *inval)
 {
     CHECK(pthread_mutex_lock(&inval->names.mutex) == 0);
-    uint64_t nodeid = inval->names.is_working ? inval->names.working_nodeid : 0;
+    uint64_t nodeid = running_nodeid(&inval->names);
     CHECK(pthread_mutex_unlock(&inval->names.mutex) == 0);
     return nodeid;
 }

@@ -9,21 +9,6 @@
 #include <stdlib.h>
 #include <uv.h>
 
-#include "common/table.h"
-
-struct waiting {
-    uint64_t unique; /* the kernel's number of the request */
-    uint64_t since_ns;
-    uint32_t kind;
-    UT_hash_handle hh;
-};
-
-struct latency {
-    struct latency_kind kinds[LATENCY_KINDS];
-    struct waiting now; /* the current request; unique 0: none, or already answered */
-    struct waiting *waiting;
-};
-
 static const char *const names[LATENCY_KINDS] = {
     [FUSE_LOOKUP] = "lookup",
     [FUSE_GETATTR] = "getattr",
@@ -63,25 +48,17 @@ static const char *const names[LATENCY_KINDS] = {
     [FUSE_COPY_FILE_RANGE] = "copy_file_range",
 };
 
-struct latency *latency_new(void)
+static void waiting_free(struct latency *latency, struct latency_request *waiting)
 {
-    return calloc(1, sizeof(struct latency));
+    HASH_DEL(latency->waiting, waiting);
+    free(waiting);
 }
 
-void latency_free(struct latency *latency)
+void latency_done(struct latency *latency)
 {
-    struct waiting *waiting = NULL;
-    struct waiting *next = NULL;
-
-    if (latency == NULL) {
-        return;
+    while (latency->waiting != NULL) {
+        waiting_free(latency, latency->waiting);
     }
-    HASH_ITER(hh, latency->waiting, waiting, next)
-    {
-        HASH_DEL(latency->waiting, waiting);
-        free(waiting);
-    }
-    free(latency);
 }
 
 void latency_begin(struct latency *latency, uint32_t kind, uint64_t unique)
@@ -89,44 +66,43 @@ void latency_begin(struct latency *latency, uint32_t kind, uint64_t unique)
     kind = kind == FUSE_RENAME2 ? FUSE_RENAME : kind;
     bool is_known = kind < LATENCY_KINDS && names[kind] != NULL;
 
-    latency->now = (struct waiting){
+    latency->current = (struct latency_request){
         .unique = is_known ? unique : 0, .kind = kind, .since_ns = is_known ? uv_hrtime() : 0};
 }
 
 void latency_end(struct latency *latency)
 {
-    struct waiting *waiting = latency->now.unique != 0 ? malloc(sizeof *waiting) : NULL;
+    struct latency_request *waiting = latency->current.unique != 0 ? malloc(sizeof *waiting) : NULL;
 
     if (waiting != NULL) { /* Without memory the request is not counted. */
-        *waiting = latency->now;
+        *waiting = latency->current;
         HASH_ADD(hh, latency->waiting, unique, sizeof waiting->unique, waiting);
         if (waiting->hh.tbl == NULL) {
             free(waiting);
         }
     }
-    latency->now.unique = 0;
+    latency->current.unique = 0;
 }
 
-static void count(struct latency *latency, const struct waiting *request)
+static void count_answered(struct latency *latency, const struct latency_request *request)
 {
     histogram_add(&latency->kinds[request->kind].time, (uv_hrtime() - request->since_ns) / 1000);
 }
 
 void latency_answered(struct latency *latency, uint64_t unique)
 {
-    struct waiting *waiting = NULL;
+    struct latency_request *waiting = NULL;
 
-    if (unique == latency->now.unique) {
-        count(latency, &latency->now);
-        latency->kinds[latency->now.kind].from_memory++;
-        latency->now.unique = 0;
+    if (unique == latency->current.unique) {
+        count_answered(latency, &latency->current);
+        latency->kinds[latency->current.kind].from_memory++;
+        latency->current.unique = 0;
         return;
     }
     HASH_FIND(hh, latency->waiting, &unique, sizeof unique, waiting);
     if (waiting != NULL) {
-        count(latency, waiting);
-        HASH_DEL(latency->waiting, waiting);
-        free(waiting);
+        count_answered(latency, waiting);
+        waiting_free(latency, waiting);
     }
 }
 

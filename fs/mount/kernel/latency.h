@@ -8,18 +8,30 @@
 #include <stdint.h>
 
 #include "common/histogram.h"
+#include "common/table.h"
 
 #define LATENCY_KINDS 64u /* greater than the highest FUSE opcode */
-
-struct latency;
 
 struct latency_kind {
     struct histogram time; /* latency of all answered requests */
     uint64_t from_memory;  /* requests answered at once, without asking a replica */
 };
 
-struct latency *latency_new(void);          /* NULL: no memory */
-void latency_free(struct latency *latency); /* NULL is fine */
+struct latency_request {
+    uint64_t unique; /* the kernel's number of the request */
+    uint64_t since_ns;
+    uint32_t kind;
+    UT_hash_handle hh;
+};
+
+/* A zeroed struct is empty. */
+struct latency {
+    struct latency_kind kinds[LATENCY_KINDS];
+    struct latency_request current; /* `unique` 0: none, or already answered */
+    struct latency_request *waiting;
+};
+
+void latency_done(struct latency *latency);
 
 /* Call before the handler of a request runs. */
 void latency_begin(struct latency *latency, uint32_t kind, uint64_t unique);

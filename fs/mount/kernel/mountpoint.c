@@ -23,7 +23,7 @@
 #include "common/mounted.h"
 
 /* Finds the mount on exactly this absolute path; false: there is none. Free *out with mounted_done. */
-static bool look(const char *path, struct mounted *out)
+static bool find_mount(const char *path, struct mounted *out)
 {
     return mounted_find(path, out) && strcmp(out->path, path) == 0;
 }
@@ -69,7 +69,7 @@ char *mountpoint_find(const char *path)
 {
     char *absolute = absolute_path(path);
     struct mounted mounted = {0};
-    if (absolute != NULL && !(look(absolute, &mounted) && mounted.is_ours)) {
+    if (absolute != NULL && !(find_mount(absolute, &mounted) && mounted.is_ours)) {
         free(absolute);
         absolute = NULL;
     }
@@ -81,7 +81,7 @@ void mountpoint_detach_dead(const char *path)
 {
     struct statvfs found;
     char *absolute = mountpoint_find(path);
-    /* stat would not do: the kernel may still have the root's attributes cached. */
+    /* stat cannot tell, because the kernel may still have the root's attributes cached. */
     if (absolute != NULL && statvfs(absolute, &found) != 0 &&
         (errno == ENOTCONN || errno == ECONNABORTED)) {
         mountpoint_detach(absolute, true /* force */);
@@ -114,7 +114,7 @@ enum err mountpoint_prepare(const char *path, char **out, struct buffer *error)
         (void)buffer_printf(error, "cannot use mount point '%s': %s", path, strerror(errno));
     } else if (!S_ISDIR(stat_buffer.st_mode)) {
         (void)buffer_printf(error, "mount point '%s' is not a directory", path);
-    } else if (look(absolute, &mounted)) {
+    } else if (find_mount(absolute, &mounted)) {
         (void)buffer_printf(error, "something is already mounted on '%s'", path);
     } else if (!is_empty(absolute)) {
         (void)buffer_printf(error,
@@ -161,7 +161,7 @@ void mountpoint_explain_failure(const char *path, struct buffer *error)
 unsigned mountpoint_minor(const char *path)
 {
     struct mounted mounted;
-    unsigned minor = look(path, &mounted) ? mounted.minor : 0;
+    unsigned minor = find_mount(path, &mounted) ? mounted.minor : 0;
     mounted_done(&mounted);
     return minor;
 }

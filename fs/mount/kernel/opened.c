@@ -9,42 +9,40 @@
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/queue.h>
 #include <sys/xattr.h>
+
+#include <utlist.h>
 
 #include "common/table.h"
 #include "fs/mount/base/mount.h"
-
-/* Newer than the header of Debian 12. */
-#define OPCODE_TMPFILE 51u
-#define OPCODE_STATX   52u
+#include "fs/mount/kernel/statx.h"
 
 #define UNIQUE_RESENT (1ull << 63)
 
 #define FLAG_EXCHANGE (1u << 1) /* of renameat2(2) */
 
 /* A request that is not yet answered: the OPEN or RELEASE of a file, a lock, or a change of names or attributes. */
-struct flight {
+struct request {
     uint64_t unique;
     UT_hash_handle hh;
-    struct handover_file *file; /* or NULL */
+    struct handover_file *file; /* the file that the request opens or releases, or NULL */
     bool is_release;
     struct handover_file *locks; /* the file that the request locks, or NULL */
     uint64_t lock_owner;
 };
 
 /* Records that an owner holds locks that were taken through this open file. */
-struct holding {
-    LIST_ENTRY(holding) link;
+struct held_lock {
+    struct held_lock *prev;
+    struct held_lock *next;
     struct handover_file *file;
     uint64_t owner; /* the kernel's lock owner: a process, or for flock(2) the open file */
 };
 
 struct opened {
     struct handover *handover;
-    struct flight *flights;
-    LIST_HEAD(, holding) holdings;
+    struct request *requests;
+    struct held_lock *held_locks;
 };
 
 enum err opened_new(struct handover *handover, struct opened **out)
@@ -54,66 +52,67 @@ enum err opened_new(struct handover *handover, struct opened **out)
         return ERR_MEMORY;
     }
     (*out)->handover = handover;
-    LIST_INIT(&(*out)->holdings);
     return ERR_OK;
 }
 
-static void flight_end(struct opened *opened, struct flight *flight)
+static void request_end(struct opened *opened, struct request *request)
 {
-    HASH_DEL(opened->flights, flight);
-    free(flight);
+    HASH_DEL(opened->requests, request);
+    free(request);
 }
 
-static void holding_end(struct holding *holding)
+static void held_lock_free(struct opened *opened, struct held_lock *held)
 {
-    LIST_REMOVE(holding, link);
-    free(holding);
+    DL_DELETE(opened->held_locks, held);
+    free(held);
 }
 
 void opened_free(struct opened *opened)
 {
-    while (opened != NULL && opened->flights != NULL) {
-        flight_end(opened, opened->flights);
+    while (opened != NULL && opened->requests != NULL) {
+        request_end(opened, opened->requests);
     }
-    while (opened != NULL && !LIST_EMPTY(&opened->holdings)) {
-        holding_end(LIST_FIRST(&opened->holdings));
+    while (opened != NULL && opened->held_locks != NULL) {
+        held_lock_free(opened, opened->held_locks);
     }
     free(opened);
 }
 
-static bool flight_new(struct opened *opened, const struct flight *like)
+/* Returns OPENED_PASS, or -ENOMEM. */
+static int request_add(struct opened *opened, struct request like)
 {
-    struct flight *flight = malloc(sizeof *flight);
-    if (flight == NULL) {
-        return false;
+    struct request *request = malloc(sizeof *request);
+    if (request == NULL) {
+        return -ENOMEM;
     }
-    *flight = *like;
-    HASH_ADD(hh, opened->flights, unique, sizeof flight->unique, flight);
-    if (flight->hh.tbl == NULL) {
-        free(flight);
-        return false;
+    *request = like;
+    HASH_ADD(hh, opened->requests, unique, sizeof request->unique, request);
+    if (request->hh.tbl == NULL) {
+        free(request);
+        return -ENOMEM;
     }
-    return true;
+    return OPENED_PASS;
 }
 
-/* A file is about to be opened. */
+/* Allocates the record of a file that is about to be opened. */
 static int open_begins(struct opened *opened, const struct fuse_in_header *header, uint32_t flags)
 {
     struct handover_file *file = handover_file_new(opened->handover, header->nodeid);
     if (file == NULL) {
         return -ENFILE;
     }
-    if (!flight_new(opened, &(struct flight){.unique = header->unique, .file = file})) {
+    if (request_add(opened, (struct request){.unique = header->unique, .file = file}) !=
+        OPENED_PASS) {
         handover_file_free(opened->handover, file);
         return -ENOMEM;
     }
     file->flags = (int32_t)flags;
     file->opener_tid = (int32_t)header->pid;
-    return 1;
+    return OPENED_PASS;
 }
 
 /* Returns the address of the file number in a request; NULL: the request has none. */
-static uint64_t *number_in(const struct fuse_in_header *header, void *body)
+static uint64_t *file_number_in(const struct fuse_in_header *header, void *body)
 {
     struct fuse_getattr_in *getattr = body; /* STATX has the same first fields */
     struct fuse_setattr_in *setattr = body;
@@ -142,89 +141,67 @@ static uint64_t *number_in(const struct fuse_in_header *header, void *body)
     }
 }
 
-/* ---- locks: an open file must not go on without a lock that was lost with a killed mount process ---- */
+/* ---- locks ----
+ *
+ * The record of an open file says whether it has locks. The locks are lost if the mount process is killed, and the next
+ * process must then refuse to serve that file. */
 
-static void lock_taken(struct opened *opened, const struct flight *flight)
+static void lock_taken(struct opened *opened, const struct request *request)
 {
-    struct holding *holding = NULL;
-    flight->locks->locked = 1;
-    LIST_FOREACH(holding, &opened->holdings, link)
-    {
-        if (holding->file == flight->locks && holding->owner == flight->lock_owner) {
+    request->locks->locked = 1;
+    for (const struct held_lock *other = opened->held_locks; other != NULL; other = other->next) {
+        if (other->file == request->locks && other->owner == request->lock_owner) {
             return;
         }
     }
-    holding = malloc(sizeof *holding);
-    if (holding != NULL) { /* Otherwise the file counts as locked until it is closed. */
-        *holding = (struct holding){.file = flight->locks, .owner = flight->lock_owner};
-        LIST_INSERT_HEAD(&opened->holdings, holding, link);
+    struct held_lock *held = malloc(sizeof *held);
+    if (held != NULL) { /* Otherwise the file counts as locked until it is closed. */
+        *held = (struct held_lock){.file = request->locks, .owner = request->lock_owner};
+        DL_PREPEND(opened->held_locks, held);
     }
 }
 
-static bool has_locks(const struct opened *opened, const struct handover_file *file)
+/* Returns a lock that was taken through this open file, or NULL. */
+static struct held_lock *held_lock_of(const struct opened *opened, const struct handover_file *file)
 {
-    const struct holding *holding = NULL;
-    LIST_FOREACH(holding, &opened->holdings, link)
-    {
-        if (holding->file == file) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool is_same_file(uint64_t nodeid, uint64_t other)
-{
-    return ((nodeid ^ other) & ~NODEID_SLOT_BITS) == 0;
+    struct held_lock *held = NULL;
+    DL_SEARCH_SCALAR(opened->held_locks, held, file, file);
+    return held;
 }
 
 /* Forgets all locks of this owner on a node, whichever open file they were taken through. */
 static void locks_freed(struct opened *opened, uint64_t nodeid, uint64_t owner)
 {
-    struct holding *holding = LIST_FIRST(&opened->holdings);
-    while (holding != NULL) {
-        struct holding *next = LIST_NEXT(holding, link);
-        struct handover_file *file = holding->file;
-        if (is_same_file(file->nodeid, nodeid) && holding->owner == owner) {
-            holding_end(holding);
-            file->locked = has_locks(opened, file) ? 1 : 0;
+    struct held_lock *held = NULL;
+    struct held_lock *next = NULL;
+    DL_FOREACH_SAFE(opened->held_locks, held, next)
+    {
+        struct handover_file *file = held->file;
+        bool is_same_node = ((file->nodeid ^ nodeid) & ~NODEID_SLOT_BITS) == 0;
+        if (is_same_node && held->owner == owner) {
+            held_lock_free(opened, held);
+            file->locked = held_lock_of(opened, file) != NULL ? 1 : 0;
         }
-        holding = next;
     }
 }
 
 static void file_closed(struct opened *opened, struct handover_file *file)
 {
-    struct holding *holding = LIST_FIRST(&opened->holdings);
-    while (holding != NULL) {
-        struct holding *next = LIST_NEXT(holding, link);
-        if (holding->file == file) {
-            holding_end(holding);
+    struct held_lock *held = NULL;
+    struct held_lock *next = NULL;
+    DL_FOREACH_SAFE(opened->held_locks, held, next)
+    {
+        if (held->file == file) {
+            held_lock_free(opened, held);
         }
-        holding = next;
     }
     handover_file_free(opened->handover, file);
-}
-
-/* Tracks a lock request. Only an unlock of the whole file counts: a partial one may leave locks. False: no memory. */
-static bool note_lock(struct opened *opened, const struct fuse_in_header *header,
-                      struct handover_file *file, const struct fuse_lk_in *in)
-{
-    if (in->lk.type != F_UNLCK) {
-        return flight_new(
-            opened,
-            &(struct flight){.unique = header->unique, .locks = file, .lock_owner = in->owner});
-    }
-    if (in->lk.start == 0 && in->lk.end >= INT64_MAX) {
-        locks_freed(opened, header->nodeid, in->owner);
-    }
-    return true;
 }
 
 /* ---- requests that may be resent ---- */
 
 /* True if the request fails when it is executed a second time. */
-static bool fails_again(uint32_t opcode, const void *body, size_t len)
+static bool fails_if_repeated(uint32_t opcode, const void *body, size_t len)
 {
     if (opcode == FUSE_SETXATTR && len >= FUSE_COMPAT_SETXATTR_IN_SIZE) {
         const struct fuse_setxattr_in *in = body;
@@ -236,7 +213,7 @@ static bool fails_again(uint32_t opcode, const void *body, size_t len)
 }
 
 /* True if executing the request twice would change the result. */
-static bool is_once_only(uint32_t opcode, const void *body, size_t len)
+static bool must_not_repeat(uint32_t opcode, const void *body, size_t len)
 {
     if (opcode == FUSE_WRITE && len >= sizeof(struct fuse_write_in)) {
         const struct fuse_write_in *in = body;
@@ -249,7 +226,34 @@ static bool is_once_only(uint32_t opcode, const void *body, size_t len)
     return false;
 }
 
-/* Replaces the file number with the address. Returns 1, or the result to reply with. */
+/* Tracks the effect of a request on an open file and its locks. Returns OPENED_PASS, or -ENOMEM. */
+static int track(struct opened *opened, const struct fuse_in_header *header,
+                 struct handover_file *file)
+{
+    const struct fuse_lk_in *lock = (const void *)(header + 1);
+    const struct fuse_flush_in *flush = (const void *)(header + 1);
+    bool is_lock = header->opcode == FUSE_SETLK || header->opcode == FUSE_SETLKW;
+    if (header->opcode ==
+        FUSE_RELEASE) { /* The kernel does not retry: without memory the file stays open here. */
+        return request_add(
+            opened, (struct request){.unique = header->unique, .file = file, .is_release = true});
+    }
+    if (is_lock && lock->lk.type != F_UNLCK) {
+        return request_add(
+            opened,
+            (struct request){.unique = header->unique, .locks = file, .lock_owner = lock->owner});
+    }
+    if (is_lock && lock->lk.start == 0 &&
+        lock->lk.end >= INT64_MAX) { /* A partial unlock may leave locks. */
+        locks_freed(opened, header->nodeid, lock->owner);
+    } else if (header->opcode ==
+               FUSE_FLUSH) { /* Closing a file releases the process's locks on it. */
+        locks_freed(opened, header->nodeid, flush->lock_owner);
+    }
+    return OPENED_PASS;
+}
+
+/* Replaces the file number with the address. Returns as opened_request. */
 static int translate(struct opened *opened, const struct fuse_in_header *header, uint64_t *number)
 {
     struct handover *handover = opened->handover;
@@ -262,21 +266,8 @@ static int translate(struct opened *opened, const struct fuse_in_header *header,
         }
         return is_release ? 0 : -EIO;
     }
-    if (is_release &&
-        !flight_new(opened,
-                    &(struct flight){.unique = header->unique, .file = file, .is_release = true})) {
-        return -ENOMEM; /* The kernel does not retry RELEASE, so the file stays open here. */
-    }
-    if ((header->opcode == FUSE_SETLK || header->opcode == FUSE_SETLKW) &&
-        !note_lock(opened, header, file, (const void *)number)) {
-        return -ENOMEM;
-    }
-    if (header->opcode == FUSE_FLUSH) { /* Closing a file releases the process's locks on it. */
-        locks_freed(opened, header->nodeid,
-                    ((const struct fuse_flush_in *)(const void *)number)->lock_owner);
-    }
     *number = file->handle_address;
-    return 1;
+    return track(opened, header, file);
 }
 
 int opened_request(struct opened *opened, void *message, size_t len)
@@ -288,23 +279,23 @@ int opened_request(struct opened *opened, void *message, size_t len)
         return -ENOSYS;
     }
     if ((header->unique & UNIQUE_RESENT) != 0 &&
-        is_once_only(header->opcode, body, len - sizeof *header)) {
+        must_not_repeat(header->opcode, body, len - sizeof *header)) {
         return -ETIMEDOUT;
     }
-    if (fails_again(header->opcode, body, len - sizeof *header)) {
-        return flight_new(opened, &(struct flight){.unique = header->unique}) ? 1 : -ENOMEM;
+    if (fails_if_repeated(header->opcode, body, len - sizeof *header)) {
+        return request_add(opened, (struct request){.unique = header->unique});
     }
     if (len < sizeof *header + sizeof(uint64_t)) {
-        return 1; /* The body holds at most a short name. */
+        return OPENED_PASS; /* The body holds at most a short name. */
     }
     if (header->opcode == FUSE_OPEN || header->opcode == FUSE_CREATE ||
-        header->opcode == OPCODE_TMPFILE) {
+        header->opcode == FUSE_TMPFILE) {
         /* All these requests begin with the flags. */
         return open_begins(opened, header, *(const uint32_t *)body);
     }
-    uint64_t *number = number_in(header, body);
-    int result = number != NULL && *number != 0 ? translate(opened, header, number) : 1;
-    if (result == 1 && header->opcode == FUSE_COPY_FILE_RANGE) {
+    uint64_t *number = file_number_in(header, body);
+    int result = number != NULL && *number != 0 ? translate(opened, header, number) : OPENED_PASS;
+    if (result == OPENED_PASS && header->opcode == FUSE_COPY_FILE_RANGE) {
         struct fuse_copy_file_range_in *copy = body;
         result = translate(opened, header, &copy->fh_out);
     }
@@ -313,39 +304,39 @@ int opened_request(struct opened *opened, void *message, size_t len)
 
 bool opened_is_idle(const struct opened *opened)
 {
-    const struct flight *flight = opened->flights;
-    while (flight != NULL && flight->locks != NULL) {
-        flight = flight->hh.next; /* A lock request can go on waiting in the next process. */
+    const struct request *request = opened->requests;
+    while (request != NULL && request->locks != NULL) {
+        request = request->hh.next; /* A lock request can go on waiting in the next process. */
     }
-    return flight == NULL;
+    return request == NULL;
 }
 
-static struct flight *flight_find(struct opened *opened, uint64_t unique)
+static struct request *request_find(struct opened *opened, uint64_t unique)
 {
-    struct flight *flight = NULL;
-    HASH_FIND(hh, opened->flights, &unique, sizeof unique, flight);
-    return flight;
+    struct request *request = NULL;
+    HASH_FIND(hh, opened->requests, &unique, sizeof unique, request);
+    return request;
 }
 
 void opened_answer(struct opened *opened, const struct iovec *iov, int count)
 {
     struct fuse_out_header *header = iov[0].iov_base;
-    const struct flight *flight = flight_find(opened, header->unique);
-    if (flight != NULL && (header->unique & UNIQUE_RESENT) != 0 &&
+    const struct request *request = request_find(opened, header->unique);
+    if (request != NULL && (header->unique & UNIQUE_RESENT) != 0 &&
         (header->error == -EEXIST || header->error == -ENOENT || header->error == -ENODATA)) {
         header->error = -ETIMEDOUT; /* The previous process may have executed the request. */
     }
-    if (flight != NULL && flight->locks != NULL && header->error == 0) {
-        lock_taken(opened, flight);
+    if (request != NULL && request->locks != NULL && header->error == 0) {
+        lock_taken(opened, request);
     }
-    if (flight == NULL || flight->file == NULL || flight->is_release || header->error != 0 ||
+    if (request == NULL || request->file == NULL || request->is_release || header->error != 0 ||
         count != 2 || iov[1].iov_len < sizeof(struct fuse_open_out)) {
         return;
     }
     /* fuse_open_out comes last; in a CREATE reply the entry precedes it. */
     struct fuse_open_out *out =
         (void *)((char *)iov[1].iov_base + iov[1].iov_len - sizeof(struct fuse_open_out));
-    struct handover_file *file = flight->file;
+    struct handover_file *file = request->file;
     if (out->fh == 0) {
         return; /* One of the mount's own files, which needs no handle. */
     }
@@ -357,15 +348,15 @@ void opened_answer(struct opened *opened, const struct iovec *iov, int count)
     out->fh = (uint64_t)(file - opened->handover->files) + 1;
 }
 
-void opened_answered(struct opened *opened, uint64_t unique, bool taken)
+void opened_answered(struct opened *opened, uint64_t unique, bool is_delivered)
 {
-    struct flight *flight = flight_find(opened, unique);
-    if (flight == NULL) {
+    struct request *request = request_find(opened, unique);
+    if (request == NULL) {
         return;
     }
-    if (flight->file != NULL &&
-        (flight->is_release || !taken || flight->file->handle_address == 0)) {
-        file_closed(opened, flight->file);
+    if (request->file != NULL &&
+        (request->is_release || !is_delivered || request->file->handle_address == 0)) {
+        file_closed(opened, request->file);
     }
-    flight_end(opened, flight);
+    request_end(opened, request);
 }

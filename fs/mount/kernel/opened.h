@@ -21,9 +21,11 @@ struct opened;
 enum err opened_new(struct handover *handover, struct opened **out);
 void opened_free(struct opened *opened);
 
-/* Replaces the file number in a request with the address. Returns 1 if the request goes on to libfuse; otherwise the
- * result to reply with, 0 or -errno. -ENOSYS: the request is newer than this program; -EIO: the file was lost with a
- * previous process; -ENFILE; -ETIMEDOUT: the previous process may have executed the request, and it must not run
+#define OPENED_PASS 1
+
+/* Replaces the file number in a request with the address. Returns OPENED_PASS if libfuse is to handle the request.
+ * Otherwise returns the reply, 0 or -errno. -ENOSYS: the request is newer than this program; -EIO: the file was lost
+ * with a previous process; -ENFILE; -ETIMEDOUT: the previous process may have executed a request that must not run
  * twice. */
 int opened_request(struct opened *opened, void *message, size_t len);
 
@@ -31,7 +33,7 @@ int opened_request(struct opened *opened, void *message, size_t len);
  * request changes names or attributes, its EEXIST, ENOENT or ENODATA becomes ETIMEDOUT, because the previous process
  * may already have made the change. */
 void opened_answer(struct opened *opened, const struct iovec *iov, int count);
-void opened_answered(struct opened *opened, uint64_t unique, bool taken);
+void opened_answered(struct opened *opened, uint64_t unique, bool is_delivered);
 
 /* True if no open, close, or creation or removal of a name or attribute is in flight. The next process could not tell
  * whether such a request was executed. */

@@ -2,9 +2,9 @@
  *
  * Queues invalidations (inval.c) and holds answers back until they have taken effect.
  *
- * Invariant 1: waiting tasks are in the order of their tickets.
+ * Invariant 1: waiters are sorted by ticket, the number of the last invalidation that they wait for.
  * Invariant 2: no answer waits for the invalidation of a name, because the kernel may hold the directory lock for the
- * very operation that waits. Instead we start a new epoch, which invalidates all cached names and needs no lock. The
+ * waiting operation itself. Instead the mount starts a new epoch, which invalidates all cached names and needs no lock. The
  * pending name invalidations still stay queued. They are needed because a listing in progress stamps its names with the
  * new epoch, and only an invalidation under the directory lock waits for that listing.
  * Invariant 3: a new epoch also covers old attributes in replies that the kernel has not consumed yet. After the epoch,
@@ -12,8 +12,8 @@
  */
 #include "fs/mount/kernel/order.h"
 
-#include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -21,34 +21,27 @@
 #include "common/logging.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
-#include "fs/mount/kernel/takeover.h"
 
 /* Added to `timeo`: a request may keep pages locked while its write waits for a leader and is then canceled. */
 #define STUCK_SLACK_MS 5000u
 /* After this additional time the connection is aborted. */
-#define CUT_MS 5000u
+#define ABORT_MS 5000u
 /* A longer gap between two checks means that this process was stalled. */
-#define LOOK_MS_MAX 1000u
+#define CHECK_GAP_MS_MAX 1000u
 
 struct order {
-    struct mount *mount;
     struct order_waiter *answers; /* by ticket, oldest first */
     struct order_waiter *waiters; /* by ticket, oldest first */
     bool names_changed;           /* a name has changed since the last epoch */
     uint64_t seen_ms;             /* last result of inval_running_ms */
-    uint64_t lasts_ms;            /* the part of seen_ms that counts towards being stuck */
-    bool cut;                     /* the connection was aborted because of a stuck invalidation */
+    uint64_t stuck_for_ms;        /* the part of seen_ms that counts towards being stuck */
+    bool is_aborted;              /* the connection was aborted because of a stuck invalidation */
 };
 
 enum err order_new(struct mount *mount)
 {
-    struct order *order = calloc(1, sizeof *order);
-    if (order == NULL) {
-        return ERR_MEMORY;
-    }
-    order->mount = mount;
-    mount->order = order;
-    return ERR_OK;
+    mount->order = calloc(1, sizeof *mount->order);
+    return mount->order != NULL ? ERR_OK : ERR_MEMORY;
 }
 
 void order_free(struct order *order)
@@ -72,26 +65,21 @@ void order_stop_caching_names(struct mount *mount)
         log_info("order", "overlay", "%s", "names_cached=no");
         order_epoch(mount);
         mount->names_promised = false;
-        takeover_note_no_epoch(mount->handover);
+        device_hide_epochs(mount->device);
     }
 }
 
-/* True if the kernel may still trust names that are stale or lead to stale attributes. */
-static bool names_are_old(const struct order *order)
+/* Starts a new epoch if the kernel may still trust names that are stale or lead to stale attributes. Call just before an
+ * answer is sent to the kernel. */
+static void expire_stale_names(struct mount *mount)
 {
-    struct inval *inval = order->mount->inval;
-    return inval_inodes_missed(inval) || (order->names_changed && inval_names_wait(inval));
-}
-
-/* Starts a new epoch if the kernel may have stale names. Call just before an answer is sent to the kernel. */
-static void overtake_names(const struct order *order)
-{
-    if (names_are_old(order)) {
-        order_epoch(order->mount);
+    if (inval_inodes_missed(mount->inval) ||
+        (mount->order->names_changed && inval_names_wait(mount->inval))) {
+        order_epoch(mount);
     }
 }
 
-static void enter(struct order_waiter **list, struct order_waiter *waiter, uint64_t ticket)
+static void wait_in(struct order_waiter **list, struct order_waiter *waiter, uint64_t ticket)
 {
     CHECK(waiter->list == NULL);
     waiter->list = list;
@@ -102,23 +90,22 @@ static void enter(struct order_waiter **list, struct order_waiter *waiter, uint6
 
 bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool at_once)
 {
-    struct order *order = mount->order;
-    uint64_t given = inval_inodes_queued(mount->inval);
-    if (at_once || (!mount->reclaiming && inval_inodes_done(mount->inval) >= given)) {
-        overtake_names(order);
+    uint64_t ticket = inval_inodes_queued(mount->inval);
+    if (at_once || (!mount->reclaiming && inval_inodes_done(mount->inval) >= ticket)) {
+        expire_stale_names(mount);
         return false;
     }
-    enter(&order->answers, answer, given);
+    wait_in(&mount->order->answers, answer, ticket);
     return true;
 }
 
 bool order_await(struct mount *mount, struct order_waiter *waiter)
 {
-    uint64_t given = mount->inval != NULL ? inval_inodes_queued(mount->inval) : 0;
-    if (given == 0 || inval_inodes_done(mount->inval) >= given) {
+    uint64_t ticket = mount->inval != NULL ? inval_inodes_queued(mount->inval) : 0;
+    if (ticket == 0 || inval_inodes_done(mount->inval) >= ticket) {
         return false;
     }
-    enter(&mount->order->waiters, waiter, given);
+    wait_in(&mount->order->waiters, waiter, ticket);
     return true;
 }
 
@@ -130,10 +117,10 @@ void order_leave(struct order_waiter *waiter)
     }
 }
 
-static void send_answer(const struct order *order, struct order_waiter *answer)
+static void send_answer(struct mount *mount, struct order_waiter *answer)
 {
     order_leave(answer);
-    overtake_names(order);
+    expire_stale_names(mount);
     answer->done(answer);
 }
 
@@ -141,7 +128,7 @@ static void send_answer(const struct order *order, struct order_waiter *answer)
 
 /* Updates how long the running invalidation has lasted. Time counts only while this process was running and the
  * ensemble was available. During an outage requests may hold pages for a long time. */
-static void look(struct mount *mount, uint64_t *out_nodeid)
+static void update_stuck_time(struct mount *mount, uint64_t *out_nodeid)
 {
     struct order *order = mount->order;
     struct client_status status = {0};
@@ -150,43 +137,35 @@ static void look(struct mount *mount, uint64_t *out_nodeid)
         client_status(mount->client, &status);
     }
     if (ms <= order->seen_ms || status.leader == 0 || status.replica == 0) {
-        order->lasts_ms = 0; /* The invalidation has ended, or there is an outage. */
+        order->stuck_for_ms = 0; /* The invalidation has ended, or there is an outage. */
     } else {
-        uint64_t more_ms = ms - order->seen_ms;
-        order->lasts_ms += more_ms < LOOK_MS_MAX ? more_ms : LOOK_MS_MAX;
+        order->stuck_for_ms += MIN(ms - order->seen_ms, CHECK_GAP_MS_MAX);
     }
     order->seen_ms = ms;
 }
 
-static size_t send_all_answers(const struct order *order)
-{
-    size_t count = 0;
-    while (order->answers != NULL) {
-        order->answers->is_stuck = true;
-        send_answer(order, order->answers);
-        count++;
-    }
-    return count;
-}
-
-static void look_for_stuck(struct mount *mount)
+static void handle_stuck(struct mount *mount)
 {
     struct order *order = mount->order;
     uint64_t nodeid = 0;
     uint64_t stuck_ms = mount->options->timeo_ms + STUCK_SLACK_MS;
-    look(mount, &nodeid);
-    if (order->lasts_ms < stuck_ms || order->cut) {
+    update_stuck_time(mount, &nodeid);
+    if (order->stuck_for_ms < stuck_ms || order->is_aborted) {
         return;
     }
-    size_t answers = send_all_answers(order);
-    order->cut = order->lasts_ms >= stuck_ms + CUT_MS;
-    if (answers == 0 && !order->cut) {
+    size_t answers = 0;
+    for (; order->answers != NULL; answers++) {
+        order->answers->is_stuck = true;
+        send_answer(mount, order->answers);
+    }
+    order->is_aborted = order->stuck_for_ms >= stuck_ms + ABORT_MS;
+    if (answers == 0 && !order->is_aborted) {
         return;
     }
     log_error("order", "invalidation_stuck", "nodeid=%llu ms=%llu answers=%zu cut=%s",
-              (unsigned long long)nodeid, (unsigned long long)order->lasts_ms, answers,
-              order->cut ? "yes" : "no");
-    if (order->cut) {
+              (unsigned long long)nodeid, (unsigned long long)order->stuck_for_ms, answers,
+              order->is_aborted ? "yes" : "no");
+    if (order->is_aborted) {
         device_abort(mount->device);
     }
 }
@@ -204,9 +183,9 @@ void order_progress(struct mount *mount)
         waiter->done(waiter);
     }
     while (!mount->reclaiming && order->answers != NULL && order->answers->ticket <= done) {
-        send_answer(order, order->answers);
+        send_answer(mount, order->answers);
     }
-    look_for_stuck(mount);
+    handle_stuck(mount);
 }
 
 void order_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len)

@@ -27,7 +27,7 @@
  *   READ of pages                    the pages                             replica
  *   READ, directly                   nothing                               replica, invalidations
  *   READLINK                         the page of the target                replica
- *   WRITE of a page                  the page, or a waiter for its write   replica, with -o sync alone
+ *   WRITE of a page                  the page, or a waiter for its write   replica, only with -o sync
  *   WRITE, directly                  the node's lock                       replica, invalidations
  *   WRITE to .quorumfs/ctl           the node's lock; it has no pages      replica, invalidations
  *   RELEASE                          nothing; nobody waits for it          nothing
@@ -43,8 +43,6 @@
 #include "common/err.h"
 #include "fs/mount/base/mount.h"
 
-struct order;
-
 enum err order_new(struct mount *mount); /* ERR_MEMORY */
 void order_free(struct order *order);
 
@@ -53,8 +51,8 @@ struct order_waiter {
     struct order_waiter *prev;
     struct order_waiter *next;
     struct order_waiter **list; /* the list that contains the waiter; NULL: not waiting */
-    uint64_t ticket;
-    bool is_stuck; /* `done` is called because an invalidation is stuck */
+    uint64_t ticket;            /* number of the last invalidation to wait for (inval.h) */
+    bool is_stuck;              /* `done` is called because an invalidation is stuck */
     void (*done)(struct order_waiter *waiter);
 };
 
@@ -95,5 +93,5 @@ void order_attr_now(struct mount *mount, uint64_t nodeid);
 /* True if an invalidation of this inode is pending, so the kernel may still write back its dirty pages. */
 bool order_inode_waits(const struct mount *mount, uint64_t nodeid);
 
-/* The kernel does not reference this nodeid any more. */
+/* Call when the kernel no longer references this nodeid. Drops its invalidations. */
 void order_forgotten(struct mount *mount, uint64_t nodeid);

@@ -11,8 +11,6 @@
 
 #include "common/table.h"
 
-#define FUSE_OPCODE_STATX 52u /* newer than the header of Debian 12 */
-
 #define NS_PER_S 1000000000
 
 /* The reply. The kernel's struct fuse_statx has the layout of struct statx. */
@@ -31,22 +29,17 @@ struct statx_asked {
     int64_t birth_ns;
 };
 
-bool statx_is_asked(const struct fuse_in_header *header)
-{
-    return header->opcode == FUSE_OPCODE_STATX;
-}
-
 void statx_ask(struct statx_asked **asked, struct fuse_in_header *header, int64_t birth_ns)
 {
-    struct statx_asked *one = calloc(1, sizeof *one);
-    if (one == NULL) {
+    struct statx_asked *request = calloc(1, sizeof *request);
+    if (request == NULL) {
         return;
     }
-    one->unique = header->unique;
-    one->birth_ns = birth_ns;
-    HASH_ADD(hh, *asked, unique, sizeof one->unique, one);
-    if (one->hh.tbl == NULL) {
-        free(one);
+    request->unique = header->unique;
+    request->birth_ns = birth_ns;
+    HASH_ADD(hh, *asked, unique, sizeof request->unique, request);
+    if (request->hh.tbl == NULL) {
+        free(request);
         return;
     }
     header->opcode = FUSE_GETATTR;
@@ -92,14 +85,14 @@ bool statx_answer(struct statx_asked **asked, int fd, const struct iovec *iov, i
                   ssize_t *out_written)
 {
     const struct fuse_out_header *header = iov[0].iov_base;
-    struct statx_asked *one = NULL;
-    HASH_FIND(hh, *asked, &header->unique, sizeof header->unique, one);
-    if (one == NULL) {
+    struct statx_asked *request = NULL;
+    HASH_FIND(hh, *asked, &header->unique, sizeof header->unique, request);
+    if (request == NULL) {
         return false;
     }
-    int64_t birth_ns = one->birth_ns;
-    HASH_DEL(*asked, one);
-    free(one);
+    int64_t birth_ns = request->birth_ns;
+    HASH_DEL(*asked, request);
+    free(request);
     if (count != 2 || iov[1].iov_len != sizeof(struct fuse_attr_out)) {
         return false; /* an error */
     }
@@ -114,11 +107,11 @@ bool statx_answer(struct statx_asked **asked, int fd, const struct iovec *iov, i
 
 void statx_done(struct statx_asked **asked)
 {
-    struct statx_asked *one = NULL;
+    struct statx_asked *request = NULL;
     struct statx_asked *next = NULL;
-    HASH_ITER(hh, *asked, one, next)
+    HASH_ITER(hh, *asked, request, next)
     {
-        HASH_DEL(*asked, one);
-        free(one);
+        HASH_DEL(*asked, request);
+        free(request);
     }
 }

@@ -12,7 +12,7 @@
 struct fuse_in_header;
 struct statx_asked;
 
-bool statx_is_asked(const struct fuse_in_header *header);
+#define OPCODE_STATX 52u /* newer than the header of Debian 12 */
 
 /* Turns the request into a GETATTR whose reply will carry this birth time (0: unknown). Without memory the request
  * stays unchanged; libfuse then refuses it, and the kernel never asks for a birth time again. */

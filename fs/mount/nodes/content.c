@@ -37,10 +37,7 @@ struct content *content_new(const void *data, size_t len, uint64_t mzxid)
     if (content == NULL) {
         return NULL;
     }
-    content->refs = 1;
-    content->mzxid = mzxid;
-    content->hash = 0;
-    content->len = len;
+    *content = (struct content){.refs = 1, .mzxid = mzxid, .len = len};
     if (data != NULL && len > 0) {
         memcpy(content->data, data, len);
     }
@@ -142,12 +139,12 @@ static void fetch_end(struct fetch *fetch, enum err err)
     caller_unref(fetch->caller);
     free(fetch);
     inode_unref(mount, inode);
-    drop_oldest(mount); /* This content was kept for the waiters. */
+    drop_oldest(mount); /* The new content could not be evicted while it had waiters. */
 }
 
 /* Checks that the answer matches the request, and appends its data. Restarts the fetch if the version has changed since
  * the first part. */
-static enum err fetch_check(struct fetch *fetch, const Wire__Answer *answer)
+static enum err fetch_append(struct fetch *fetch, const Wire__Answer *answer)
 {
     if (answer == NULL || answer->attr == NULL || answer->attr->ino != fetch->inode->ino) {
         return ERR_MALFORMED;
@@ -178,29 +175,11 @@ static enum err fetch_check(struct fetch *fetch, const Wire__Answer *answer)
     return ERR_OK;
 }
 
-/* Consumes the answer; *out_more: more parts are needed. */
-static enum err fetch_take(struct fetch *fetch, const Wire__Answer *answer, bool *out_more)
-{
-    enum err err = fetch_check(fetch, answer);
-    if (err != ERR_OK) {
-        log_warn("content", "bad_answer", "ino=%llu error=%s",
-                 (unsigned long long)fetch->inode->ino, err_name(err));
-        return err;
-    }
-    *out_more = fetch->content == NULL || fetch->bytes < fetch->content->len;
-    if (!*out_more) {
-        (void)inode_take(fetch->mount, answer->attr, answer->grant, false /* make */);
-        content_set(fetch->mount, fetch->inode, fetch->content);
-        fetch->content = NULL;
-    }
-    return ERR_OK;
-}
-
-static enum err fetch_ask(struct fetch *fetch);
+static enum err fetch_request_part(struct fetch *fetch);
 
 /* Handles denied access. Fails all waiters with the denied identity, and retries with the identity of the next waiter.
  * ERR_OK: the fetch continues. */
-static enum err fetch_for_others(struct fetch *fetch)
+static enum err fetch_as_next_waiter(struct fetch *fetch)
 {
     struct caller *refused = fetch->caller;
     struct fetch_waiter *waiter = fetch->waiters;
@@ -218,16 +197,26 @@ static enum err fetch_for_others(struct fetch *fetch)
     }
     fetch->caller = caller_ref(fetch->waiters->caller);
     caller_unref(refused);
-    return fetch_ask(fetch);
+    return fetch_request_part(fetch);
 }
 
 static void fetch_done(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct fetch *fetch = arg;
-    bool more = false;
     mount_note_outage(fetch->mount, err);
     if (err == ERR_OK) {
-        err = fetch_take(fetch, answer, &more);
+        err = fetch_append(fetch, answer);
+        if (err != ERR_OK) {
+            log_warn("content", "bad_answer", "ino=%llu error=%s",
+                     (unsigned long long)fetch->inode->ino, err_name(err));
+        }
+    }
+    bool is_complete =
+        err == ERR_OK && fetch->content != NULL && fetch->bytes >= fetch->content->len;
+    if (is_complete) {
+        (void)inode_take(fetch->mount, answer->attr, answer->grant, false /* make */);
+        content_set(fetch->mount, fetch->inode, fetch->content);
+        fetch->content = NULL;
     }
     bool removed = answer != NULL && answer->removed_ino != 0;
     if (removed || err == ERR_STALE || err == ERR_NO_NODE) {
@@ -235,18 +224,17 @@ static void fetch_done(void *arg, enum err err, const Wire__Answer *answer)
         err = removed ? err : ERR_STALE;
     }
     if (err == ERR_ACCESS) {
-        err = fetch_for_others(fetch);
-        more = true;
-    } else if (err == ERR_OK && more) {
-        err = fetch_ask(fetch);
+        err = fetch_as_next_waiter(fetch);
+    } else if (err == ERR_OK && !is_complete) {
+        err = fetch_request_part(fetch);
     }
-    if (err != ERR_OK || !more) {
+    if (err != ERR_OK || is_complete) {
         fetch_end(fetch, err);
     }
 }
 
 /* Requests the remaining data; the replica sends as much as fits in one answer. */
-static enum err fetch_ask(struct fetch *fetch)
+static enum err fetch_request_part(struct fetch *fetch)
 {
     Wire__Request *request = REQUEST_DATA(AT_INO(fetch->inode->ino), .offset = fetch->bytes,
                                           .bytes_max = FILE_BYTES_MAX);
@@ -262,14 +250,13 @@ enum err content_fetch(struct mount *mount, struct inode *inode, struct fetch_wa
 {
     struct fetch *fetch = inode->fetch;
     if (fetch == NULL) {
-        fetch = calloc(1, sizeof *fetch);
+        fetch = malloc(sizeof *fetch);
         if (fetch == NULL) {
             return ERR_MEMORY;
         }
-        fetch->mount = mount;
-        fetch->inode = inode;
-        fetch->caller = caller_ref(waiter->caller);
-        enum err err = fetch_ask(fetch);
+        *fetch =
+            (struct fetch){.mount = mount, .inode = inode, .caller = caller_ref(waiter->caller)};
+        enum err err = fetch_request_part(fetch);
         if (err != ERR_OK) {
             caller_unref(fetch->caller);
             free(fetch);

@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "common/limits.h"
@@ -28,7 +29,6 @@ bool inode_may_be_dir(const Wire__Attr *attr)
 enum face inode_face(const Wire__Attr *attr)
 {
     bool is_dir = attr->kind == WIRE__KIND__KIND_DIR || attr->face == WIRE__FACE__FACE_DIR;
-
     if (attr->kind == WIRE__KIND__KIND_PLAIN && attr->face == WIRE__FACE__FACE_BY_CONTENT) {
         is_dir = attr->children > 0 || attr->data_bytes == 0;
     }
@@ -75,7 +75,7 @@ static struct inode *inode_new(struct mount *mount, const Wire__Attr *attr,
     inode->attr = *attr;
     inode->record = record;
     inode->nlookup = record->nlookup;
-    kinodes_init(inode);
+    inode->kinode = (struct kinode){.nodeid = inode->ino << 1, .record = record};
     HASH_ADD(hh, mount->inodes, ino, sizeof inode->ino, inode);
     if (inode->hh.tbl == NULL) {
         free(inode);
@@ -122,12 +122,39 @@ static bool is_newer(const Wire__Attr *known, const Wire__Attr *attr)
            attr->pzxid >= known->pzxid;
 }
 
+static void update_attr(struct mount *mount, struct inode *inode, const Wire__Attr *attr)
+{
+    if (inode->attr.mzxid != attr->mzxid) {
+        kinodes_outdate(mount, inode);
+    }
+    if (inode_face(&inode->attr) != inode_face(attr) && inode_has_lookups(inode)) {
+        /* The node's name now leads to another nodeid, and its directory lists it with another type. */
+        order_epoch(mount);
+        const struct inode *parent = inode_find(mount, attr->parent);
+        if (parent != NULL && parent->nlookup[FACE_DIR] > 0) {
+            order_inode(mount, inode_nodeid(mount, parent->ino, FACE_DIR), false /* attr_only */);
+        }
+    }
+    if (inode->attr.azxid < attr->azxid) {
+        /* The node may have been moved out of the scope of this host's key and back in. */
+        inode->gone = false;
+    }
+    bool missed = mount->events_missing && inode->attr.azxid != attr->azxid;
+    bool is_linked = attr->links > 1 || inode->attr.links > 1;
+    uint64_t parent = inode->attr.parent;
+    inode->attr = *attr;
+    if (is_linked && inode->name != NULL) {
+        inode->attr.parent = parent; /* Keep the directory of the recorded name. */
+    }
+    if (missed) {
+        stale_all(mount, inode);
+    }
+}
+
 struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t grant, bool make)
 {
     struct inode *inode = inode_find(mount, attr->ino);
-    if (grant > mount->grant_seen) {
-        mount->grant_seen = grant;
-    }
+    mount->grant_seen = MAX(mount->grant_seen, grant);
     if (inode == NULL && make) {
         struct handover_node *record = handover_node_new(mount->handover, attr->ino);
         inode = inode_new(mount, attr, record);
@@ -142,32 +169,7 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
         return NULL;
     }
     if (is_newer(&inode->attr, attr)) {
-        if (inode->attr.mzxid != attr->mzxid) {
-            kinodes_outdate(mount, inode);
-        }
-        if (inode_face(&inode->attr) != inode_face(attr) && inode_has_lookups(inode)) {
-            /* The node's name now leads to another nodeid, and its directory lists it with another type. */
-            order_epoch(mount);
-            const struct inode *parent = inode_find(mount, attr->parent);
-            if (parent != NULL && parent->nlookup[FACE_DIR] > 0) {
-                order_inode(mount, inode_nodeid(mount, parent->ino, FACE_DIR),
-                            false /* attr_only */);
-            }
-        }
-        if (inode->attr.azxid < attr->azxid) {
-            /* The node may have been moved out of the scope of this host's key and back in. */
-            inode->gone = false;
-        }
-        bool missed = mount->events_missing && inode->attr.azxid != attr->azxid;
-        bool is_linked = attr->links > 1 || inode->attr.links > 1;
-        uint64_t parent = inode->attr.parent;
-        inode->attr = *attr;
-        if (is_linked && inode->name != NULL) {
-            inode->attr.parent = parent; /* Keep the directory of the recorded name. */
-        }
-        if (missed) {
-            stale_all(mount, inode);
-        }
+        update_attr(mount, inode, attr);
     }
     inode->promised = inode->promised || grant != 0;
     return inode;
@@ -206,7 +208,7 @@ void inode_unref(struct mount *mount, struct inode *inode)
 void inode_set_name(struct inode *inode, uint64_t parent, const void *name, size_t len)
 {
     inode->attr.parent = parent;
-    if (inode->name == NULL || strlen(inode->name) != len || memcmp(inode->name, name, len) != 0) {
+    if (!inode_is_named(inode, parent, name, len)) {
         free(inode->name);
         inode->name = strndup(name, len);
     }
@@ -295,10 +297,7 @@ double inode_attr_timeout(const struct mount *mount, const struct inode *inode)
 
 void inode_free_all(struct mount *mount)
 {
-    struct inode *inode = NULL;
-    struct inode *next = NULL;
-    HASH_ITER(hh, mount->inodes, inode, next)
-    {
-        inode_free(mount, inode);
+    while (mount->inodes != NULL) {
+        inode_free(mount, mount->inodes);
     }
 }

@@ -15,8 +15,6 @@
 #include "common/buffer.h"
 #include "common/table.h"
 #include "common/wire.h"
-#include "fs/mount/base/handover.h"
-#include "fs/mount/base/mount.h"
 #include "fs/mount/nodes/kinode.h"
 
 enum face {
@@ -24,27 +22,19 @@ enum face {
     FACE_DIR = 1,
 };
 
-struct content;
-struct fetch;
-struct handle;
-struct listing;
-struct mapped;
-struct owned;
-struct publish;
-
 /* Lives while a face is referenced by the kernel or `refs` is not zero. */
 struct inode {
     uint64_t ino;
     UT_hash_handle hh;
-    Wire__Attr attr; /* as committed, newest known; holds no pointers */
+    Wire__Attr attr; /* the newest committed attributes known; holds no pointers */
     char *name;      /* last known name in attr.parent, NUL-terminated; NULL: unknown */
     struct handover_node *record;
     uint64_t *nlookup;       /* the kernel's lookup count per face; points into `record` */
     struct kinode kinode;    /* slot 0, the head of the file face's kinodes */
-    uint64_t named;          /* nodeid that the kernel's dentries point to; 0: none */
+    uint64_t named;          /* nodeid that the kernel's cached names lead to; 0: none */
     uint64_t written_nodeid; /* the kinode that was last opened for writing, or truncated */
-    bool writer_is_unnamed;  /* a name led to one kinode while a writer had another open */
-    uint32_t refs;           /* handles, tasks, publishes, fetches */
+    bool writer_is_unnamed;  /* a writer has a kinode open that the name no longer leads to */
+    uint32_t refs;           /* held by handles, tasks, publishes and fetches */
     bool promised;           /* the replica reports changes of this node */
     bool gone;               /* removed from the tree */
     bool is_removed;         /* removed.c: the file's data may have to be copied */
@@ -78,7 +68,7 @@ struct inode {
     uint64_t quota_length;
     struct buffer xattrs;    /* ops_xattr.c: cache of the stored attributes */
     uint64_t xattrs_azxid;   /* attr.azxid of `xattrs`; 0: not cached */
-    bool showed_capability;  /* the kernel was shown a capability and has not removed it */
+    bool showed_capability;  /* the kernel has read a file capability and not removed it */
     struct listing *listing; /* a page of the children, or NULL (listing.c) */
     uint32_t listings;       /* listings that the kernel has in progress (listing.c) */
     uint32_t listing_ends;   /* replies with the last entry of a listing (listing_cookie) */

@@ -2,8 +2,8 @@
  *
  * Counts the kinodes of each file, chooses the one that a name leads to, and invalidates them.
  *
- * Invariant 1: inode->nlookup[FACE_FILE] counts the lookups of all kinodes. Each further kinode counts its own too, so
- * the rest belongs to slot 0.
+ * Invariant 1: inode->nlookup[FACE_FILE] counts the lookups of all kinodes. Each further kinode also has its own
+ * count. The count of slot 0 is the difference.
  * Invariant 2: names that the kernel has cached lead to inode->named, and that kinode is current.
  * Invariant 3: a kinode with a version is invalidated only if the kernel has cached its attributes (files/version.c,
  * invariant 3).
@@ -12,6 +12,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -23,7 +24,7 @@
 
 #define TEMPORARY_BIT (1ull << 62)
 
-/* The time between the LOOKUP and the OPEN of one open(2) on a busy machine. */
+/* A kinode stays reserved this long, which covers the time between the LOOKUP and the OPEN of one open(2) on a busy machine. */
 #define RESERVED_MS 1000u
 
 /* The fields of handover_node.nlookup in the record of a further kinode. */
@@ -60,12 +61,11 @@ static struct renumbered *renumbered_find(const struct mount *mount, uint64_t no
 
 static enum err renumbered_add(struct mount *mount, uint64_t nodeid, uint64_t ino)
 {
-    struct renumbered *renumbered = calloc(1, sizeof *renumbered);
+    struct renumbered *renumbered = malloc(sizeof *renumbered);
     if (renumbered == NULL) {
         return ERR_MEMORY;
     }
-    renumbered->nodeid = nodeid;
-    renumbered->ino = ino;
+    *renumbered = (struct renumbered){.nodeid = nodeid, .ino = ino};
     HASH_ADD(hh, mount->renumbered, nodeid, sizeof renumbered->nodeid, renumbered);
     if (renumbered->hh.tbl == NULL) {
         free(renumbered);
@@ -103,8 +103,9 @@ static struct kinode *kinode_new(struct inode *inode, struct handover_node *reco
     return kinode;
 }
 
-/* A further kinode with a new record. NULL: no memory. */
-static struct kinode *kinode_record(struct mount *mount, struct inode *inode, uint64_t nodeid)
+/* Adds a further kinode with a new record in the handover. NULL: no memory. */
+static struct kinode *kinode_new_with_record(struct mount *mount, struct inode *inode,
+                                             uint64_t nodeid)
 {
     struct handover_node *record = handover_node_new(mount->handover, nodeid >> 1);
     if (record == NULL) {
@@ -143,7 +144,7 @@ struct kinode *kinode_find(struct inode *inode, uint64_t nodeid)
 struct kinode *kinode_add(struct mount *mount, struct inode *inode, uint64_t nodeid)
 {
     struct kinode *kinode = kinode_find(inode, nodeid);
-    return kinode != NULL ? kinode : kinode_record(mount, inode, nodeid);
+    return kinode != NULL ? kinode : kinode_new_with_record(mount, inode, nodeid);
 }
 
 bool kinode_is_current(const struct kinode *kinode)
@@ -155,16 +156,16 @@ bool kinode_is_current(const struct kinode *kinode)
 
 bool kinode_suits(const struct mount *mount, const struct kinode *kinode, enum purpose purpose)
 {
-    bool is_taken =
+    bool is_reserved_otherwise =
         kinode->reserved_for != purpose && uv_now(mount->loop) < kinode->reserved_until_ms;
     switch (purpose) {
     case FOR_ANYTHING:
         break;
     case FOR_READING:
-        return !is_taken && kinode->opens == kinode->readers &&
+        return !is_reserved_otherwise && kinode->opens == kinode->readers &&
                (kinode->opens == 0 || kinode->version.state == VERSION_CURRENT);
     case FOR_WRITING:
-        return !is_taken && kinode->version.state == VERSION_NONE;
+        return !is_reserved_otherwise && kinode->version.state == VERSION_NONE;
     }
     return kinode_is_current(kinode);
 }
@@ -227,7 +228,7 @@ static bool is_old_version_polled(const struct inode *inode)
 
 bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode)
 {
-    if (inode->attr.links > 1) { /* The kernel replaces only the name that it asks for. */
+    if (inode->attr.links > 1) { /* A lookup updates only one of the names. */
         kinode_drop_other_names(mount, inode, kinode);
     }
     const struct kinode *writers = kinode_of_writers(inode);
@@ -285,7 +286,7 @@ void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kino
 {
     uint64_t nlookup = nlookup_of(inode, kinode);
     /* A killed process, or one of an older release, may have handed over too small a count. */
-    count = count < nlookup ? count : nlookup;
+    count = MIN(count, nlookup);
     if (kinode != &inode->kinode) {
         kinode->record->nlookup[RECORD_NLOOKUP] -= count;
     }
@@ -375,11 +376,6 @@ bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode
 
 /* ---- the life of an inode ---- */
 
-void kinodes_init(struct inode *inode)
-{
-    inode->kinode = (struct kinode){.nodeid = inode->ino << 1, .record = inode->record};
-}
-
 void kinodes_done(struct mount *mount, struct inode *inode)
 {
     while (inode->kinode.next != NULL) {
@@ -392,7 +388,7 @@ enum err kinodes_renumber(struct mount *mount, struct inode *inode, uint64_t ino
 {
     const struct kinode first = inode->kinode;
     CHECK(first.next == NULL && first.version.state == VERSION_NONE);
-    struct kinode *kinode = kinode_record(mount, inode, first.nodeid);
+    struct kinode *kinode = kinode_new_with_record(mount, inode, first.nodeid);
     if (kinode == NULL) {
         return ERR_MEMORY;
     }

@@ -24,7 +24,6 @@
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/mount.h"
 
-struct content;
 struct inode;
 
 /* The reason for which a program looks up a name, if that is known (tasks/retry.h). */
@@ -69,10 +68,9 @@ struct kinode {
     struct version version;
     enum purpose reserved_for; /* set between the LOOKUP and the OPEN of an open(2) */
     uint64_t reserved_until_ms;
-    bool
-        has_cached_attr; /* the kernel was allowed to keep attributes since they were last invalidated */
-    bool is_outdated;  /* the kernel may have the length or pages of an earlier content */
-    uint64_t contents; /* counts the contents that this kinode's versions have had */
+    bool has_cached_attr; /* the kernel may have cached the attributes */
+    bool is_outdated;     /* the kernel may have the length or pages of an earlier content */
+    uint64_t contents;    /* counts the changes of version.content */
 };
 
 /* ---- nodeids ---- */
@@ -111,21 +109,21 @@ bool kinode_is_current(const struct kinode *kinode);
 
 /* ---- changes ---- */
 
-/* The data of the file has changed. Readers keep their versions, but new lookups get another kinode. */
+/* Call when the data of the file has changed. Readers keep their versions, but new lookups get another kinode. */
 void kinodes_outdate(struct mount *mount, struct inode *inode);
 /* Like kinodes_outdate, for an unpublished write of this host. All kinodes show the write when this returns. */
 void kinodes_note_write(struct mount *mount, struct inode *inode);
 
-/* The first invalidates the attributes of all kinodes. The second invalidates the attributes and pages of kinodes
- * without a version. */
+/* Invalidates the attributes of all kinodes. */
 void kinodes_invalidate_attr(struct mount *mount, struct inode *inode);
+/* Invalidates the attributes and pages of the kinodes without a version. */
 void kinodes_invalidate_pages(struct mount *mount, struct inode *inode);
 /* True if an invalidation of any kinode of the file is pending. */
 bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode *inode);
 
 /* ---- the life of an inode ---- */
 
-void kinodes_init(struct inode *inode);
+/* Frees the further kinodes and the versions. */
 void kinodes_done(struct mount *mount, struct inode *inode);
 
 /* A file without a name is about to become the node `ino`; its kinode stays as a further one. ERR_MEMORY. */

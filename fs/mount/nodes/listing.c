@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -13,24 +14,15 @@
 #include "common/limits.h"
 
 /* The longest time that a thread is assumed to wait for a CPU after its READDIR was answered. */
-#define TAKEN_IN_MS 10000u
+#define CONSUMED_MS 10000u
 
-static void listing_free(struct listing *listing)
+bool listing_is_well_formed(const Wire__Answer *answer)
 {
-    free(listing->entries);
-    free(listing->names);
-    free(listing);
-}
-
-static bool is_whole(const Wire__Answer *answer, size_t *out_names_bytes)
-{
-    *out_names_bytes = 0;
     for (size_t i = 0; i < answer->n_entries; i++) {
         const Wire__Entry *entry = answer->entries[i];
         if (entry->attr == NULL || entry->name.len == 0 || entry->name.len > NAME_BYTES_SHOWN) {
             return false;
         }
-        *out_names_bytes += entry->name.len + 1;
     }
     return true;
 }
@@ -38,22 +30,24 @@ static bool is_whole(const Wire__Answer *answer, size_t *out_names_bytes)
 enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
                       const Wire__Answer *answer)
 {
-    size_t names_bytes = 0;
     listing_drop(mount, inode);
-    if (!is_whole(answer, &names_bytes)) {
+    if (!listing_is_well_formed(answer)) {
         return ERR_MALFORMED;
     }
-    struct listing *listing = calloc(1, sizeof *listing);
+    size_t bytes = sizeof(struct listing);
+    for (size_t i = 0; i < answer->n_entries; i++) {
+        bytes += sizeof(struct listing_entry) + answer->entries[i]->name.len + 1;
+    }
+    struct listing *listing = malloc(bytes);
     if (listing == NULL) {
         return ERR_MEMORY;
     }
-    listing->entries = calloc(answer->n_entries + 1, sizeof *listing->entries);
-    listing->names = malloc(names_bytes + 1);
-    if (listing->entries == NULL || listing->names == NULL) {
-        listing_free(listing);
-        return ERR_MEMORY;
-    }
-    char *name = listing->names;
+    *listing = (struct listing){.dir = inode,
+                                .from = from,
+                                .grant = answer->grant,
+                                .end = answer->end,
+                                .count = answer->n_entries};
+    char *name = (char *)&listing->entries[listing->count];
     for (size_t i = 0; i < answer->n_entries; i++) {
         const Wire__Entry *entry = answer->entries[i];
         memcpy(name, entry->name.data, entry->name.len);
@@ -67,14 +61,7 @@ enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
             (void)inode_take(mount, entry->attr, answer->grant, false /* make */);
         }
     }
-    listing->from = from;
-    listing->grant = answer->grant;
-    listing->end = answer->end;
-    listing->count = answer->n_entries;
-    if (answer->grant > mount->grant_seen) {
-        mount->grant_seen = answer->grant;
-    }
-    listing->dir = inode;
+    mount->grant_seen = MAX(mount->grant_seen, answer->grant);
     inode->listing = listing;
     DL_APPEND2(mount->listings, listing, previous, next);
     return ERR_OK;
@@ -94,10 +81,10 @@ void listing_drop(struct mount *mount, struct inode *inode)
             client_forget(mount->client, ino, listing->grant);
         }
     }
-    listing_free(listing);
+    free(listing);
 }
 
-static bool shows(const struct listing *listing, uint64_t ino)
+static bool lists_node(const struct listing *listing, uint64_t ino)
 {
     size_t i = 0;
     while (i < listing->count && listing->entries[i].attr.ino != ino) {
@@ -109,7 +96,7 @@ static bool shows(const struct listing *listing, uint64_t ino)
 void listing_of_child_drop(struct mount *mount, const struct inode *child)
 {
     struct inode *parent = inode_find(mount, child->attr.parent);
-    if (parent != NULL && parent->listing != NULL && shows(parent->listing, child->ino)) {
+    if (parent != NULL && parent->listing != NULL && lists_node(parent->listing, child->ino)) {
         listing_drop(mount, parent);
     }
 }
@@ -120,7 +107,7 @@ void listings_of_file_drop(struct mount *mount, uint64_t ino)
     struct listing *next = NULL;
     DL_FOREACH_SAFE2(mount->listings, listing, next, next)
     {
-        if (shows(listing, ino)) {
+        if (lists_node(listing, ino)) {
             listing_drop(mount, listing->dir);
         }
     }
@@ -170,7 +157,7 @@ void listing_outdated(struct inode *inode)
 {
     uint64_t now_ms = clock_monotonic_ms();
     if (inode->listings > 0 || now_ms < inode->listings_ms) {
-        inode->listings_ms = now_ms + TAKEN_IN_MS;
+        inode->listings_ms = now_ms + CONSUMED_MS;
     }
     inode->listings = 0; /* This also clears abandoned listings. */
 }

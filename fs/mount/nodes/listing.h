@@ -30,13 +30,14 @@ struct listing {
     uint64_t from; /* cookie after which the page begins */
     uint64_t grant;
     bool end; /* this is the last page */
-    bool
-        /* has a file with hard links; changes through its other names are not reported here */
-        has_links;
+    /* The page has a file with hard links. Changes through its other names are not reported for this directory. */
+    bool has_links;
     size_t count;
-    struct listing_entry *entries;
-    char *names;
+    struct listing_entry entries[]; /* followed by their names */
 };
+
+/* True if every entry in the answer to a ChildrenRead has attributes and a name that the kernel accepts. */
+bool listing_is_well_formed(const Wire__Answer *answer);
 
 /* Stores the answer to a ChildrenRead that started at cookie `from`, replacing the previous page. ERR_MEMORY,
  * ERR_MALFORMED (entries without attributes). */

@@ -12,7 +12,7 @@
 
 /* A rename committed before an open is known here within this time. After a later rename, a lock on the file still
  * excludes programs that open it by its new name. */
-#define LATE_NEWS_MS 10000u
+#define EVENT_DELAY_MS 10000u
 
 /* Bounds the walk to the root. Cached parents can form a cycle while the mount has seen only some directory renames. */
 #define STEPS_MAX (PATH_BYTES_MAX / 2u)
@@ -57,7 +57,7 @@ bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened
 {
     for (unsigned steps = 0; inode != NULL && steps < STEPS_MAX; steps++) {
         if (inode->moved_mark > opened_mark &&
-            (inode->gone || inode->moved_ms - opened_ms < LATE_NEWS_MS)) {
+            (inode->gone || inode->moved_ms - opened_ms < EVENT_DELAY_MS)) {
             return true;
         }
         inode = inode_parent(mount, inode);

@@ -7,7 +7,7 @@
 
 #include "fs/mount/nodes/inode.h"
 
-/* Another host has renamed or removed the node, or removed one of its hard links. */
+/* Call when another host has renamed or removed the node, or removed one of its hard links. */
 void moved_note(const struct mount *mount, struct inode *inode);
 
 /* True if the file may just have been looked up through a name or directory that it has lost. */

@@ -3,17 +3,18 @@
  * The table of cached names.
  *
  * Invariant: a name is keyed by its directory's names_number. Resetting that number forgets all names of the directory
- * at once; the orphaned entries are evicted in their turn.
+ * at once; the orphaned entries are evicted when they are the oldest.
  */
 #include "fs/mount/nodes/names.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "common/limits.h"
 
-/* Instead of an ino: the name has changed, in a directory whose other names are all known. */
+/* Stands for the ino of a name that has changed, in a directory whose other names are all known. */
 #define CHANGED (NAMES_NO_NODE - 1)
 
 struct name_key {
@@ -59,13 +60,6 @@ static void name_drop(struct names *names, struct known_name *known)
     free(known);
 }
 
-static void evict_oldest(struct names *names)
-{
-    uint64_t number = names->table->key.dir_number;
-    names->evicted = number > names->evicted ? number : names->evicted;
-    name_drop(names, names->table);
-}
-
 void names_learn(struct mount *mount, struct inode *dir, const void *name, size_t len, uint64_t ino)
 {
     struct known_name *known = name_find(mount, dir, name, len);
@@ -74,7 +68,9 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
         return;
     }
     if (HASH_COUNT(mount->names->table) >= NAMES_KNOWN_MAX) {
-        evict_oldest(mount->names);
+        struct known_name *oldest = mount->names->table;
+        mount->names->evicted = MAX(mount->names->evicted, oldest->key.dir_number);
+        name_drop(mount->names, oldest);
     }
     known = malloc(offsetof(struct known_name, key.name) + len);
     if (known == NULL) {

@@ -14,7 +14,7 @@
 
 #include "fs/mount/nodes/inode.h"
 
-/* Instead of an ino: the name does not exist. */
+/* Stands for the ino of a name that does not exist. */
 #define NAMES_NO_NODE UINT64_MAX
 
 /* Caches the ino of a name in this directory. Does nothing without memory. */

@@ -12,7 +12,7 @@
 
 #include "fs/mount/nodes/inode.h"
 
-/* An overlay is being mounted with this directory as a layer. */
+/* Call when an overlay is being mounted with this directory as a layer. */
 void overlay_add_layer(struct mount *mount, struct inode *dir);
 
 /* True if the node is a layer or is below one. */

@@ -78,7 +78,7 @@ static void keep_child(struct prefetch *prefetch, const Wire__Entry *entry, uint
     names_learn(mount, prefetch->dir, entry->name.data, entry->name.len, child->ino);
 }
 
-static void ask(struct prefetch *prefetch);
+static void request_page(struct prefetch *prefetch);
 
 static void on_page(void *arg, enum err err, const Wire__Answer *answer)
 {
@@ -96,11 +96,11 @@ static void on_page(void *arg, enum err err, const Wire__Answer *answer)
         }
     }
     if (!answer->end && answer->n_entries > 0 && mount->prefetches->children < CHILDREN_MAX) {
-        ask(prefetch);
+        request_page(prefetch);
     }
 }
 
-static void ask(struct prefetch *prefetch)
+static void request_page(struct prefetch *prefetch)
 {
     struct mount *mount = prefetch->mount;
     const struct call_options options = {
@@ -135,18 +135,17 @@ void prefetch_note_miss(struct mount *mount, struct inode *dir)
         dir->misses < dir->attr.children / CHILDREN_PER_MISS) {
         return;
     }
-    struct prefetch *prefetch = calloc(1, sizeof *prefetch);
+    struct prefetch *prefetch = malloc(sizeof *prefetch);
     if (prefetch == NULL) {
         return;
     }
     make_room(mount->prefetches, dir->attr.children);
-    prefetch->mount = mount;
-    prefetch->dir = dir;
+    *prefetch = (struct prefetch){.mount = mount, .dir = dir};
     inode_ref(dir);
     dir->is_prefetched = true;
     DL_APPEND(mount->prefetches->first, prefetch);
     timer_start(mount->prefetches->timer, TICK_MS);
-    ask(prefetch);
+    request_page(prefetch);
 }
 
 static void on_timer(void *arg)

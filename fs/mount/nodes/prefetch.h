@@ -8,7 +8,7 @@
 
 #include "fs/mount/nodes/inode.h"
 
-/* A lookup in this directory has found a name by asking the replica. */
+/* Call when a lookup in this directory had to ask the replica and found the name. */
 void prefetch_note_miss(struct mount *mount, struct inode *dir);
 
 enum err prefetches_new(struct mount *mount); /* ERR_MEMORY */

@@ -18,7 +18,7 @@
 /* After this time the kernel has forgotten a file that is not in use. */
 #define PAUSE_MS 1000u
 
-/* A file that may be in use. */
+/* A removed file that may still be in use. */
 struct removed {
     struct removed *previous;
     struct removed *next;
@@ -53,16 +53,11 @@ static void copied(struct fetch_waiter *waiter, enum err err)
     } /* Otherwise no replica was reachable: retry at the next tick. */
 }
 
-static bool has_lookups(const struct inode *inode)
-{
-    return inode->nlookup[FACE_FILE] > 0;
-}
-
 /* True if nothing is left to copy: the kernel has forgotten the file, or its data is here or has expired. */
 static bool is_finished(const struct removed *removed, uint64_t now_ms)
 {
     const struct inode *inode = removed->inode;
-    return !has_lookups(inode) || inode->content != NULL || inode->publish != NULL ||
+    return inode->nlookup[FACE_FILE] == 0 || inode->content != NULL || inode->publish != NULL ||
            removed->until_ms <= now_ms;
 }
 
@@ -109,19 +104,20 @@ void removed_note(struct mount *mount, struct inode *inode)
         inode->publish == NULL) {
         content_drop(mount, inode); /* The cached content is outdated. */
     }
-    if (!has_data || !has_lookups(inode) || inode->is_removed) {
+    if (!has_data || inode->nlookup[FACE_FILE] == 0 || inode->is_removed) {
         return;
     }
     forget_name(mount, inode);
-    struct removed *removed = calloc(1, sizeof *removed);
+    struct removed *removed = malloc(sizeof *removed);
     if (removed == NULL) {
         return;
     }
-    removed->mount = mount;
-    removed->inode = inode;
-    removed->due_ms = uv_now(mount->loop) + PAUSE_MS;
-    removed->until_ms = removed->due_ms + REMOVED_NODES_KEEP_MS;
-    removed->waiter.done = copied;
+    uint64_t due_ms = uv_now(mount->loop) + PAUSE_MS;
+    *removed = (struct removed){.mount = mount,
+                                .inode = inode,
+                                .due_ms = due_ms,
+                                .until_ms = due_ms + REMOVED_NODES_KEEP_MS,
+                                .waiter.done = copied};
     inode->is_removed = true;
     inode_ref(inode);
     DL_APPEND2(mount->removals->first, removed, previous, next);

@@ -4,22 +4,36 @@
  */
 #include "fs/mount/nodes/virtual.h"
 
+#include <inttypes.h>
 #include <string.h>
 #include <time.h>
 
 #include "common/acl.h"
 #include "common/word.h"
 
-/* Appends one value; ERR_XATTR_NONE: this node has none. `asked`: the replica's answer; NULL for values that follow
- * from `attr`. */
-typedef enum err value_fn(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out);
+/* The facts that values are made from. */
+struct source {
+    const Wire__Attr *attr;
+    const Wire__Answer *asked; /* the replica's answer; NULL for values that follow from `attr` */
+};
 
-#define NUMBER_VALUE(field)                                                          \
-    static enum err value_##field(const Wire__Attr *attr, const Wire__Answer *asked, \
-                                  struct buffer *out)                                \
-    {                                                                                \
-        (void)asked;                                                                 \
-        return buffer_printf(out, "%llu", (unsigned long long)attr->field);          \
+/* Appends one value. ERR_XATTR_NONE: this node has none. */
+typedef enum err value_fn(struct source node, struct buffer *out);
+
+static enum err write_number(uint64_t number, struct buffer *out)
+{
+    return buffer_printf(out, "%" PRIu64, number);
+}
+
+static enum err write_text(ProtobufCBinaryData text, struct buffer *out)
+{
+    return text.len == 0 ? ERR_XATTR_NONE : buffer_append(out, text.data, text.len);
+}
+
+#define NUMBER_VALUE(field)                                               \
+    static enum err value_##field(struct source node, struct buffer *out) \
+    {                                                                     \
+        return write_number((uint64_t)node.attr->field, out);             \
     }
 NUMBER_VALUE(version)
 NUMBER_VALUE(cversion)
@@ -30,18 +44,16 @@ NUMBER_VALUE(pzxid)
 NUMBER_VALUE(owner)
 NUMBER_VALUE(children)
 
-static enum err value_kind(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
+static enum err value_kind(struct source node, struct buffer *out)
 {
-    (void)asked;
-    return buffer_printf(out, "%s", word_of_kind(attr->kind));
+    return buffer_printf(out, "%s", word_of_kind(node.attr->kind));
 }
 
 /* For a directory, the policy for nodes created in it. Container and TTL nodes, which remove themselves, report that
  * instead. */
-static enum err value_lifetime(const Wire__Attr *attr, const Wire__Answer *asked,
-                               struct buffer *out)
+static enum err value_lifetime(struct source node, struct buffer *out)
 {
-    (void)asked;
+    const Wire__Attr *attr = node.attr;
     if (attr->container) {
         return buffer_printf(out, "container");
     }
@@ -55,20 +67,18 @@ static enum err value_lifetime(const Wire__Attr *attr, const Wire__Answer *asked
         word_of_lifetime(is_ephemeral ? WIRE__LIFETIME__LIFETIME_SESSION : attr->lifetime));
 }
 
-static enum err value_holder(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
+static enum err value_holder(struct source node, struct buffer *out)
 {
-    (void)attr;
-    const ProtobufCBinaryData *holder = &asked->holder;
-    return holder->len == 0 ? ERR_XATTR_NONE : buffer_append(out, holder->data, holder->len);
+    return write_text(node.asked->holder, out);
 }
 
 /* "2026-01-31T12:00:00.123Z web1 1000 vim" */
-static enum err value_writer(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
+static enum err value_writer(struct source node, struct buffer *out)
 {
+    const Wire__Answer *asked = node.asked;
     time_t seconds = (time_t)(asked->written_ns / 1000000000);
     char text[sizeof "2026-01-31T12:00:00"] = "";
     struct tm date;
-    (void)attr;
     if (asked->writer.len == 0 || gmtime_r(&seconds, &date) == NULL) {
         return ERR_XATTR_NONE;
     }
@@ -79,59 +89,45 @@ static enum err value_writer(const Wire__Attr *attr, const Wire__Answer *asked, 
 }
 
 /* The root has no name. */
-static enum err value_name(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
+static enum err value_name(struct source node, struct buffer *out)
 {
-    (void)attr;
-    const ProtobufCBinaryData *name = &asked->whole_name;
-    return name->len == 0 ? ERR_XATTR_NONE : buffer_append(out, name->data, name->len);
+    return write_text(node.asked->whole_name, out);
 }
 
-static enum err value_acl(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
+static enum err value_acl(struct source node, struct buffer *out)
 {
-    (void)attr;
-    return acl_print(asked->acl.data, asked->acl.len, out);
+    return acl_print(node.asked->acl.data, node.asked->acl.len, out);
 }
 
-/* The quota of this node itself, or NULL. */
-static const Wire__Quota *own_quota(const Wire__Attr *attr, const Wire__Answer *asked)
+/* A limit is shown only on the directory that has the quota. */
+static enum err write_limit(struct source node, uint64_t limit, struct buffer *out)
 {
-    const Wire__Quota *quota = asked->quota;
-    return quota != NULL && quota->ino == attr->ino ? quota : NULL;
+    return limit != 0 && node.asked->quota->ino == node.attr->ino ? write_number(limit, out)
+                                                                  : ERR_XATTR_NONE;
 }
 
-static enum err write_limit(uint64_t limit, struct buffer *out)
+static enum err value_quota_nodes(struct source node, struct buffer *out)
 {
-    return limit == 0 ? ERR_XATTR_NONE : buffer_printf(out, "%llu", (unsigned long long)limit);
+    return write_limit(node, node.asked->quota != NULL ? node.asked->quota->nodes_max : 0, out);
 }
 
-static enum err value_quota_nodes(const Wire__Attr *attr, const Wire__Answer *asked,
-                                  struct buffer *out)
+static enum err value_quota_bytes(struct source node, struct buffer *out)
 {
-    const Wire__Quota *quota = own_quota(attr, asked);
-    return write_limit(quota != NULL ? quota->nodes_max : 0, out);
-}
-
-static enum err value_quota_bytes(const Wire__Attr *attr, const Wire__Answer *asked,
-                                  struct buffer *out)
-{
-    const Wire__Quota *quota = own_quota(attr, asked);
-    return write_limit(quota != NULL ? quota->bytes_max : 0, out);
+    return write_limit(node, node.asked->quota != NULL ? node.asked->quota->bytes_max : 0, out);
 }
 
 static enum err write_usage(const char *what, uint64_t used, uint64_t limit, struct buffer *out)
 {
     if (limit == 0) {
-        return buffer_printf(out, "%s %llu -\n", what, (unsigned long long)used);
+        return buffer_printf(out, "%s %" PRIu64 " -\n", what, used);
     }
-    return buffer_printf(out, "%s %llu %llu\n", what, (unsigned long long)used,
-                         (unsigned long long)limit);
+    return buffer_printf(out, "%s %" PRIu64 " %" PRIu64 "\n", what, used, limit);
 }
 
-/* Use and limits of the nearest quota, at this directory or above it. */
-static enum err value_quota(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
+/* Usage and limits of the nearest quota, at this directory or above it. */
+static enum err value_quota(struct source node, struct buffer *out)
 {
-    (void)attr;
-    const Wire__Quota *quota = asked->quota;
+    const Wire__Quota *quota = node.asked->quota;
     if (quota == NULL) {
         return ERR_XATTR_NONE;
     }
@@ -141,13 +137,13 @@ static enum err value_quota(const Wire__Attr *attr, const Wire__Answer *asked, s
 
 /* The fence of the current lock. A directory or an ephemeral node can itself serve as a lock, so without a lock its
  * fence is the zxid of its creation. */
-static enum err value_fence(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
+static enum err value_fence(struct source node, struct buffer *out)
 {
-    if (asked->fence != 0) {
-        return buffer_printf(out, "%llu", (unsigned long long)asked->fence);
+    if (node.asked->fence != 0) {
+        return write_number(node.asked->fence, out);
     }
-    bool has_fence = attr->kind == WIRE__KIND__KIND_DIR || attr->owner != 0;
-    return has_fence ? value_czxid(attr, asked, out) : ERR_XATTR_NONE;
+    bool has_fence = node.attr->kind == WIRE__KIND__KIND_DIR || node.attr->owner != 0;
+    return has_fence ? value_czxid(node, out) : ERR_XATTR_NONE;
 }
 
 static const struct virtual_value {
@@ -188,13 +184,13 @@ static const struct virtual_value *find(const char *name)
     return NULL;
 }
 
-static enum err write_all(const Wire__Attr *attr, const Wire__Answer *asked, struct buffer *out)
+static enum err write_all(struct source node, struct buffer *out)
 {
     struct buffer value = {0};
     enum err err = ERR_OK;
     for (size_t i = 0; i < VALUE_COUNT && err == ERR_OK; i++) {
         buffer_clear(&value);
-        err = values[i].is_lines ? ERR_XATTR_NONE : values[i].write(attr, asked, &value);
+        err = values[i].is_lines ? ERR_XATTR_NONE : values[i].write(node, &value);
         if (err == ERR_OK) {
             err = buffer_printf(out, "%s %.*s\n", values[i].name, (int)value.len,
                                 (const char *)value.data);
@@ -227,5 +223,6 @@ enum err virtual_write(const char *name, const Wire__Attr *attr, const Wire__Ans
                        struct buffer *out)
 {
     const struct virtual_value *value = find(name);
-    return value != NULL ? value->write(attr, asked, out) : write_all(attr, asked, out);
+    const struct source node = {.attr = attr, .asked = asked};
+    return value != NULL ? value->write(node, out) : write_all(node, out);
 }

@@ -19,7 +19,7 @@ bool quota_may_be_full(struct mount *mount, const struct inode *inode, uint64_t 
     return status.quotas && !mount_is_without_replica(mount);
 }
 
-static uint64_t add(uint64_t a, uint64_t b)
+static uint64_t add_saturating(uint64_t a, uint64_t b)
 {
     return b < UINT64_MAX - a ? a + b : UINT64_MAX;
 }
@@ -35,9 +35,9 @@ static void answered(struct task *task, enum err err, const Wire__Answer *answer
     inode->quota_length = UINT64_MAX;
     if (quota != NULL && quota->bytes_max != 0) {
         uint64_t left = quota->bytes < quota->bytes_max ? quota->bytes_max - quota->bytes : 0;
-        /* Other files may be published before this one. */
-        left = add(left, publish_bytes_given_back(task->mount, inode));
-        inode->quota_length = add(inode->attr.data_bytes, left);
+        /* Shrinking files may be published before this one. */
+        left = add_saturating(left, publish_bytes_given_back(task->mount, inode));
+        inode->quota_length = add_saturating(inode->attr.data_bytes, left);
     }
     task->then(task);
 }

@@ -14,8 +14,7 @@
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/tasks/task.h"
 
-/* True while no replica has confirmed room for this length. If it is still true after quota_ask, the quota
- * is full: refuse. */
+/* True while no replica has confirmed room for this length. If it is still true after quota_ask, the quota is full. */
 bool quota_may_be_full(struct mount *mount, const struct inode *inode, uint64_t length);
 
 /* Asks a replica how much room task->inode has. The loop calls `known` later, even if no replica answered; the room

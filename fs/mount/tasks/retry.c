@@ -36,7 +36,7 @@ static struct retry *retry_find(struct mount *mount, pid_t tid)
     return retry;
 }
 
-static bool is_over(const struct mount *mount, const struct retry *retry)
+static bool has_expired(const struct mount *mount, const struct retry *retry)
 {
     return retry->attempt == ATTEMPT_UNKNOWN && uv_now(mount->loop) - retry->since_ms > UNASKED_MS;
 }
@@ -79,7 +79,7 @@ void retry_may_come(struct mount *mount, pid_t tid)
 bool retry_is_possible(struct mount *mount, pid_t tid)
 {
     const struct retry *retry = retry_find(mount, tid);
-    return retry != NULL && retry->attempt == ATTEMPT_UNKNOWN && !is_over(mount, retry);
+    return retry != NULL && retry->attempt == ATTEMPT_UNKNOWN && !has_expired(mount, retry);
 }
 
 enum purpose retry_look_up(struct mount *mount, pid_t tid)
@@ -98,7 +98,7 @@ enum attempt retry_take(struct mount *mount, pid_t tid)
     if (retry == NULL) {
         return ATTEMPT_FIRST;
     }
-    enum attempt attempt = is_over(mount, retry) ? ATTEMPT_FIRST : retry->attempt;
+    enum attempt attempt = has_expired(mount, retry) ? ATTEMPT_FIRST : retry->attempt;
     retry_free(mount, retry);
     return attempt;
 }

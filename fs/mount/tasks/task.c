@@ -9,12 +9,11 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
 #include "common/check.h"
-#include "fs/mount/base/process.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/device.h"
 
@@ -28,11 +27,6 @@
 
 #define PAUSE_MS 1u
 
-static void timer_wake(const struct mount *mount)
-{
-    timer_start(mount->tasks->timer, INTERRUPT_GRACE_MS);
-}
-
 /* Runs inside a libfuse call, so it only records the signal. */
 static void on_interrupt(fuse_req_t req, void *arg)
 {
@@ -41,7 +35,7 @@ static void on_interrupt(fuse_req_t req, void *arg)
     if (task->signalled_ms == 0) {
         task->signalled_ms = uv_now(task->mount->loop);
         task->interrupted_ms = task->signalled_ms + INTERRUPT_GRACE_MS;
-        timer_wake(task->mount);
+        timer_start(task->mount->tasks->timer, INTERRUPT_GRACE_MS);
     }
 }
 
@@ -51,14 +45,13 @@ struct caller *task_read_caller(fuse_req_t req)
     struct caller *caller = caller_new(context->uid, context->gid);
     if (caller != NULL) {
         int count = fuse_req_getgroups(req, GROUPS_MAX, caller->groups);
-        size_t groups = count > 0 ? (size_t)count : 0;
-        caller->identity.n_groups = groups < GROUPS_MAX ? groups : GROUPS_MAX;
+        caller->identity.n_groups = count > 0 ? MIN((size_t)count, GROUPS_MAX) : 0;
     }
     return caller;
 }
 
 /* Takes the reference to the caller. */
-static void *new_for(fuse_req_t req, struct inode *inode, struct caller *caller, size_t bytes)
+static void *task_new_as(fuse_req_t req, struct inode *inode, struct caller *caller, size_t bytes)
 {
     struct mount *mount = task_mount(req);
     bool is_known = caller != NULL || !mount->names_callers;
@@ -68,11 +61,11 @@ static void *new_for(fuse_req_t req, struct inode *inode, struct caller *caller,
         (void)fuse_reply_err(req, ENOMEM);
         return NULL;
     }
-    task->caller = caller;
-    task->mount = mount;
-    task->req = req;
-    task->kills_privilege = device_kills_privilege(mount->device);
-    task->inode = inode;
+    *task = (struct task){.mount = mount,
+                          .req = req,
+                          .kills_privilege = device_kills_privilege(mount->device),
+                          .inode = inode,
+                          .caller = caller};
     if (inode != NULL) {
         inode_ref(inode);
     }
@@ -83,14 +76,14 @@ static void *new_for(fuse_req_t req, struct inode *inode, struct caller *caller,
 
 void *task_new(fuse_req_t req, struct inode *inode, size_t bytes)
 {
-    return new_for(req, inode, task_mount(req)->names_callers ? task_read_caller(req) : NULL,
-                   bytes);
+    return task_new_as(req, inode, task_mount(req)->names_callers ? task_read_caller(req) : NULL,
+                       bytes);
 }
 
 void *task_new_for_file(fuse_req_t req, const struct fuse_file_info *fi, size_t bytes)
 {
     const struct handle *handle = task_handle(fi);
-    struct task *task = new_for(req, handle->inode, caller_ref(handle->caller), bytes);
+    struct task *task = task_new_as(req, handle->inode, caller_ref(handle->caller), bytes);
     if (task != NULL) {
         task->handle = task_handle(fi);
         task->fi = *fi;
@@ -171,12 +164,11 @@ static bool is_dead(const struct task *task)
 
 static void lost_call_done(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    (void)err;
-    (void)answer;
+    (void)err, (void)answer;
     task_end(task);
 }
 
-/* Afterwards the task has neither a request nor an open file. */
+/* Answers with EIO. Afterwards the task has neither a request nor an open file. */
 static void answer_lost(struct task *task)
 {
     (void)fuse_reply_err(task->req, task_errno(ERR_SESSION_EXPIRED));
@@ -224,8 +216,9 @@ void task_lose_dead(struct mount *mount)
 
 /* ---- the order of answers ---- */
 
-/* A mount process that was stalled may notice the end of the lease only after the replica's answer. */
-static void give(struct task *task)
+/* The open file is checked again here, because a stalled mount process may notice the end of the lease only after the
+ * replica has answered. */
+static void reply_unless_dead(struct task *task)
 {
     if (is_dead(task)) {
         task_lose(task);
@@ -234,22 +227,22 @@ static void give(struct task *task)
     }
 }
 
-static void turn_has_come(struct order_waiter *turn)
+static void on_invalidated(struct order_waiter *turn)
 {
     struct task *task = (void *)((char *)turn - offsetof(struct task, turn));
     if (turn->is_stuck && task->has_lock) {
         task_lose(task);
     } else {
-        give(task);
+        reply_unless_dead(task);
     }
 }
 
 void task_reply(struct task *task, void (*reply)(struct task *task))
 {
     task->reply = reply;
-    task->turn.done = turn_has_come;
+    task->turn.done = on_invalidated;
     if (!order_await_answer(task->mount, &task->turn, task->holds_pages)) {
-        give(task);
+        reply_unless_dead(task);
     }
 }
 
@@ -257,12 +250,9 @@ void task_reply(struct task *task, void (*reply)(struct task *task))
 
 struct inode *task_take_answer(struct mount *mount, const Wire__Answer *answer, bool make)
 {
-    struct inode *inode = NULL;
     const Wire__Attr *attr =
         answer->n_parts > 0 ? answer->parts[answer->n_parts - 1]->attr : answer->attr;
-    if (attr != NULL) {
-        inode = inode_take(mount, attr, answer->grant, make);
-    }
+    struct inode *inode = attr != NULL ? inode_take(mount, attr, answer->grant, make) : NULL;
     if (answer->parent_attr != NULL) {
         (void)inode_take(mount, answer->parent_attr, answer->grant, false /* make */);
     }
@@ -295,7 +285,7 @@ static bool changes_data(const Wire__Op *op)
 /* Adds the program and user of a change to the request, for user.znode.writer and for histories. Every change gets
  * them, because the mount learns of a new history only from an answer. If the replica is unlikely to store them, the
  * values from the thread's previous change are reused, which saves reading /proc. */
-static void name_author(const struct task *task, Wire__Request *request)
+static void add_author(const struct task *task, Wire__Request *request)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(task->req);
     struct author *author = &task->mount->tasks->author;
@@ -322,7 +312,7 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     }
     if (request->body_case == WIRE__REQUEST__BODY_OP &&
         request->op->body_case != WIRE__OP__BODY_LOCK) {
-        name_author(task, request);
+        add_author(task, request);
     }
     task->call = client_call(task->mount->client, request, &options, &err);
     return err;
@@ -438,7 +428,7 @@ void task_limit_wait(struct task *task)
     struct mount *mount = task->mount;
     if (!mount->options->hard) {
         task->deadline_ms = uv_now(mount->loop) + mount->options->timeo_ms + DEADLINE_SLACK_MS;
-        timer_wake(mount);
+        timer_start(mount->tasks->timer, INTERRUPT_GRACE_MS);
     }
 }
 
@@ -469,7 +459,7 @@ void task_await_publish(struct task *task, void (*done)(struct task *task, enum 
 
 /* True if the task ignores its signal for now: an answer is expected, and the program is alive to receive it. A wait
  * for a lock is always interruptible. */
-static bool waits_on(const struct task *task, uint64_t now_ms)
+static bool defers_signal(const struct task *task, uint64_t now_ms)
 {
     struct client_status status;
     client_status(task->mount->client, &status);
@@ -486,8 +476,8 @@ static void task_interrupt(struct task *task)
         return; /* The work is done: a request that took a lock must not fail with EINTR. */
     }
     if (task->hooks.give_up != NULL || (task->call == NULL && task->uninterruptible)) {
-        /* A close, or a lock wait whose cancel is never answered, could last for ever. Give it the deadline that a
-         * `soft` mount would. */
+        /* A close, or a lock wait whose cancel is never answered, could last for ever. So it gets a deadline even
+         * on a `hard` mount. */
         uint64_t until_ms = uv_now(mount->loop) + mount->options->timeo_ms;
         task->deadline_ms = task->deadline_ms != 0 ? task->deadline_ms : until_ms;
     }
@@ -505,8 +495,8 @@ static void task_interrupt(struct task *task)
     }
 }
 
-/* A large publish may take longer than timeo, as long as it makes progress. */
-static bool task_goes_on(struct task *task)
+/* A large publish may take longer than timeo, as long as it makes progress. False: it has made none. */
+static bool extend_deadline(struct task *task)
 {
     struct mount *mount = task->mount;
     uint64_t progress_ms = 0;
@@ -554,14 +544,14 @@ static void on_timer(void *arg)
     uint64_t now_ms = uv_now(mount->loop);
     struct task *task = NULL;
     while ((task = task_due(mount, now_ms)) != NULL) { /* Other tasks may end too. */
-        if (is_due(task->interrupted_ms, now_ms) && waits_on(task, now_ms)) {
+        if (is_due(task->interrupted_ms, now_ms) && defers_signal(task, now_ms)) {
             task->interrupted_ms = now_ms + INTERRUPT_GRACE_MS;
         } else if (is_due(task->interrupted_ms, now_ms)) {
             task->interrupted_ms = 0;
             task_interrupt(task);
         } else if (task->hooks.give_up != NULL) {
             task_lose(task);
-        } else if (!task_goes_on(task)) {
+        } else if (!extend_deadline(task)) {
             publish_cancel(&task->publish);
             mount_note_outage(mount, ERR_TIMEOUT);
             task_fail(task, ERR_TIMEOUT);

@@ -17,19 +17,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
 #include "common/limits.h"
-#include "common/wire.h"
-#include "fs/mount/base/caller.h"
-#include "fs/mount/base/mount.h"
-#include "fs/mount/base/process.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
-#include "fs/mount/nodes/content.h"
-#include "fs/mount/nodes/inode.h"
-
-struct release;
 
 /* An operation that needs more state embeds the task as the first member of its own struct. */
 struct task {
@@ -41,7 +32,7 @@ struct task {
     fuse_req_t req;           /* NULL: the task is lost */
     struct fuse_file_info fi; /* if the request has one */
     bool kills_privilege;     /* the kernel asks to clear suid and sgid */
-    /* the kernel blocks writeback until it has the answer, so the answer must not wait for page invalidations */
+    /* The kernel keeps pages locked until it has the answer, so the answer must not wait for invalidations. */
     bool holds_pages;
 
     /* The subject of the request. */
@@ -64,7 +55,7 @@ struct task {
     struct task *paused_next;
     uint64_t deadline_ms;  /* deadline of a wait for a publish or for a ticket's cancel; 0: none */
     uint64_t signalled_ms; /* when a signal came to the caller; 0: none */
-    uint64_t interrupted_ms; /* when the signal is next considered; 0: never */
+    uint64_t interrupted_ms; /* when to check again whether the signal ends the wait; 0: never */
     bool uninterruptible;
     bool has_no_deadline; /* the task's calls have no deadline */
     uint32_t call_ms;     /* timeout of the task's calls; 0: the mount's default */
@@ -134,7 +125,7 @@ void task_lose_dead(struct mount *mount);
 /* Calls `reply` once all invalidations queued so far have taken effect (order.h), possibly at once. */
 void task_reply(struct task *task, void (*reply)(struct task *task));
 
-/* Answers with success. */
+/* Answers with success and ends the task. */
 void task_reply_ok(struct task *task);
 
 /* Calls the replica. The loop later sets task->mark and calls `done`. If the call cannot start, the task fails at

@@ -6,7 +6,6 @@
  * Each request asks for the current path of DIR first, because the replica finds the past by path. The name of a moment
  * is a zxid or a time in UTC, each in exactly one spelling.
  */
-#include <errno.h>
 #include <string.h>
 #include <time.h>
 
@@ -53,11 +52,8 @@ static bool parse_moment(struct view_task *view)
 
 static void history_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    if (err == ERR_OK && answer->history == NULL) {
-        err = ERR_MALFORMED;
-    }
-    if (err != ERR_OK) {
-        task_fail(task, err);
+    if (err != ERR_OK || answer->history == NULL) {
+        task_fail(task, err != ERR_OK ? err : ERR_MALFORMED);
     } else {
         view_of(task)->found(view_of(task), answer->history);
     }
@@ -98,11 +94,7 @@ static void reply_directory(struct view_task *view, uint64_t parent, enum view_k
         .parent = parent, .ino = view->dir, .face = FACE_DIR, .kind = kind};
     const char *name = kind == VIEW_FOLDER ? OWN_NAME : VIEW_MOMENTS_NAME;
     struct fuse_entry_param entry;
-    if (view_fill_entry(view, &key, name, "", NULL, &entry)) {
-        view_reply_entry(view, &entry);
-    } else {
-        task_fail(&view->task, ERR_MEMORY);
-    }
+    view_reply_entry(view, view_fill_entry(view, &key, name, "", NULL, &entry) ? &entry : NULL);
 }
 
 static void entered(struct view_task *view, const Wire__History *history)
@@ -141,14 +133,12 @@ static void moment_answered(struct task *task, enum err err, const Wire__Answer 
                                  .face = FACE_DIR,
                                  .kind = VIEW_PAST};
     struct fuse_entry_param entry;
-    if (!view_fill_entry(view, &key, view->name, (const char *)view->path.data, attr, &entry)) {
-        task_fail(task, ERR_MEMORY);
-        return;
-    }
+    bool is_filled =
+        view_fill_entry(view, &key, view->name, (const char *)view->path.data, attr, &entry);
     if (view->checks_parents) {
         entry.entry_timeout = 0.0; /* The next user may have other rights. */
     }
-    view_reply_entry(view, &entry);
+    view_reply_entry(view, is_filled ? &entry : NULL);
 }
 
 /* The kernel checks the current permissions down to DIR, and the past permissions of DIR and below. A directory between

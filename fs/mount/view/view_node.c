@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -155,7 +156,7 @@ struct view_node *view_node_look_up(struct mount *mount, const struct view_key *
     }
     if (node != NULL) {
         node->nlookup++;
-        view_node_ref(mount, node);
+        view_node_ref(mount, node); /* This pair makes it the most recently used node. */
         view_node_unref(mount, node);
     }
     return node;
@@ -195,7 +196,7 @@ void view_node_forget(struct mount *mount, uint64_t nodeid, uint64_t count)
     if (node == NULL) {
         return;
     }
-    node->nlookup -= count < node->nlookup ? count : node->nlookup;
+    node->nlookup -= MIN(count, node->nlookup);
     if (node->nlookup == 0 && node->refs == 0) {
         drop_unreferenced(mount->view_nodes, node);
     }

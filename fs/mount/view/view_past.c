@@ -7,6 +7,7 @@
  */
 #include <string.h>
 
+#include "fs/mount/nodes/listing.h"
 #include "fs/mount/view/view_task.h"
 
 #define COOKIE_DATA (VIEW_COOKIE_PARENT + 1)
@@ -45,11 +46,7 @@ static bool fill_child(struct view_task *view, const char *name, const Wire__Att
 static void reply_child(struct view_task *view, const Wire__Attr *attr)
 {
     struct fuse_entry_param entry;
-    if (fill_child(view, view->name, attr, &entry)) {
-        view_reply_entry(view, &entry);
-    } else {
-        task_fail(&view->task, ERR_MEMORY);
-    }
+    view_reply_entry(view, fill_child(view, view->name, attr, &entry) ? &entry : NULL);
 }
 
 static void data_answered(struct task *task, enum err err, const Wire__Answer *answer)
@@ -112,17 +109,6 @@ static void list_child(struct view_list *list, const char *name, const Wire__Att
     }
 }
 
-static bool is_well_formed(const Wire__Answer *answer)
-{
-    for (size_t i = 0; i < answer->n_entries; i++) {
-        const Wire__Entry *entry = answer->entries[i];
-        if (entry->attr == NULL || entry->name.len == 0 || entry->name.len > NAME_BYTES_SHOWN) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static bool lists_data(const struct view_task *view, const Wire__Answer *answer)
 {
     return view->offset < COOKIE_DATA && answer->attr->data_bytes > 0;
@@ -155,7 +141,7 @@ static void page_answered(struct task *task, enum err err, const Wire__Answer *a
     if (!view_task_accept(task, err, answer)) {
         return;
     }
-    if (!is_well_formed(answer)) {
+    if (!listing_is_well_formed(answer)) {
         task_fail(task, ERR_MALFORMED);
     } else if (!answer->end && is_empty(view, answer)) {
         /* No name in this page existed at that past moment. An empty reply would end the listing. */

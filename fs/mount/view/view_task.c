@@ -54,16 +54,6 @@ bool view_task_accept(struct task *task, enum err err, const Wire__Answer *answe
 
 /* ---- attributes and entries ---- */
 
-/* Clears set-ID bits and device numbers: an old, vulnerable program must not run with privileges, and an old device
- * file must not open a device. */
-static void disarm(struct stat *stat)
-{
-    if (!S_ISDIR(stat->st_mode)) {
-        stat->st_mode &= ~(mode_t)(S_ISUID | S_ISGID);
-    }
-    stat->st_rdev = 0;
-}
-
 struct stat view_stat(const struct mount *mount, const struct view_node *node,
                       const Wire__Attr *attr)
 {
@@ -71,7 +61,11 @@ struct stat view_stat(const struct mount *mount, const struct view_node *node,
     if (attr != NULL) {
         const struct inode inode = {.ino = attr->ino, .attr = *attr};
         shown_stat(mount, &inode, node->key.face, &stat);
-        disarm(&stat);
+        /* An old, vulnerable program must not run with privileges, and an old device file must not open a device. */
+        if (!S_ISDIR(stat.st_mode)) {
+            stat.st_mode &= ~(mode_t)(S_ISUID | S_ISGID);
+        }
+        stat.st_rdev = 0;
     } else {
         /* The kernel keeps a listing until the directory's mtime changes. Report the current time, because moments are
          * added and expire. */
@@ -106,6 +100,10 @@ bool view_fill_entry(struct view_task *view, const struct view_key *key, const c
 
 void view_reply_entry(struct view_task *view, const struct fuse_entry_param *entry)
 {
+    if (entry == NULL) {
+        task_fail(&view->task, ERR_MEMORY);
+        return;
+    }
     if (fuse_reply_entry(view->task.req, entry) != 0) {
         view_node_forget(view->task.mount, entry->ino, 1); /* The caller has been killed. */
     }

@@ -22,7 +22,7 @@ struct view_task {
     uint64_t offset; /* position in a listing */
     bool plus;       /* READDIRPLUS */
 
-    /* view_moments.c */
+    /* view_moments.c; DIR is the directory whose past is shown (view.h). */
     uint64_t dir;        /* ino of DIR */
     struct buffer path;  /* current path of DIR, with a NUL */
     uint64_t zxid;       /* the moment's zxid */
@@ -58,7 +58,7 @@ struct stat view_stat(const struct mount *mount, const struct view_node *node,
 bool view_fill_entry(struct view_task *view, const struct view_key *key, const char *name,
                      const char *path, const Wire__Attr *attr, struct fuse_entry_param *out);
 
-/* Answers a LOOKUP with a filled entry, and ends the task. */
+/* Answers a LOOKUP with the entry and ends the task. NULL: the entry could not be filled, and the answer is ENOMEM. */
 void view_reply_entry(struct view_task *view, const struct fuse_entry_param *entry);
 
 /* ---- listings ---- */
@@ -95,8 +95,3 @@ void view_moments_list(struct view_task *view);
 
 void view_past_look_up(struct view_task *view);
 void view_past_list(struct view_task *view);
-
-/* ---- view_xattr.c ---- */
-
-void view_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size);
-void view_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size);
