@@ -7,11 +7,10 @@
 #include <arpa/inet.h>
 #include <string.h>
 
-#include "common/check.h"
 #include "common/limits.h"
 
-#define IP_BYTES_MAX     16u
-#define LINE_BYTES_LEAST 7u
+#define IP_BYTES_MAX   16u
+#define LINE_BYTES_MIN 7u /* a line with an empty scheme and id */
 
 const struct acl_line acl_open = {
     .perms = ACL_ALL,
@@ -32,7 +31,7 @@ bool acl_next(const uint8_t *list, size_t len, size_t *at, struct acl_line *out)
 {
     size_t left = len - *at;
 
-    if (left < LINE_BYTES_LEAST || left < LINE_BYTES_LEAST + list[*at + 4]) {
+    if (left < LINE_BYTES_MIN || left < LINE_BYTES_MIN + list[*at + 4]) {
         return false;
     }
     const uint8_t *from = list + *at;
@@ -41,10 +40,10 @@ bool acl_next(const uint8_t *list, size_t len, size_t *at, struct acl_line *out)
     out->scheme = from + 5;
     out->id_len = get_be16(out->scheme + out->scheme_len);
     out->id = out->scheme + out->scheme_len + 2;
-    if (out->id_len > left - LINE_BYTES_LEAST - out->scheme_len) {
+    if (out->id_len > left - LINE_BYTES_MIN - out->scheme_len) {
         return false;
     }
-    *at += LINE_BYTES_LEAST + out->scheme_len + out->id_len;
+    *at += LINE_BYTES_MIN + out->scheme_len + out->id_len;
     return true;
 }
 
@@ -101,7 +100,7 @@ bool acl_is_anyone(const struct acl_line *line)
 /* ---- addresses ---- */
 
 /* Parses an IP address. Returns its length in bytes, or 0 if it is invalid. */
-static size_t take_address(const uint8_t *text, size_t len, uint8_t *out)
+static size_t read_address(const uint8_t *text, size_t len, uint8_t *out)
 {
     char name[INET6_ADDRSTRLEN];
 
@@ -117,11 +116,11 @@ static size_t take_address(const uint8_t *text, size_t len, uint8_t *out)
 }
 
 /* Parses ADDRESS or ADDRESS/BITS. */
-static size_t take_network(const uint8_t *text, size_t len, uint8_t *out, unsigned *out_bits)
+static size_t read_network(const uint8_t *text, size_t len, uint8_t *out, unsigned *out_bits)
 {
     const uint8_t *slash = len != 0 ? memchr(text, '/', len) : NULL;
     size_t address_len = slash != NULL ? (size_t)(slash - text) : len;
-    size_t bytes = take_address(text, address_len, out);
+    size_t bytes = read_address(text, address_len, out);
     unsigned bits = 0;
 
     *out_bits = (unsigned)bytes * 8;
@@ -141,14 +140,14 @@ static size_t take_network(const uint8_t *text, size_t len, uint8_t *out, unsign
     return bits <= bytes * 8 ? bytes : 0;
 }
 
-bool acl_is_in_network(const struct acl_line *who, const struct acl_line *line)
+bool acl_is_in_network(const struct acl_line *client, const struct acl_line *line)
 {
     uint8_t address[IP_BYTES_MAX];
     uint8_t wanted[IP_BYTES_MAX];
     unsigned bits = 0;
-    size_t len = take_network(line->id, line->id_len, wanted, &bits);
+    size_t len = read_network(line->id, line->id_len, wanted, &bits);
 
-    if (len == 0 || take_address(who->id, who->id_len, address) != len) {
+    if (len == 0 || read_address(client->id, client->id_len, address) != len) {
         return false;
     }
     if (memcmp(address, wanted, bits / 8) != 0) {
@@ -198,7 +197,7 @@ bool acl_is_allowed(const struct acl_line *line)
            (acl_is_scheme(line, "digest") && is_digest(line->id, line->id_len)) ||
            (acl_is_scheme(line, "sasl") && is_user_of_sasl(line->id, line->id_len)) ||
            (acl_is_scheme(line, "x509") && line->id_len != 0) ||
-           (acl_is_scheme(line, "ip") && take_network(line->id, line->id_len, bytes, &bits) != 0);
+           (acl_is_scheme(line, "ip") && read_network(line->id, line->id_len, bytes, &bits) != 0);
 }
 
 /* ---- text ---- */
@@ -211,7 +210,7 @@ static const struct {
 };
 #define LETTERS (sizeof letters / sizeof letters[0])
 
-static bool take_perms(const char *text, size_t len, uint32_t *out)
+static bool read_perms(const char *text, size_t len, uint32_t *out)
 {
     *out = 0;
     for (size_t i = 0; i < len; i++) {
@@ -228,7 +227,7 @@ static bool take_perms(const char *text, size_t len, uint32_t *out)
 }
 
 /* Parses SCHEME:ID:PERMISSIONS; an id may contain colons. */
-static bool take_line(const char *text, size_t len, struct acl_line *out)
+static bool read_line(const char *text, size_t len, struct acl_line *out)
 {
     const char *first = len != 0 ? memchr(text, ':', len) : NULL;
     const char *last = len != 0 ? memrchr(text, ':', len) : NULL;
@@ -240,7 +239,7 @@ static bool take_line(const char *text, size_t len, struct acl_line *out)
     out->scheme_len = (uint8_t)(first - text);
     out->id = (const uint8_t *)first + 1;
     out->id_len = (uint16_t)(last - first - 1);
-    return take_perms(last + 1, (size_t)(text + len - last - 1), &out->perms);
+    return read_perms(last + 1, (size_t)(text + len - last - 1), &out->perms);
 }
 
 enum err acl_parse(const char *text, size_t len, struct buffer *out)
@@ -253,7 +252,7 @@ enum err acl_parse(const char *text, size_t len, struct buffer *out)
     for (size_t lines = 0; lines < ACL_LINES_MAX; lines++) {
         const char *comma = at < len ? memchr(text + at, ',', len - at) : NULL;
         size_t end = comma != NULL ? (size_t)(comma - text) : len;
-        enum err err = take_line(text + at, end - at, &line) && acl_is_allowed(&line)
+        enum err err = read_line(text + at, end - at, &line) && acl_is_allowed(&line)
                            ? acl_append(out, &line)
                            : ERR_ACL_INVALID;
         if (err != ERR_OK) {

@@ -63,8 +63,8 @@ bool acl_is_anyone(const struct acl_line *line);
  * ADDRESS/BITS), of sasl (a user) or of x509 (the name in a certificate). */
 bool acl_is_allowed(const struct acl_line *line);
 
-/* True if the address in the id of `who` lies in the network of `line`. Both have the scheme ip. */
-bool acl_is_in_network(const struct acl_line *who, const struct acl_line *line);
+/* True if the address in the id of `client` lies in the network of `line`. Both have the scheme ip. */
+bool acl_is_in_network(const struct acl_line *client, const struct acl_line *line);
 
 /* Parses text into *out, replacing its content. There must be 1 to ACL_LINES_MAX lines, all allowed.
  * ERR_ACL_INVALID, also for more than ACL_BYTES_MAX; ERR_MEMORY. */

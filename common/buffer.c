@@ -32,7 +32,6 @@ static bool has_room(const struct buffer *buffer, size_t len)
 static enum err grow(struct buffer *buffer, size_t needed)
 {
     size_t capacity = buffer->capacity != 0 ? buffer->capacity : CAPACITY_MIN;
-    uint8_t *data = NULL;
 
     CHECK(buffer->len <= buffer->capacity);
     if (needed <= buffer->capacity) {
@@ -41,7 +40,7 @@ static enum err grow(struct buffer *buffer, size_t needed)
     while (capacity < needed) {
         capacity *= 2; /* has_room keeps `needed` far below SIZE_MAX / 2 */
     }
-    data = realloc(buffer->data, capacity);
+    uint8_t *data = realloc(buffer->data, capacity);
     if (data == NULL) {
         return ERR_MEMORY;
     }
@@ -65,15 +64,13 @@ void buffer_clear(struct buffer *buffer)
 
 enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len)
 {
-    enum err err = ERR_OK;
-
     if (len == 0) {
         return ERR_OK; /* `bytes` may be NULL then, which memcpy must not see */
     }
     if (!has_room(buffer, len)) {
         return ERR_TOO_BIG;
     }
-    err = grow(buffer, buffer->len + len);
+    enum err err = grow(buffer, buffer->len + len);
     if (err != ERR_OK) {
         return err;
     }
@@ -113,12 +110,10 @@ enum err buffer_append_be64(struct buffer *buffer, uint64_t value)
 
 enum err buffer_printf(struct buffer *buffer, const char *format, ...)
 {
-    enum err err = ERR_OK;
     va_list arguments;
-    int len = 0;
 
     va_start(arguments, format);
-    len = vsnprintf(NULL, 0, format, arguments);
+    int len = vsnprintf(NULL, 0, format, arguments);
     va_end(arguments);
     if (len < 0) {
         return ERR_INVALID;
@@ -127,7 +122,7 @@ enum err buffer_printf(struct buffer *buffer, const char *format, ...)
         return ERR_TOO_BIG;
     }
     /* the NUL does not count against the maximum */
-    err = grow(buffer, buffer->len + (size_t)len + 1);
+    enum err err = grow(buffer, buffer->len + (size_t)len + 1);
     if (err != ERR_OK) {
         return err;
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The clocks of the machine, for the loops and the mounts.
+ * Reads the clocks of the machine.
  */
 #include "common/clock.h"
 

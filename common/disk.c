@@ -7,16 +7,18 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include <unistd.h>
 
-/* Closes `fd` and returns `result` with its errno. */
-static int close_with(int fd, int result)
+int disk_close(int fd, int result)
 {
     int error = errno;
 
-    (void)close(fd);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
     errno = error;
     return result;
 }
@@ -41,7 +43,7 @@ int disk_write_all(int fd, const void *bytes, size_t len)
 int disk_write_and_close(int fd, const void *bytes, size_t len)
 {
     if (disk_write_all(fd, bytes, len) != 0 || fsync(fd) != 0) {
-        return close_with(fd, -1);
+        return disk_close(fd, -1);
     }
     return close(fd);
 }
@@ -50,7 +52,7 @@ int disk_sync(const char *path)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
 
-    return fd < 0 ? -1 : close_with(fd, fsync(fd));
+    return fd < 0 ? -1 : disk_close(fd, fsync(fd));
 }
 
 int disk_sync_parent(const char *folder)
@@ -61,34 +63,49 @@ int disk_sync_parent(const char *folder)
     }
     int parent = openat(fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (parent < 0) {
-        return close_with(fd, syncfs(fd));
+        return disk_close(fd, syncfs(fd));
     }
     (void)close(fd);
-    return close_with(parent, fsync(parent));
+    return disk_close(parent, fsync(parent));
+}
+
+int disk_for_each(const char *folder, int (*each)(void *arg, int folder_fd, const char *name),
+                  void *arg)
+{
+    DIR *handle = opendir(folder);
+    int result = 0;
+
+    if (handle == NULL) {
+        return -1;
+    }
+    while (result == 0) {
+        errno = 0;
+        const struct dirent *entry = readdir(handle);
+        if (entry == NULL) {
+            result = errno == 0 ? 0 : -1;
+            break;
+        }
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
+            result = each(arg, dirfd(handle), entry->d_name);
+        }
+    }
+    int error = errno;
+    (void)closedir(handle);
+    errno = error;
+    return result;
+}
+
+static int remove_file(void *arg, int folder_fd, const char *name)
+{
+    (void)arg;
+    return unlinkat(folder_fd, name, 0) == 0 || errno == ENOENT ? 0 : -1;
 }
 
 int disk_remove_folder(const char *folder)
 {
-    DIR *handle = opendir(folder);
-    const struct dirent *entry = NULL;
-    int error = 0;
+    bool is_removed = disk_for_each(folder, remove_file, NULL) == 0 && rmdir(folder) == 0;
 
-    if (handle == NULL) {
-        return errno == ENOENT ? 0 : -1;
-    }
-    while (error == 0 && (entry = readdir(handle)) != NULL) {
-        const char *name = entry->d_name;
-        if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
-            unlinkat(dirfd(handle), name, 0) != 0 && errno != ENOENT) {
-            error = errno;
-        }
-    }
-    (void)closedir(handle);
-    if (error != 0) {
-        errno = error;
-        return -1;
-    }
-    return rmdir(folder) == 0 || errno == ENOENT ? 0 : -1;
+    return is_removed || errno == ENOENT ? 0 : -1;
 }
 
 int disk_flow(int fd)

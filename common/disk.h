@@ -23,6 +23,14 @@ int disk_sync(const char *path) __attribute__((warn_unused_result));
 /* Makes the name of a folder durable. Syncs the whole file system if the parent cannot be read (mode 0711). */
 int disk_sync_parent(const char *folder) __attribute__((warn_unused_result));
 
+/* Calls each() for every name in the folder except "." and "..", until a call returns other than 0. Returns the result
+ * of the last call. `folder_fd` is the open folder. */
+int disk_for_each(const char *folder, int (*each)(void *arg, int folder_fd, const char *name),
+                  void *arg);
+
+/* Closes `fd` unless it is negative. Returns `result` and preserves errno. */
+int disk_close(int fd, int result);
+
 /* Removes a folder and its files; it must have no subfolders. A missing folder is no error. */
 int disk_remove_folder(const char *folder);
 

@@ -22,7 +22,8 @@ static const struct row rows[] = {
 #undef ERR_ROW
 };
 
-/* The row of a number, or NULL. */
+static const struct row unknown = {ERR_INTERNAL, EIO, "UNKNOWN", "UNKNOWN"};
+
 static const struct row *find(int number)
 {
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -30,90 +31,72 @@ static const struct row *find(int number)
             return &rows[i];
         }
     }
-    return NULL;
+    return &unknown;
 }
 
 int err_errno(enum err err)
 {
-    const struct row *row = find((int)err);
-
-    return row != NULL ? row->errno_value : EIO;
+    return find((int)err)->errno_value;
 }
 
 const char *err_name(enum err err)
 {
-    const struct row *row = find((int)err);
-
-    return row != NULL ? row->name : "UNKNOWN";
+    return find((int)err)->name;
 }
 
 const char *err_text(enum err err)
 {
-    const struct row *row = find((int)err);
-
-    return row != NULL ? row->text : "UNKNOWN";
+    return find((int)err)->text;
 }
 
 enum err err_from_number(int number)
 {
-    return find(number) != NULL ? (enum err)number : ERR_INTERNAL;
+    return (enum err)find(number)->number;
 }
 
 /* This is not the inverse of the table: several errors share an errno, and EROFS from a disk, say, does not mean
  * that the ensemble has no leader. */
 enum err err_from_errno(int errno_value)
 {
-    switch (errno_value) {
-    case 0:
-        return ERR_OK;
-    case ENOMEM:
-        return ERR_MEMORY;
-    case ENOSPC:
-    case EDQUOT:
-        return ERR_NO_SPACE;
-    case EMFILE:
-    case ENFILE:
-    case EAGAIN:
-        return ERR_LIMIT;
-    case EBUSY:
-        return ERR_BUSY;
-    case EINVAL:
-        return ERR_INVALID;
-    case ENOTSUP:
-    case ENOSYS:
-        return ERR_UNSUPPORTED;
-    case EMSGSIZE:
-        return ERR_TOO_BIG;
-    case ENOTCONN:
-    case EPIPE:
-    case ECONNRESET:
-    case ECONNREFUSED:
-    case ECONNABORTED:
-        return ERR_CLOSED;
-    case ETIMEDOUT:
-        return ERR_TIMEOUT;
-    case EINTR:
-    case ECANCELED:
-        return ERR_CANCELED;
-    case ENOENT:
-        return ERR_NO_NODE;
-    case EEXIST:
-        return ERR_EXISTS;
-    case ENOTDIR:
-        return ERR_NOT_DIR;
-    case EISDIR:
-        return ERR_IS_DIR;
-    case ENOTEMPTY:
-        return ERR_NOT_EMPTY;
-    case EACCES:
-        return ERR_ACCESS;
-    case EPERM:
-        return ERR_PERM;
-    case ENAMETOOLONG:
-        return ERR_NAME_TOO_LONG;
-    case EFBIG:
-        return ERR_FILE_TOO_BIG;
-    default:
-        return ERR_IO;
+    static const struct {
+        int errno_value;
+        enum err err;
+    } pairs[] = {
+        {0, ERR_OK},
+        {ENOMEM, ERR_MEMORY},
+        {ENOSPC, ERR_NO_SPACE},
+        {EDQUOT, ERR_NO_SPACE},
+        {EMFILE, ERR_LIMIT},
+        {ENFILE, ERR_LIMIT},
+        {EAGAIN, ERR_LIMIT},
+        {EBUSY, ERR_BUSY},
+        {EINVAL, ERR_INVALID},
+        {ENOTSUP, ERR_UNSUPPORTED},
+        {ENOSYS, ERR_UNSUPPORTED},
+        {EMSGSIZE, ERR_TOO_BIG},
+        {ENOTCONN, ERR_CLOSED},
+        {EPIPE, ERR_CLOSED},
+        {ECONNRESET, ERR_CLOSED},
+        {ECONNREFUSED, ERR_CLOSED},
+        {ECONNABORTED, ERR_CLOSED},
+        {ETIMEDOUT, ERR_TIMEOUT},
+        {EINTR, ERR_CANCELED},
+        {ECANCELED, ERR_CANCELED},
+        {ENOENT, ERR_NO_NODE},
+        {EEXIST, ERR_EXISTS},
+        {ENOTDIR, ERR_NOT_DIR},
+        {EISDIR, ERR_IS_DIR},
+        {ENOTEMPTY, ERR_NOT_EMPTY},
+        {EACCES, ERR_ACCESS},
+        {EPERM, ERR_PERM},
+        {ENAMETOOLONG, ERR_NAME_TOO_LONG},
+        {EFBIG, ERR_FILE_TOO_BIG},
+    };
+
+    for (size_t i = 0; i < sizeof(pairs) / sizeof(pairs[0]); i++) {
+        if (pairs[i].errno_value == errno_value) {
+            return pairs[i].err;
+        }
     }
+    return ERR_IO;
 }

@@ -5,13 +5,14 @@
  * Invariants:
  *   1. A frame that frame_parse reports as whole lies within the given bytes and within every limit, and its
  *      checksum is right.
- *   2. Lengths are checked before anything is computed from them, and as soon as they are there: a connection never
+ *   2. Lengths are checked before anything is computed from them, and as soon as they arrive: a connection never
  *      waits for (or allocates) more than FRAME_BYTES_MAX.
  */
 #include "common/frame.h"
 
 #include <stdbool.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* Inlined, so that the hash state is a complete type that fits on the stack and a checksum needs no allocation. */
 #define XXH_INLINE_ALL
@@ -51,44 +52,18 @@ static uint64_t checksum(const uint8_t *frame, size_t body_len)
     return XXH3_64bits_digest(&state);
 }
 
-/* Checks as much of the header as has arrived; sets the lengths when it is complete. */
-static enum frame_state parse_header(const uint8_t *bytes, size_t len, size_t *out_message_len,
-                                     size_t *out_raw_len)
-{
-    size_t magic_len = len < sizeof(magic) ? len : sizeof(magic);
-    size_t message_len = 0;
-    size_t raw_len = 0;
-
-    if (magic_len != 0 && memcmp(bytes, magic, magic_len) != 0) {
-        return FRAME_MALFORMED;
-    }
-    if (len >= OFFSET_RAW_BYTES) {
-        message_len = get_be32(bytes + OFFSET_MESSAGE_BYTES);
-    }
-    if (len >= OFFSET_ZERO) {
-        raw_len = get_be32(bytes + OFFSET_RAW_BYTES);
-    }
-    if (!lengths_are_allowed(message_len, raw_len)) {
-        return FRAME_MALFORMED;
-    }
-    if (len >= OFFSET_CHECKSUM && get_be32(bytes + OFFSET_ZERO) != 0) {
-        return FRAME_MALFORMED;
-    }
-    *out_message_len = message_len;
-    *out_raw_len = raw_len;
-    return len >= FRAME_HEADER_BYTES ? FRAME_WHOLE : FRAME_PARTIAL;
-}
-
 enum frame_state frame_parse(const uint8_t *bytes, size_t len, struct frame *out)
 {
-    size_t message_len = 0;
-    size_t raw_len = 0;
-    enum frame_state state = parse_header(bytes, len, &message_len, &raw_len);
+    /* Check as much of the header as has arrived. */
+    size_t message_len = len >= OFFSET_RAW_BYTES ? get_be32(bytes + OFFSET_MESSAGE_BYTES) : 0;
+    size_t raw_len = len >= OFFSET_ZERO ? get_be32(bytes + OFFSET_RAW_BYTES) : 0;
+    uint32_t zero = len >= OFFSET_CHECKSUM ? get_be32(bytes + OFFSET_ZERO) : 0;
 
-    if (state != FRAME_WHOLE) {
-        return state;
+    if ((len != 0 && memcmp(bytes, magic, MIN(len, sizeof(magic))) != 0) ||
+        !lengths_are_allowed(message_len, raw_len) || zero != 0) {
+        return FRAME_MALFORMED;
     }
-    if (len - FRAME_HEADER_BYTES < message_len + raw_len) {
+    if (len < FRAME_HEADER_BYTES + message_len + raw_len) {
         return FRAME_PARTIAL;
     }
     if (checksum(bytes, message_len + raw_len) != get_be64(bytes + OFFSET_CHECKSUM)) {
@@ -109,21 +84,17 @@ enum err frame_begin(struct buffer *out, size_t *out_start)
     size_t start = out->len;
     enum err err = buffer_append(out, header, sizeof(header));
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        *out_start = start;
     }
-    *out_start = start;
-    return ERR_OK;
+    return err;
 }
 
 enum err frame_end(struct buffer *out, size_t start, size_t raw_len)
 {
-    uint8_t *frame = NULL;
-    size_t body_len = 0;
-
     CHECK(out->len >= FRAME_HEADER_BYTES && start <= out->len - FRAME_HEADER_BYTES);
-    frame = out->data + start;
-    body_len = out->len - start - FRAME_HEADER_BYTES;
+    uint8_t *frame = out->data + start;
+    size_t body_len = out->len - start - FRAME_HEADER_BYTES;
     CHECK_OP(raw_len, <=, body_len);
     if (!lengths_are_allowed(body_len - raw_len, raw_len)) {
         out->len = start;

@@ -20,7 +20,7 @@
 /* ---- reading ---- */
 
 /* True if group or others have any access to the file. */
-static bool is_open(int fd, struct buffer *error)
+static bool is_exposed(int fd, struct buffer *error)
 {
     struct stat attr = {0};
 
@@ -37,7 +37,7 @@ static enum err read_all(const char *path, bool is_secret, struct buffer *to, st
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t len = fd >= 0 ? 1 : -1;
 
-    if (fd >= 0 && is_secret && is_open(fd, error)) {
+    if (fd >= 0 && is_secret && is_exposed(fd, error)) {
         (void)close(fd);
         return ERR_CONFIG;
     }
@@ -167,10 +167,8 @@ static enum err refuse_zeros(struct ini *text, struct buffer *error)
 
 enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buffer *error)
 {
-    enum err err = ERR_OK;
-
     *text = (struct ini){.line = 0};
-    err = read_all(path, is_secret, &text->bytes, error);
+    enum err err = read_all(path, is_secret, &text->bytes, error);
     if (err == ERR_OK) {
         err = to_utf8(text, error);
     }
@@ -191,7 +189,7 @@ void ini_done(struct ini *text)
 
 /* ---- lines ---- */
 
-/* How many bytes of blanks begin here: spaces and tabs, and the special spaces of copied text. */
+/* Returns the length of the blank at `at`, or 0. The special spaces of copied text count as blanks too. */
 static size_t blank_at(const char *at)
 {
     static const char *const blanks[] = {" ", "\t", "\v", "\f", "\xC2\xA0", "\xEF\xBB\xBF"};
@@ -214,7 +212,7 @@ static char *skip_blanks(char *text)
     return text;
 }
 
-/* The text without the blanks around it, in place. */
+/* Removes the blanks around the text, in place. */
 static char *trim(char *text)
 {
     char *begin = skip_blanks(text);
@@ -278,33 +276,22 @@ static const char *take_literal(struct ini *text, const char *value)
     return trim(text->literal);
 }
 
-static bool take_section(char *line, struct ini_line *out, struct buffer *error)
-{
-    char *end = strchr(line, ']');
-
-    if (end == NULL) {
-        (void)buffer_printf(error, "expected KEY = VALUE or [SECTION]");
-        return false;
-    }
-    *end = '\0'; /* the rest of the line is ignored */
-    *out = (struct ini_line){.section = trim(line + 1)};
-    return true;
-}
-
 static bool take_line(struct ini *text, char *line, struct ini_line *out, struct buffer *error)
 {
-    char *sign = line + strcspn(line, "=:");
+    bool is_section = *line == '[';
+    char *end = line + strcspn(line, is_section ? "]" : "=:");
 
-    if (*line == '[') {
-        return take_section(line, out, error);
-    }
-    if (*sign == '\0') {
+    if (*end == '\0') {
         (void)buffer_printf(error, "expected KEY = VALUE or [SECTION]");
         return false;
     }
-    *sign = '\0';
-    *out = (struct ini_line){.key = trim(line), .literal = take_literal(text, sign + 1)};
-    out->value = take_value(sign + 1, error);
+    *end = '\0';
+    if (is_section) {
+        *out = (struct ini_line){.section = trim(line + 1)}; /* the rest of the line is ignored */
+        return true;
+    }
+    *out = (struct ini_line){.key = trim(line), .literal = take_literal(text, end + 1)};
+    out->value = take_value(end + 1, error);
     return out->value != NULL;
 }
 

@@ -65,42 +65,35 @@ size_t jute_count(struct jute_in *in, size_t least)
     return in->bad ? 0 : (size_t)count;
 }
 
-static void note(struct jute_out *out, enum err err)
-{
-    if (out->err == ERR_OK) {
-        out->err = err;
-    }
-}
-
 void jute_put_bool(struct jute_out *out, bool value)
 {
     if (out->err == ERR_OK) {
-        note(out, buffer_append_u8(out->buffer, value ? 1 : 0));
+        out->err = buffer_append_u8(out->buffer, value ? 1 : 0);
     }
 }
 
 void jute_put_int(struct jute_out *out, int32_t value)
 {
     if (out->err == ERR_OK) {
-        note(out, buffer_append_be32(out->buffer, (uint32_t)value));
+        out->err = buffer_append_be32(out->buffer, (uint32_t)value);
     }
 }
 
 void jute_put_long(struct jute_out *out, int64_t value)
 {
     if (out->err == ERR_OK) {
-        note(out, buffer_append_be64(out->buffer, (uint64_t)value));
+        out->err = buffer_append_be64(out->buffer, (uint64_t)value);
     }
 }
 
 void jute_put_bytes(struct jute_out *out, const void *bytes, size_t len)
 {
-    if (len > INT32_MAX) {
-        note(out, ERR_TOO_BIG);
+    if (out->err == ERR_OK && len > INT32_MAX) {
+        out->err = ERR_TOO_BIG;
     }
     jute_put_int(out, (int32_t)len);
     if (out->err == ERR_OK) {
-        note(out, buffer_append(out->buffer, bytes, len));
+        out->err = buffer_append(out->buffer, bytes, len);
     }
 }
 

@@ -12,7 +12,7 @@
 #include "common/buffer.h"
 
 /* ---- reading ----
- * The first field that is not there, or whose length is impossible, sets `bad`; from then on all
+ * The first field that is missing, or whose length is impossible, sets `bad`; from then on all
  * fields are zero and empty. So the caller reads a whole packet and checks once. */
 
 struct jute_in {

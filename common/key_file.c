@@ -67,50 +67,50 @@ static const char *take_line(struct key *key, const struct ini_line *line)
 /* Returns a description of the file's fault, or NULL. text->line is the faulty line, or 0. */
 static const char *take_lines(struct ini *text, struct key *key)
 {
-    struct buffer unfit = {0}; /* never reported: the text may show the secret */
+    struct buffer syntax_error = {0}; /* never reported: the text may show the secret */
     struct ini_line line;
-    const char *wrong = NULL;
+    const char *fault = NULL;
 
-    while (wrong == NULL && ini_next(text, &line, &unfit)) {
-        wrong = take_line(key, &line);
+    while (fault == NULL && ini_next(text, &line, &syntax_error)) {
+        fault = take_line(key, &line);
     }
-    if (wrong == NULL && unfit.len > 0) {
-        wrong = "expected KEY = VALUE or a comment";
+    if (fault == NULL && syntax_error.len > 0) {
+        fault = "expected KEY = VALUE or a comment";
     }
-    buffer_done(&unfit);
-    if (wrong == NULL && (key->name[0] == '\0' || !key->has_secret)) {
+    buffer_done(&syntax_error);
+    if (fault == NULL && (key->name[0] == '\0' || !key->has_secret)) {
         text->line = 0;
-        wrong = key->has_secret ? "the name of the key is missing"
+        fault = key->has_secret ? "the name of the key is missing"
                                 : "this is not a key file: create one with quorumctl key add";
     }
-    return wrong;
+    return fault;
 }
 
 enum err key_file_read(const char *path, char name[KEY_NAME_BYTES_MAX + 1],
                        uint8_t secret[KEY_SECRET_BYTES], struct buffer *error)
 {
-    struct buffer unread = {0};
+    struct buffer read_error = {0};
     struct key key = {.has_secret = false};
     struct ini text;
-    const char *wrong = NULL;
-    enum err err = ini_read(path, /* is_secret */ true, &text, &unread);
+    const char *fault = NULL;
+    enum err err = ini_read(path, /* is_secret */ true, &text, &read_error);
 
     if (err == ERR_OK) {
-        wrong = take_lines(&text, &key);
+        fault = take_lines(&text, &key);
     } else {
-        wrong = unread.len > 0 ? (const char *)unread.data : err_text(err);
+        fault = read_error.len > 0 ? (const char *)read_error.data : err_text(err);
     }
-    if (wrong == NULL) {
+    if (fault == NULL) {
         memcpy(name, key.name, sizeof key.name);
         memcpy(secret, key.secret, sizeof key.secret);
     } else if (text.line > 0) {
-        (void)buffer_printf(error, "%s:%d: %s", path, text.line, wrong);
+        (void)buffer_printf(error, "%s:%d: %s", path, text.line, fault);
     } else {
-        (void)buffer_printf(error, "%s: %s", path, wrong);
+        (void)buffer_printf(error, "%s: %s", path, fault);
     }
     ini_done(&text);
-    buffer_done(&unread);
-    return wrong == NULL ? ERR_OK : ERR_CONFIG;
+    buffer_done(&read_error);
+    return fault == NULL ? ERR_OK : ERR_CONFIG;
 }
 
 enum err key_file_write(const char *name, const uint8_t secret[KEY_SECRET_BYTES],

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Every maximum of quorumfs, with its unit and its reason. At a maximum we refuse, we do not grow.
+ * Every maximum of quorumfs, with its unit and its reason. A request beyond a maximum is refused.
  */
 #pragma once
 
@@ -14,7 +14,7 @@
 #define SHORT_NAME_BYTES_MAX    255u         /* NAME_MAX of Linux: every mount can show it */
 #define NAME_BYTES_SHOWN        1024u        /* longest in a mount: FUSE_NAME_MAX of Linux 5.15 */
 #define XATTR_NAME_BYTES_MAX    255u         /* XATTR_NAME_MAX of Linux */
-#define FILE_BYTES_MAX          (1u * MIB)   /* data in one log entry; the lowest file_bytes_max */
+#define FILE_BYTES_MAX          (1u * MIB)   /* data in one log entry; minimum of file_bytes_max */
 #define FILE_BYTES_LIMIT        (64u * MIB)  /* data of one node; file_bytes_max by default */
 #define DATA_CHUNK_BYTES        (1u * MIB)   /* large data is stored in rows of this size */
 #define STAGE_PARTS_MAX         1024u        /* parts of one staged write */
@@ -35,7 +35,7 @@
 #define MULTI_BYTES_MAX         (256u * MIB)    /* long rows of one transaction, all in memory */
 #define TTL_MS_MAX              0xffffffffffull /* 40 bits, as in ZooKeeper: 34 years */
 #define ZXID_ABOVE_MAX          0x3fffffffffffffffull /* highest imported zxid: half of all zxids */
-#define ZXID_BASES_MAX          256u                  /* jumps of the zxids that clients see */
+#define ZXID_BASES_MAX          256u                  /* offsets of the zxids that clients see */
 #define QUOTAS_MAX              1024u                 /* directories with a quota; all in memory */
 #define QUOTA_COUNT_MAX         100000u /* nodes counted by the one entry that sets a quota */
 #define HISTORIES_MAX           1024u   /* directories with a history setting; all in memory */
@@ -83,9 +83,9 @@
 /* unsent bytes to the leader; above this, no more commands are forwarded */
 #define FORWARD_UNSENT_BYTES_MAX (4u * MIB)
 #define SEND_QUEUE_BYTES_MAX     (16u * MIB) /* unsent bytes of one connection; above: closed */
-/* unsent large answers of all connections; above: no new one starts */
+/* unsent large answers of all connections; above this, no new one starts */
 #define LARGE_ANSWERS_BYTES_MAX  (64u * MIB)
-#define PROMISES_PER_SESSION_MAX 1000000u /* callbacks; at the limit the oldest is revoked */
+#define PROMISES_PER_SESSION_MAX 1000000u /* at the limit the oldest promise is revoked */
 #define ZK_PACKET_BYTES_MAX      0xfffffu /* one request: ZooKeeper's jute.maxbuffer */
 /* Total size of queued requests at which the replica stops reading from clients that have some queued. */
 #define ZK_WAITING_BYTES_MAX   (64u * MIB)
@@ -94,7 +94,7 @@
 #define ZK_DIR_CACHE_BYTES_MAX (96u * MIB) /* all cached listings; longer listings are read twice */
 #define ZK_DIR_CACHE_IDLE_MS   600000u     /* cache lifetime after the last listing */
 #define ZK_DIR_CACHE_PAGE      8000u       /* names read per turn for all cached listings */
-/* one answer: the largest file and much more */
+/* one answer; holds the largest file and 16 MiB more */
 #define ZK_MULTI_READ_BYTES_MAX (FILE_BYTES_LIMIT + 16u * MIB)
 /* watches of one connection: 400,000 on paths of 64 bytes */
 #define ZK_WATCHES_BYTES_MAX      (128u * MIB)
@@ -132,7 +132,7 @@
 #define KEYS_MAX            65536u /* keys of hosts; as many as sessions */
 #define KEYS_PAGE_MAX       256u   /* keys in one answer */
 
-/* Host names that one loop resolves at once, each in a thread: twice a client's servers. */
+/* Host names that one loop resolves at once, each in a thread. This is twice the servers that a client may have. */
 #define LOOKUPS_MAX 64u
 
 /* Consensus. */
@@ -143,7 +143,7 @@
 #define APPEND_ENTRIES_MAX    1024u                   /* entries of one append message */
 #define INFLIGHT_MESSAGES_MAX 64u                     /* unanswered append messages per peer */
 #define INFLIGHT_BYTES_MAX    (8u * MIB)              /* bytes of these messages */
-/* a leader's uncommitted entries; above: proposals wait */
+/* a leader's uncommitted entries; above this, proposals wait */
 #define UNCOMMITTED_BYTES_MAX (16u * MIB)
 #define RAFT_TAIL_BYTES_MAX   (32u * MIB) /* entries that the core keeps in memory */
 /* entries kept in memory although they are applied and replicated */

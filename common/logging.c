@@ -23,23 +23,14 @@
 
 #define LINE_BYTES_MAX 2048u /* longer lines are cut and end in "..." */
 
-static atomic_int level_max = LOG_LEVEL_INFO;
+static const char *const level_names[] = {
+    [LOG_LEVEL_ERROR] = "error",
+    [LOG_LEVEL_WARN] = "warn",
+    [LOG_LEVEL_INFO] = "info",
+    [LOG_LEVEL_DEBUG] = "debug",
+};
 
-static const char *level_name(enum log_level level)
-{
-    switch (level) {
-    case LOG_LEVEL_NONE:
-    case LOG_LEVEL_ERROR:
-        return "error";
-    case LOG_LEVEL_WARN:
-        return "warn";
-    case LOG_LEVEL_INFO:
-        return "info";
-    case LOG_LEVEL_DEBUG:
-        return "debug";
-    }
-    return "unknown";
-}
+static atomic_int level_max = LOG_LEVEL_INFO;
 
 /* Writes the fields that begin every line; returns their length. */
 static size_t format_head(char *line, size_t line_bytes, enum log_level level, const char *at,
@@ -50,14 +41,13 @@ static size_t format_head(char *line, size_t line_bytes, enum log_level level, c
     int milliseconds = (int)(now_ns / 1000000 % 1000);
     struct tm utc = {0};
     char stamp[32] = "";
-    int len = 0;
 
     if (gmtime_r(&seconds, &utc) == NULL ||
         strftime(stamp, sizeof(stamp), "%Y-%m-%dT%H:%M:%S", &utc) == 0) {
         stamp[0] = '\0';
     }
-    len = snprintf(line, line_bytes, "ts=%s.%03dZ level=%s at=%s event=%s", stamp, milliseconds,
-                   level_name(level), at, event);
+    int len = snprintf(line, line_bytes, "ts=%s.%03dZ level=%s at=%s event=%s", stamp, milliseconds,
+                       level_names[level], at, event);
     if (len < 0) {
         return 0;
     }
@@ -90,20 +80,16 @@ void logging_write(enum log_level level, const char *at, const char *event, cons
 {
     int errno_before = errno;
     char line[LINE_BYTES_MAX];
-    size_t len = 0;
     va_list arguments;
 
     if ((int)level > atomic_load(&level_max)) {
         return;
     }
-    len = format_head(line, sizeof(line), level, at, event);
+    size_t len = format_head(line, sizeof(line), level, at, event);
     if (format[0] != '\0' && len + 1 < sizeof(line)) {
-        int added = 0;
-
-        line[len] = ' ';
-        len++;
+        line[len++] = ' ';
         va_start(arguments, format);
-        added = vsnprintf(line + len, sizeof(line) - len, format, arguments);
+        int added = vsnprintf(line + len, sizeof(line) - len, format, arguments);
         va_end(arguments);
         len += added > 0 ? (size_t)added : 0;
     }

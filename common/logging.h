@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One line, one event, on stderr: `ts=2026-01-31T12:00:00.123Z level=info at=replica
+ * Logs one line per event on stderr: `ts=2026-01-31T12:00:00.123Z level=info at=replica
  * event=leader_change term=7 leader=2`. Units in the key. Never file contents or secrets.
  *
  * error: somebody must act; warn: we coped; info: rare state changes; debug: off unless asked.

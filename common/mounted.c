@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads /proc/self/mountinfo for quorumfs and quorumctl.
+ * Parses /proc/self/mountinfo.
  */
 #include "common/mounted.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "common/path.h"
 
 /* Unescapes in place: mountinfo writes blanks and backslashes in octal, such as \040. */
 static void unescape(char *text)
@@ -25,7 +27,7 @@ static void unescape(char *text)
     *to = '\0';
 }
 
-/* ID PARENT MAJOR:MINOR ROOT PATH OPTIONS [...] - TYPE SOURCE OPTIONS. False: not such a line. */
+/* Parses ID PARENT MAJOR:MINOR ROOT PATH OPTIONS [...] - TYPE SOURCE OPTIONS. False for any other line. */
 static bool parse(struct mounted *out)
 {
     char *rest = out->line;
@@ -52,14 +54,6 @@ static bool parse(struct mounted *out)
     return true;
 }
 
-static bool is_inside(const char *path, const char *folder)
-{
-    size_t len = strlen(folder);
-
-    return strcmp(folder, "/") == 0 ||
-           (strncmp(path, folder, len) == 0 && (path[len] == '/' || path[len] == '\0'));
-}
-
 bool mounted_find(const char *path, struct mounted *out)
 {
     FILE *file = fopen("/proc/self/mountinfo", "re");
@@ -72,7 +66,7 @@ bool mounted_find(const char *path, struct mounted *out)
     }
     while (getline(&next.line, &size, file) > 0) {
         /* Of two mounts on the same path, the later one hides the earlier. */
-        if (parse(&next) && is_inside(path, next.path) &&
+        if (parse(&next) && path_is_within(path, strlen(path), next.path, strlen(next.path)) &&
             (out->line == NULL || strlen(next.path) >= strlen(out->path))) {
             mounted_done(out);
             *out = next;

@@ -10,7 +10,7 @@
  *   1. An entry's links, key and room for the value are one allocation.
  *   2. entry.deleted exactly while entry.value is NULL.
  *   3. map->bytes is what was allocated for entries, including removed entries in chunks.
- *   4. map->apart is the number of nodes that are not in a chunk.
+ *   4. map->large_count is the number of nodes that are not in a chunk.
  */
 #include "common/omap.h"
 
@@ -23,7 +23,7 @@
 /* Chunks grow from the minimum to the maximum, because most transactions have few rows. */
 #define CHUNK_BYTES_MIN 1024u
 #define CHUNK_BYTES_MAX (64u * 1024u)
-#define APART_BYTES     2048u /* larger entries are freed one by one */
+#define SMALL_BYTES_MAX 2048u /* a larger entry gets an allocation of its own */
 
 /* Above this size, a value's room is reallocated when the value shrinks below a quarter of it. */
 #define ROOM_KEPT_BYTES 4096u
@@ -48,7 +48,7 @@ struct omap {
     struct node_tree tree;
     size_t count;
     size_t bytes;
-    size_t apart;
+    size_t large_count;
     struct chunk *chunks; /* owned; new entries go into the first chunk */
 };
 
@@ -70,9 +70,9 @@ static size_t node_bytes(const struct node *node)
     return sizeof(*node) + node->entry.key_len + node->room;
 }
 
-static bool is_apart(const struct node *node)
+static bool is_large(const struct node *node)
 {
-    return node_bytes(node) > APART_BYTES;
+    return node_bytes(node) > SMALL_BYTES_MAX;
 }
 
 /* Allocates room in a chunk; NULL: no memory. */
@@ -86,7 +86,7 @@ static void *chunk_take(struct omap *map, size_t bytes)
         if (chunk != NULL) {
             size = chunk->size < CHUNK_BYTES_MAX ? chunk->size * 2 : CHUNK_BYTES_MAX;
         }
-        size = size < bytes ? APART_BYTES : size;
+        size = size < bytes ? SMALL_BYTES_MAX : size;
         chunk = malloc(sizeof(*chunk) + size);
         if (chunk == NULL) {
             return NULL;
@@ -107,12 +107,12 @@ static struct node *node_new(struct omap *map, const void *key, size_t key_len, 
     if (key_len > SIZE_MAX / 4 || room > SIZE_MAX / 4) {
         return NULL;
     }
-    node = bytes > APART_BYTES ? malloc(bytes) : chunk_take(map, bytes);
+    node = bytes > SMALL_BYTES_MAX ? malloc(bytes) : chunk_take(map, bytes);
     if (node == NULL) {
         return NULL;
     }
-    if (bytes > APART_BYTES) {
-        map->apart++;
+    if (bytes > SMALL_BYTES_MAX) {
+        map->large_count++;
         map->bytes += bytes;
     }
     *node = (struct node){
@@ -128,8 +128,8 @@ static struct node *node_new(struct omap *map, const void *key, size_t key_len, 
 /* Frees a node that is in no tree. */
 static void node_free(struct omap *map, struct node *node)
 {
-    if (is_apart(node)) {
-        map->apart--;
+    if (is_large(node)) {
+        map->large_count--;
         map->bytes -= node_bytes(node);
         free(node);
     }
@@ -203,12 +203,12 @@ struct omap *omap_new(void)
     return calloc(1, sizeof(struct omap));
 }
 
-/* Goes to a leaf, frees it, goes on from its parent: no rebalancing and no recursion. */
-static void free_apart(struct omap *map)
+/* Frees the nodes outside chunks, leaves first. This needs no rebalancing and no recursion. */
+static void free_large(struct omap *map)
 {
     struct node *node = RB_ROOT(&map->tree);
 
-    while (node != NULL && map->apart != 0) {
+    while (node != NULL && map->large_count != 0) {
         struct node *next = RB_LEFT(node, links);
         if (next != NULL) {
             RB_LEFT(node, links) = NULL;
@@ -228,7 +228,7 @@ void omap_free(struct omap *map)
     if (map == NULL) {
         return;
     }
-    free_apart(map);
+    free_large(map);
     while (map->chunks != NULL) {
         struct chunk *chunk = map->chunks;
         map->chunks = chunk->next;
@@ -279,13 +279,12 @@ enum err omap_put(struct omap *map, const void *key, size_t key_len, const void 
                   size_t value_len)
 {
     struct place place = find_place(map, key, key_len);
-    struct node *node = NULL;
 
     CHECK(value != NULL || value_len == 0);
     if (place.node != NULL) {
         return overwrite(map, place.node, value, value_len);
     }
-    node = node_new(map, key, key_len, value_len);
+    struct node *node = node_new(map, key, key_len, value_len);
     if (node == NULL) {
         return ERR_MEMORY;
     }
@@ -313,9 +312,9 @@ static void take_chunks(struct omap *map, struct omap *from)
     *end = *place;
     *place = from->chunks;
     from->chunks = NULL;
-    map->apart += from->apart;
+    map->large_count += from->large_count;
     map->bytes += from->bytes;
-    from->apart = 0;
+    from->large_count = 0;
     from->bytes = 0;
 }
 
@@ -377,8 +376,7 @@ const struct omap_entry *omap_seek(const struct omap *map, const void *key, size
     while (node != NULL) {
         int order = compare_to_node(key, key_len, node);
         if (order == 0) {
-            best = node;
-            break;
+            return &node->entry;
         }
         if (order < 0) {
             best = node;

@@ -16,7 +16,7 @@
 
 struct omap;
 
-/* One entry; lives until it is overwritten, removed or the map is freed. */
+/* One entry; valid until it is overwritten, removed or the map is freed. */
 struct omap_entry {
     const uint8_t *key;
     size_t key_len;

@@ -2,8 +2,8 @@
  *
  * Parses numbers and addresses from command lines, configuration and clients.
  *
- * Invariant: an out parameter changes only together with ERR_OK, and the whole text counts: no
- * blanks, signs or tails are skipped.
+ * Invariant: an out parameter changes only with ERR_OK. The whole text must be valid: no blanks, signs or trailing
+ * characters are skipped.
  */
 #include "common/parse.h"
 
@@ -16,15 +16,12 @@
 
 static const char unix_prefix[] = "unix:";
 
-/* Digits of a base up to 10; ERR_INVALID for anything else and above `max`. */
-static enum err parse_digits(const char *text, size_t len, unsigned base, uint64_t max,
-                             uint64_t *out)
+/* Parses digits of a base up to 10. ERR_INVALID for any other text, and for a number outside [min, max]. */
+static enum err parse_digits(const char *text, size_t len, unsigned base, uint64_t min,
+                             uint64_t max, uint64_t *out)
 {
     uint64_t value = 0;
 
-    if (len == 0) {
-        return ERR_INVALID;
-    }
     for (size_t i = 0; i < len; i++) {
         unsigned digit = (unsigned)(unsigned char)text[i] - '0';
 
@@ -33,41 +30,25 @@ static enum err parse_digits(const char *text, size_t len, unsigned base, uint64
         }
         value = value * base + digit;
     }
-    *out = value;
-    return ERR_OK;
-}
-
-enum err parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out)
-{
-    uint64_t value = 0;
-    enum err err = parse_digits(text, strlen(text), 10, max, &value);
-
-    if (err != ERR_OK) {
-        return err;
-    }
-    if (value < min) {
+    if (len == 0 || value < min) {
         return ERR_INVALID;
     }
     *out = value;
     return ERR_OK;
 }
 
+enum err parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out)
+{
+    return parse_digits(text, strlen(text), 10, min, max, out);
+}
+
 /* Returns the number of bits by which a size suffix shifts; 0: no suffix. */
 static unsigned shift_of(char suffix)
 {
-    switch (suffix) {
-    case 'k':
-    case 'K':
-        return 10;
-    case 'm':
-    case 'M':
-        return 20;
-    case 'g':
-    case 'G':
-        return 30;
-    default:
-        return 0;
-    }
+    static const char suffixes[] = "kKmMgG";
+    const char *found = strchr(suffixes, suffix);
+
+    return found != NULL ? 10 * (unsigned)((found - suffixes) / 2 + 1) : 0;
 }
 
 enum err parse_bytes(const char *text, uint64_t min, uint64_t max, uint64_t *out)
@@ -75,12 +56,9 @@ enum err parse_bytes(const char *text, uint64_t min, uint64_t max, uint64_t *out
     uint64_t value = 0;
     size_t len = strlen(text);
     unsigned shift = len > 0 ? shift_of(text[len - 1]) : 0;
-    enum err err = parse_digits(text, len - (shift != 0), 10, max >> shift, &value);
 
-    if (err != ERR_OK) {
-        return err;
-    }
-    if (value << shift < min) {
+    if (parse_digits(text, len - (shift != 0), 10, 0, max >> shift, &value) != ERR_OK ||
+        value << shift < min) {
         return ERR_INVALID;
     }
     *out = value << shift;
@@ -90,13 +68,12 @@ enum err parse_bytes(const char *text, uint64_t min, uint64_t max, uint64_t *out
 enum err parse_mode(const char *text, uint32_t *out)
 {
     uint64_t value = 0;
-    enum err err = parse_digits(text, strlen(text), 8, MODE_MAX, &value);
+    enum err err = parse_digits(text, strlen(text), 8, 0, MODE_MAX, &value);
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        *out = (uint32_t)value;
     }
-    *out = (uint32_t)value;
-    return ERR_OK;
+    return err;
 }
 
 /* Letters and digits of ASCII only: isalnum depends on the locale. */
@@ -137,8 +114,6 @@ enum err parse_address(const char *text, uint16_t default_port, char *host, size
 {
     bool v6 = text[0] == '[';
     const char *begin = v6 ? text + 1 : text;
-    const char *end = NULL;
-    const char *tail = NULL;
     uint64_t port = default_port;
 
     if (strncmp(text, unix_prefix, strlen(unix_prefix)) == 0) {
@@ -149,21 +124,15 @@ enum err parse_address(const char *text, uint16_t default_port, char *host, size
         }
         return give_host(path, strlen(path), 0, host, host_bytes, out_port);
     }
-    end = begin + strcspn(begin, v6 ? "]" : ":");
+    const char *end = begin + strcspn(begin, v6 ? "]" : ":");
     if (v6 && *end != ']') {
         return ERR_INVALID;
     }
-    tail = v6 ? end + 1 : end;
+    const char *tail = v6 ? end + 1 : end;
     if (!host_is_plausible(begin, (size_t)(end - begin), v6)) {
         return ERR_INVALID;
     }
-    if (*tail == ':') {
-        enum err err = parse_u64(tail + 1, 1, UINT16_MAX, &port);
-
-        if (err != ERR_OK) {
-            return err;
-        }
-    } else if (*tail != '\0') {
+    if (*tail != '\0' && (*tail != ':' || parse_u64(tail + 1, 1, UINT16_MAX, &port) != ERR_OK)) {
         return ERR_INVALID;
     }
     return give_host(begin, (size_t)(end - begin), (uint16_t)port, host, host_bytes, out_port);
@@ -196,14 +165,13 @@ static const char *find_subtree(const char *source, size_t *out_servers_len)
 {
     const char *comma = strstr(source, ",/"); /* No address begins with a slash. */
     const char *last = strrchr(source, ',');
-    const char *subtree = NULL;
 
     last = last == NULL ? source : last + 1;
     if (comma != NULL) {
         *out_servers_len = (size_t)(comma - source);
         return comma + 1;
     }
-    subtree = strncmp(last, "unix:", 5) == 0 ? NULL : strchr(last, '/');
+    const char *subtree = strncmp(last, "unix:", 5) == 0 ? NULL : strchr(last, '/');
     *out_servers_len = subtree != NULL ? (size_t)(subtree - source) : strlen(source);
     return subtree;
 }

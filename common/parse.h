@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Text to numbers, sizes, times and addresses, with every bad input refused.
+ * Parses numbers, sizes, modes and addresses, and refuses all bad input.
  */
 #pragma once
 
@@ -16,10 +16,10 @@ enum err parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out);
 /* Like parse_u64, for a number of bytes with an optional suffix K, M or G (KiB, MiB, GiB) in either case. */
 enum err parse_bytes(const char *text, uint64_t min, uint64_t max, uint64_t *out);
 
-/* An octal mode such as 0755 or 755. */
+/* Parses an octal mode such as 0755 or 755. */
 enum err parse_mode(const char *text, uint32_t *out);
 
-/* "host:port", "[v6]:port", "host" (default_port), "unix:/path" (port 0, host = path).
+/* Parses "host:port", "[v6]:port", "host" (default_port), "unix:/path" (port 0, host = path).
  * `host` holds host_bytes bytes and receives a C string. ERR_INVALID for all else. */
 enum err parse_address(const char *text, uint16_t default_port, char *host, size_t host_bytes,
                        uint16_t *out_port);

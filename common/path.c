@@ -66,14 +66,13 @@ int path_next(const char *path, size_t len, size_t *offset, const char **out_nam
               size_t *out_name_len)
 {
     size_t begin = *offset + 1;
-    size_t end = 0;
 
     CHECK_OP(*offset, <=, len);
     if (begin >= len) {
         return 0;
     }
     CHECK(path[*offset] == '/');
-    end = name_end(path, len, begin);
+    size_t end = name_end(path, len, begin);
     *out_name = path + begin;
     *out_name_len = end - begin;
     *offset = end;
@@ -84,10 +83,9 @@ void path_split(const char *path, size_t len, size_t *out_parent_len, const char
                 size_t *out_name_len)
 {
     const char *slash = memrchr(path, '/', len);
-    size_t slash_at = 0;
 
     CHECK(slash != NULL && len > 1);
-    slash_at = (size_t)(slash - path);
+    size_t slash_at = (size_t)(slash - path);
     CHECK_OP(slash_at + 1, <, len);
     *out_parent_len = slash_at != 0 ? slash_at : 1;
     *out_name = slash + 1;

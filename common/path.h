@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Names and paths of the tree. Names are bytes without '/' and NUL, not "." and ".."; each caller passes its length
- * limit, NAME_BYTES_MAX at most. Paths are absolute: "/" or "/name/name", without a closing slash.
+ * limit, NAME_BYTES_MAX at most. Paths are absolute: "/" or "/name/name", without a trailing slash.
  */
 #pragma once
 
@@ -17,7 +17,7 @@ enum err path_name_check(const uint8_t *name, size_t len, size_t name_max);
 /* Checks each name of the path. ERR_OK, ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
 enum err path_check(const char *path, size_t len, size_t name_max);
 
-/* Walks the names of a checked path: the next name after *offset; false at the end. */
+/* Outputs the name after *offset in a checked path, and advances *offset. Returns 0 at the end, else 1. */
 int path_next(const char *path, size_t len, size_t *offset, const char **out_name,
               size_t *out_name_len);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Bugs that are planted on purpose, to see whether the simulator finds them (`make sim-teeth`). The
+ * Bugs that are planted on purpose, to test whether the simulator finds them (`make sim-teeth`). The
  * programs and all other tests are built without QUORUMFS_PLANTS: they contain none of these bugs.
  */
 #pragma once

@@ -32,11 +32,12 @@ enum err prometheus_histogram(struct buffer *out, const char *name, const char *
                             comma, (double)histogram_bound_us(i) / 1e6, count);
     }
     count += from->longer;
-    return err != ERR_OK
-               ? err
-               : buffer_printf(out,
-                               "quorumfs_%s_bucket{%s%sle=\"+Inf\"} %" PRIu64
-                               "\nquorumfs_%s_sum{%s} %g\nquorumfs_%s_count{%s} %" PRIu64 "\n",
-                               name, labels, comma, count, name, labels,
-                               (double)from->total_us / 1e6, name, labels, count);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return buffer_printf(out,
+                         "quorumfs_%s_bucket{%s%sle=\"+Inf\"} %" PRIu64
+                         "\nquorumfs_%s_sum{%s} %g\nquorumfs_%s_count{%s} %" PRIu64 "\n",
+                         name, labels, comma, count, name, labels, (double)from->total_us / 1e6,
+                         name, labels, count);
 }

@@ -13,7 +13,7 @@
 #include "common/clock.h"
 #include "common/logging.h"
 
-#define AGAIN_MS   600000u
+#define AGAIN_MS   600000u /* the same line is not repeated for this long */
 #define LOGGED_MAX 64u
 #define KEY_BYTES  192u
 
@@ -48,11 +48,10 @@ void refusal_log(const char *at, const char *event, const char *who, const char 
     char key[KEY_BYTES];
     char more[256] = "";
     char left_out[40] = "";
-    struct logged *last = NULL;
     va_list arguments;
 
     (void)snprintf(key, sizeof(key), "%s %.*s %s", event, (int)host_len, address, reason);
-    last = find(key);
+    struct logged *last = find(key);
     if (now_ms < last->due_ms) {
         last->left_out++;
         return;

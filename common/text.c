@@ -73,12 +73,8 @@ static unsigned hex_digit(char letter)
 /* Decodes the escape at `text` into *out. Returns its length, or 0 if it is invalid. */
 static size_t escape_at(const char *text, size_t len, uint8_t *out)
 {
-    if (len >= 2 && text[1] == '\\') {
-        *out = '\\';
-        return 2;
-    }
-    if (len >= 2 && text[1] == 'n') {
-        *out = '\n';
+    if (len >= 2 && (text[1] == '\\' || text[1] == 'n')) {
+        *out = text[1] == 'n' ? '\n' : '\\';
         return 2;
     }
     if (len < 4 || text[1] != 'x' || hex_digit(text[2]) == NO_DIGIT ||

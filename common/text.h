@@ -27,6 +27,6 @@ struct short_text {
     char text[32];
 };
 
-/* Rounded for people: "19 MiB", "1.5 GiB"; "40 ms", "12 s", "60 min". */
+/* Format a rounded value for people: "19 MiB", "1.5 GiB"; "40 ms", "12 s", "60 min". */
 struct short_text text_of_bytes(uint64_t bytes);
 struct short_text text_of_ms(uint64_t ms);

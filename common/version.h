@@ -9,7 +9,7 @@
 /* The release. Programs built in a git clone append time and commit: 0.1.0+20261223.094912.f6e418b0. */
 extern const char version_text[];
 
-/* Feature levels: the formats that replicas support (docs/consensus.md, "Feature levels"): commands, rows, the
+/* Feature levels number the formats that replicas support (docs/consensus.md, "Feature levels"): commands, rows, the
  * digest. The level of an ensemble is stored in its tree and rises when all members know a higher one; it never falls.
  * Code tests for a level by its name below, never by its number. */
 #define FEATURE_BASE      1u  /* an empty tree */

@@ -8,7 +8,7 @@
  * Invariants:
  *   1. The first chunk begins with the arena, directly followed by the message. So wire_free can find the arena from
  *      the message's address.
- *   2. A message that is given out has a body in each oneof and known numbers in each enum field,
+ *   2. A returned message has a body in each oneof and known numbers in each enum field,
  *      at every depth.
  */
 #include "common/wire.h"
@@ -78,7 +78,7 @@ static void arena_free(struct arena *arena)
     }
 }
 
-/* A further chunk with room for `len` bytes; each doubles the arena, so there are few. */
+/* Adds a chunk with room for `len` bytes. Each chunk doubles the arena, so there are few. */
 static struct chunk *arena_grow(struct arena *arena, size_t len)
 {
     size_t room = len > arena->bytes ? len : arena->bytes;
@@ -105,7 +105,6 @@ static void *arena_take(void *arg, size_t len)
 {
     struct arena *arena = arg;
     struct chunk *chunk = arena->newest;
-    uint8_t *bytes = NULL;
 
     if (len > arena->bytes_max) {
         return NULL;
@@ -117,13 +116,13 @@ static void *arena_take(void *arg, size_t len)
             return NULL;
         }
     }
-    bytes = chunk->bytes + chunk->used;
+    uint8_t *bytes = chunk->bytes + chunk->used;
     chunk->used += len;
     return bytes;
 }
 
 /* Does nothing: memory is freed only with the whole arena. */
-static void arena_give_back(void *arg, void *pointer)
+static void arena_ignore_free(void *arg, void *pointer)
 {
     (void)arg;
     (void)pointer;
@@ -210,7 +209,7 @@ static bool message_is_valid(const ProtobufCMessage *message, bool strict)
     return true;
 }
 
-/* ---- fast path for usual messages ---- */
+/* ---- fast path for common messages ---- */
 
 #define TAG_BYTES    2u
 #define LENGTH_BYTES 4u
@@ -232,11 +231,11 @@ static bool read_number(const uint8_t **at, const uint8_t *end, unsigned bytes_m
     return false;
 }
 
-static ProtobufCMessage *read_usual(const ProtobufCMessageDescriptor *type, struct arena *arena,
-                                    const uint8_t *at, const uint8_t *end);
+static ProtobufCMessage *read_fast(const ProtobufCMessageDescriptor *type, struct arena *arena,
+                                   const uint8_t *at, const uint8_t *end);
 
 /* Allocates without growing the arena; NULL if there is no room. */
-static void *take_at_hand(struct arena *arena, size_t len)
+static void *take_without_growing(struct arena *arena, size_t len)
 {
     const struct chunk *chunk = arena->newest;
 
@@ -270,14 +269,14 @@ static bool set_bytes(const ProtobufCFieldDescriptor *field, struct arena *arena
                       const uint8_t *bytes, size_t len, void *member)
 {
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-        ProtobufCMessage *message = read_usual(field->descriptor, arena, bytes, bytes + len);
+        ProtobufCMessage *message = read_fast(field->descriptor, arena, bytes, bytes + len);
         *(ProtobufCMessage **)member = message;
         return message != NULL;
     }
     if (field->type != PROTOBUF_C_TYPE_BYTES || len == 0) {
         return false;
     }
-    ProtobufCBinaryData data = {.len = len, .data = take_at_hand(arena, len)};
+    ProtobufCBinaryData data = {.len = len, .data = take_without_growing(arena, len)};
     if (data.data == NULL) {
         return false;
     }
@@ -338,10 +337,10 @@ static bool oneofs_are_set(const ProtobufCMessageDescriptor *type, const uint8_t
 /* The fast path. It reads a message whose fields are in ascending order, each once and none repeated, as wire_pack
  * writes them. Most log entries are like that, and the general parser of protobuf-c takes several times as long.
  * The result is the same, and valid. NULL: the message is unusual or malformed; protobuf-c then decides. */
-static ProtobufCMessage *read_usual(const ProtobufCMessageDescriptor *type, struct arena *arena,
-                                    const uint8_t *at, const uint8_t *end)
+static ProtobufCMessage *read_fast(const ProtobufCMessageDescriptor *type, struct arena *arena,
+                                   const uint8_t *at, const uint8_t *end)
 {
-    ProtobufCMessage *message = take_at_hand(arena, type->sizeof_message);
+    ProtobufCMessage *message = take_without_growing(arena, type->sizeof_message);
     uint64_t id = 0;
 
     if (message == NULL) {
@@ -361,45 +360,33 @@ static ProtobufCMessage *read_usual(const ProtobufCMessageDescriptor *type, stru
 static enum err unpack(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
                        bool strict, ProtobufCMessage **out)
 {
-    ProtobufCAllocator allocator = {.alloc = arena_take, .free = arena_give_back};
-    struct arena *arena = NULL;
-    ProtobufCMessage *message = NULL;
+    ProtobufCAllocator allocator = {.alloc = arena_take, .free = arena_ignore_free};
     static const uint8_t nothing;
-    enum err err = ERR_OK;
 
     *out = NULL;
     if (len > FRAME_BYTES_MAX) {
         return ERR_MALFORMED;
     }
-    arena = arena_new(len);
+    struct arena *arena = arena_new(len);
     if (arena == NULL) {
         return ERR_MEMORY;
     }
     size_t used = arena->newest->used;
     bytes = len != 0 ? bytes : &nothing;
-    *out = read_usual(type, arena, bytes, bytes + len);
+    *out = read_fast(type, arena, bytes, bytes + len);
     if (*out != NULL) {
         return ERR_OK;
     }
     arena->newest->used = used;
     allocator.allocator_data = arena;
-    message = protobuf_c_message_unpack(type, &allocator, len, bytes);
-    if (message == NULL) {
-        err = arena->no_memory ? ERR_MEMORY : ERR_MALFORMED;
-        goto out;
+    ProtobufCMessage *message = protobuf_c_message_unpack(type, &allocator, len, bytes);
+    CHECK(message == NULL || arena_of(message) == arena);
+    if (message != NULL && message_is_valid(message, strict)) {
+        *out = message;
+        return ERR_OK;
     }
-    CHECK(arena_of(message) == arena);
-    if (!message_is_valid(message, strict)) {
-        err = ERR_MALFORMED;
-        goto out;
-    }
-    *out = message;
-    arena = NULL;
-
-out:
-    if (arena != NULL) {
-        arena_free(arena);
-    }
+    enum err err = message == NULL && arena->no_memory ? ERR_MEMORY : ERR_MALFORMED;
+    arena_free(arena);
     return err;
 }
 
@@ -425,13 +412,12 @@ void wire_free(ProtobufCMessage *message)
 enum err wire_pack(const ProtobufCMessage *message, struct buffer *out)
 {
     size_t len = protobuf_c_message_get_packed_size(message);
-    uint8_t *to = NULL;
 
     if (len > FRAME_BYTES_MAX ||
         (out->max != 0 && (out->len > out->max || len > out->max - out->len))) {
         return ERR_TOO_BIG;
     }
-    to = buffer_reserve(out, len);
+    uint8_t *to = buffer_reserve(out, len);
     if (to == NULL) {
         return ERR_MEMORY;
     }
@@ -443,26 +429,18 @@ enum err wire_pack(const ProtobufCMessage *message, struct buffer *out)
 enum err wire_frame(const ProtobufCMessage *message, const void *raw, size_t raw_len,
                     struct buffer *out)
 {
-    size_t len_before = out->len;
-    size_t start = 0;
+    size_t start = out->len;
     enum err err = frame_begin(out, &start);
 
-    if (err != ERR_OK) {
-        goto out;
+    if (err == ERR_OK) {
+        err = wire_pack(message, out);
     }
-    err = wire_pack(message, out);
-    if (err != ERR_OK) {
-        goto out;
+    if (err == ERR_OK) {
+        err = buffer_append(out, raw, raw_len);
     }
-    err = buffer_append(out, raw, raw_len);
-    if (err != ERR_OK) {
-        goto out;
+    if (err == ERR_OK) {
+        return frame_end(out, start, raw_len);
     }
-    err = frame_end(out, start, raw_len);
-
-out:
-    if (err != ERR_OK) {
-        out->len = len_before;
-    }
+    out->len = start;
     return err;
 }
