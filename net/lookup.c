@@ -82,14 +82,13 @@ static void *run(void *arg)
     struct lookup_waiter *waiter = NULL;
     struct addrinfo *addresses = NULL;
     int status = resolve(lookup, &addresses);
-    bool is_dropped = false;
 
     (void)pthread_mutex_lock(&lookup->mutex);
     lookup->has_ended = true;
     lookup->ended_ms = clock_boottime_ms();
     lookup->status = status;
     lookup->addresses = status == 0 ? addresses : NULL;
-    is_dropped = lookup->is_dropped;
+    bool is_dropped = lookup->is_dropped;
     LIST_FOREACH(waiter, &lookup->waiters, link)
     {
         (void)uv_async_send(&waiter->answered);
@@ -107,11 +106,10 @@ static bool start_thread(struct lookup *lookup)
     pthread_t thread;
     sigset_t all;
     sigset_t before;
-    bool is_started = false;
 
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    is_started = pthread_create(&thread, NULL, run, lookup) == 0;
+    bool is_started = pthread_create(&thread, NULL, run, lookup) == 0;
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (is_started) {
         (void)pthread_detach(thread);
@@ -141,26 +139,24 @@ static struct lookup *lookup_new(const char *host, uint16_t port)
 }
 
 /* True if a new attempt cannot use the lookup: it has failed, or its answer is used or too old. */
-static bool is_spent(struct lookup *lookup)
+static bool is_stale(struct lookup *lookup)
 {
-    bool result = false;
-
     (void)pthread_mutex_lock(&lookup->mutex);
-    result = lookup->has_ended && (lookup->status != 0 || lookup->is_used ||
-                                   clock_boottime_ms() - lookup->ended_ms > UNUSED_ANSWER_MS);
+    bool result = lookup->has_ended && (lookup->status != 0 || lookup->is_used ||
+                                        clock_boottime_ms() - lookup->ended_ms > UNUSED_ANSWER_MS);
     (void)pthread_mutex_unlock(&lookup->mutex);
     return result;
 }
 
-/* Frees the spent lookups that have no waiter. Returns the number of remaining lookups. */
-static size_t free_spent(struct lookup_list *lookups)
+/* Frees the stale lookups that have no waiter. Returns the number of remaining lookups. */
+static size_t free_stale(struct lookup_list *lookups)
 {
     struct lookup *next = NULL;
     size_t count = 0;
 
     for (struct lookup *lookup = LIST_FIRST(lookups); lookup != NULL; lookup = next) {
         next = LIST_NEXT(lookup, link);
-        if (is_spent(lookup) && LIST_EMPTY(&lookup->waiters)) {
+        if (is_stale(lookup) && LIST_EMPTY(&lookup->waiters)) {
             LIST_REMOVE(lookup, link);
             lookup_free(lookup);
         } else {
@@ -176,7 +172,7 @@ static struct lookup *find(const struct lookup_list *lookups, const char *host, 
 
     LIST_FOREACH(lookup, lookups, link)
     {
-        if (lookup->port == port && strcmp(lookup->host, host) == 0 && !is_spent(lookup)) {
+        if (lookup->port == port && strcmp(lookup->host, host) == 0 && !is_stale(lookup)) {
             return lookup;
         }
     }
@@ -186,7 +182,7 @@ static struct lookup *find(const struct lookup_list *lookups, const char *host, 
 int lookup_join(struct lookup_list *lookups, const char *host, uint16_t port,
                 struct lookup_waiter *waiter)
 {
-    size_t count = free_spent(lookups);
+    size_t count = free_stale(lookups);
     struct lookup *lookup = find(lookups, host, port);
 
     if (lookup == NULL) {
@@ -212,12 +208,11 @@ int lookup_join(struct lookup_list *lookups, const char *host, uint16_t port,
 int lookup_take(struct lookup_waiter *waiter, const struct addrinfo **out_addresses)
 {
     struct lookup *lookup = waiter->lookup;
-    int status = 0;
 
     (void)pthread_mutex_lock(&lookup->mutex);
     CHECK(lookup->has_ended);
     lookup->is_used = true;
-    status = lookup->status;
+    int status = lookup->status;
     *out_addresses = lookup->addresses;
     (void)pthread_mutex_unlock(&lookup->mutex);
     return status;
@@ -240,13 +235,11 @@ void lookup_list_done(struct lookup_list *lookups)
     struct lookup *next = NULL;
 
     for (struct lookup *lookup = LIST_FIRST(lookups); lookup != NULL; lookup = next) {
-        bool has_ended = false;
-
         next = LIST_NEXT(lookup, link);
         (void)pthread_mutex_lock(&lookup->mutex);
         CHECK(LIST_EMPTY(&lookup->waiters));
         lookup->is_dropped = true;
-        has_ended = lookup->has_ended;
+        bool has_ended = lookup->has_ended;
         (void)pthread_mutex_unlock(&lookup->mutex);
         if (has_ended) {
             lookup_free(lookup);

@@ -12,14 +12,14 @@
 
 #define READ_BYTES (256u * KIB)
 
-/* ---- life ---- */
+/* ---- state and closing ---- */
 
 bool stream_is_over(const struct stream *stream)
 {
     return stream->closing || stream->broken;
 }
 
-void stream_note_change(struct stream *stream)
+void stream_schedule_flush(struct stream *stream)
 {
     if (!stream->is_changed && !stream->closing) {
         stream->is_changed = true;
@@ -56,7 +56,7 @@ void stream_release(struct stream *stream)
     stream->hub->is_busy = true;
     tls_free(stream->tls);
     buffer_done(&stream->writing);
-    buffer_done(&stream->sealed);
+    buffer_done(&stream->encrypted);
     buffer_done(&stream->out);
     buffer_done(&stream->in);
     free(stream);
@@ -90,7 +90,7 @@ static void stop_reading(struct stream *stream)
     }
 }
 
-void stream_give_up(struct stream *stream, enum stream_break what, const char *reason)
+void stream_fail(struct stream *stream, enum stream_break what, const char *reason)
 {
     if (stream_is_over(stream)) {
         return;
@@ -106,9 +106,9 @@ void stream_give_up(struct stream *stream, enum stream_break what, const char *r
     stream->events->broken(stream->arg, what, reason);
 }
 
-/* ---- in ---- */
+/* ---- delivering frames ---- */
 
-static bool may_hand_over(const struct stream *stream)
+static bool may_deliver(const struct stream *stream)
 {
     return !stream_is_over(stream) && !stream->ending && !stream->is_paused &&
            !stream->is_backlogged;
@@ -117,7 +117,7 @@ static bool may_hand_over(const struct stream *stream)
 /* True if the socket may be read. A handshake continues even while no frame may be delivered. */
 static bool may_read(const struct stream *stream)
 {
-    return may_hand_over(stream) ||
+    return may_deliver(stream) ||
            (!stream_is_over(stream) && stream->tls != NULL && !stream->is_secured);
 }
 
@@ -144,7 +144,7 @@ static bool has_to_wait(const struct stream *stream)
 }
 
 /* Starts the time budget of this part of the turn, unless it is running already. */
-static void note_time(struct stream_hub *hub)
+static void start_time_budget(struct stream_hub *hub)
 {
     if (hub->turn_end_ns == 0) {
         hub->turn_end_ns = now_ns() + hub->turn_ns;
@@ -158,23 +158,23 @@ static enum frame_state cut(struct stream *stream, const uint8_t *bytes, size_t 
                                        : frame_parse(bytes, len, out);
 }
 
-/* Hands over whole frames; returns how many bytes they took. */
+/* Delivers whole frames; returns how many bytes they took. */
 static size_t cut_frames(struct stream *stream, const uint8_t *bytes, size_t len)
 {
     size_t offset = 0;
 
-    while (offset < len && may_hand_over(stream) && !stream->is_tls_next && !has_to_wait(stream)) {
+    while (offset < len && may_deliver(stream) && !stream->is_tls_next && !has_to_wait(stream)) {
         struct frame frame = {0};
 
         switch (cut(stream, bytes + offset, len - offset, &frame)) {
         case FRAME_PARTIAL:
             return offset;
         case FRAME_MALFORMED:
-            stream_give_up(stream, STREAM_MALFORMED, "received an invalid frame");
+            stream_fail(stream, STREAM_MALFORMED, "received an invalid frame");
             return offset;
         case FRAME_WHOLE:
             offset += frame.total_len;
-            note_time(stream->hub);
+            start_time_budget(stream->hub);
             stream->events->frame(stream->arg, &frame);
             stream->is_backlogged = !stream->events->is_asking && stream_is_backlogged(stream);
             break;
@@ -190,7 +190,7 @@ static void take_shared(struct stream *stream, const uint8_t *bytes, size_t len)
 
     if (!stream_is_over(stream) && !stream->ending && taken < len &&
         buffer_append(&stream->in, bytes + taken, len - taken) != ERR_OK) {
-        stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
+        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
     }
 }
 
@@ -203,14 +203,12 @@ static void take_own(struct stream *stream)
         return;
     }
     buffer_consume(&stream->in, taken);
-    if (stream->in.len == 0 && stream->in.capacity > KEEP_BYTES) {
-        buffer_done(&stream->in);
-    }
+    stream_trim_buffer(&stream->in);
 }
 
-void stream_note_resumed(struct stream *stream)
+void stream_schedule_input(struct stream *stream)
 {
-    if (!stream->is_resumed && may_hand_over(stream)) {
+    if (!stream->is_resumed && may_deliver(stream)) {
         stream->is_resumed = true;
         stream->resumed_turn = stream->hub->turn;
         TAILQ_INSERT_TAIL(&stream->hub->resumed, stream, in_resumed);
@@ -222,18 +220,18 @@ void stream_note_resumed(struct stream *stream)
 /* Breaks the stream. Sends the TLS alert if the kernel takes it at once. */
 static void fail_handshake(struct stream *stream)
 {
-    uv_buf_t alert = uv_buf_init((char *)stream->sealed.data, (unsigned)stream->sealed.len);
+    uv_buf_t alert = uv_buf_init((char *)stream->encrypted.data, (unsigned)stream->encrypted.len);
 
     if (!stream->is_writing && alert.len != 0) {
         (void)uv_try_write(&stream->uv.stream, &alert, 1);
     }
-    stream_give_up(stream, STREAM_INSECURE, tls_reason(stream->tls));
+    stream_fail(stream, STREAM_INSECURE, tls_reason(stream->tls));
 }
 
 static void report_secured(struct stream *stream)
 {
     stream->is_secured = true;
-    stream_note_change(stream); /* output may have waited in `out` */
+    stream_schedule_flush(stream); /* output may have waited in `out` */
     if (stream->is_dialed) {
         stream->is_dialed = false;
         stream->events->connected(stream->arg);
@@ -247,23 +245,21 @@ enum err stream_subject(const struct stream *stream, struct buffer *out)
     return stream->tls != NULL ? tls_subject(stream->tls, out) : ERR_OK;
 }
 
-/* Takes encrypted bytes. */
-static void take_sealed(struct stream *stream, const uint8_t *bytes, size_t len)
+static void take_encrypted(struct stream *stream, const uint8_t *bytes, size_t len)
 {
     struct buffer *plain = stream->in.len != 0 ? &stream->in : &stream->hub->plain;
-    enum tls_state state = TLS_FAILED;
 
-    note_time(stream->hub);
-    state = tls_take(stream->tls, bytes, len, plain, &stream->sealed);
+    start_time_budget(stream->hub);
+    enum tls_state state = tls_take(stream->tls, bytes, len, plain, &stream->encrypted);
     if (state == TLS_FAILED) {
         buffer_clear(plain);
         fail_handshake(stream);
         return;
     }
-    if (stream->sealed.len != 0) {
-        stream_note_change(stream);
+    if (stream->encrypted.len != 0) {
+        stream_schedule_flush(stream);
     }
-    stream->has_heard_end = state == TLS_ENDED;
+    stream->has_received_close = state == TLS_ENDED;
     if (!stream->is_secured && state != TLS_HANDSHAKE) {
         report_secured(stream);
     }
@@ -281,12 +277,12 @@ static void switch_to_tls(struct stream *stream)
     struct buffer rest = stream->in;
 
     if (stream->tls == NULL) {
-        stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
+        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
         return;
     }
     stream->is_tls_next = false;
     stream->in = (struct buffer){0};
-    take_sealed(stream, rest.data, rest.len);
+    take_encrypted(stream, rest.data, rest.len);
     buffer_done(&rest);
 }
 
@@ -299,7 +295,7 @@ static void decide_tls(struct stream *stream, uint8_t first)
     if (first == TLS_FIRST_BYTE) {
         stream->tls = tls_new_server(server);
         if (stream->tls == NULL) {
-            stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
+            stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
         }
     }
 }
@@ -307,7 +303,7 @@ static void decide_tls(struct stream *stream, uint8_t first)
 /* ---- reading ---- */
 
 /* True if incoming bytes must be decrypted. */
-static bool is_sealed(const struct stream *stream)
+static bool is_encrypted(const struct stream *stream)
 {
     return stream->tls != NULL && !stream->is_tls_next;
 }
@@ -319,12 +315,12 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 
     (void)suggested;
     /* The kernel keeps the data and reports the socket again in the next turn, longest waiting first. */
-    stream->is_late = has_to_wait(stream);
-    if (stream->is_late) {
+    stream->is_read_skipped = has_to_wait(stream);
+    if (stream->is_read_skipped) {
         *buf = uv_buf_init(NULL, 0);
         return;
     }
-    if (stream->in.len != 0 && !is_sealed(stream)) {
+    if (stream->in.len != 0 && !is_encrypted(stream)) {
         room = buffer_reserve(&stream->in, READ_BYTES);
     }
     /* Without memory libuv gives UV_ENOBUFS to on_read. */
@@ -333,22 +329,22 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 
 static void on_read_end(struct stream *stream, ssize_t status)
 {
-    note_time(stream->hub);
+    start_time_budget(stream->hub);
     if (status == UV_EOF && stream->tls != NULL && !stream->is_secured) {
-        stream_give_up(stream, STREAM_CLOSED, "closed during the TLS handshake");
+        stream_fail(stream, STREAM_CLOSED, "closed during the TLS handshake");
     } else if (status == UV_EOF && stream->in.len != 0) {
-        stream_give_up(stream, STREAM_MALFORMED, "closed in the middle of a frame");
+        stream_fail(stream, STREAM_MALFORMED, "closed in the middle of a frame");
     } else if (status == UV_EOF) {
-        stream_give_up(stream, STREAM_CLOSED, "closed by the other side");
+        stream_fail(stream, STREAM_CLOSED, "closed by the other side");
     } else if (status == UV_ENOBUFS) {
-        stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
+        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
     } else {
-        stream_give_up(stream, STREAM_LOST, uv_strerror((int)status));
+        stream_fail(stream, STREAM_LOST, uv_strerror((int)status));
     }
 }
 
 /* Call after frames were delivered: switches to TLS, and pauses or continues reading. */
-static void go_on(struct stream *stream)
+static void after_delivery(struct stream *stream)
 {
     if (!stream_is_over(stream) && stream->is_tls_next) {
         switch_to_tls(stream);
@@ -358,11 +354,11 @@ static void go_on(struct stream *stream)
     }
     if (!may_read(stream)) {
         stop_reading(stream);
-        stream_note_change(stream); /* the flush decides whether reading may resume */
+        stream_schedule_flush(stream); /* the flush decides whether reading may resume */
     } else if (stream->in.len != 0 && has_to_wait(stream)) {
         stop_reading(stream);
-        stream_note_resumed(stream);
-    } else if (stream->has_heard_end) {
+        stream_schedule_input(stream);
+    } else if (stream->has_received_close) {
         on_read_end(stream, UV_EOF);
     } else {
         stream_start_reading(stream);
@@ -374,7 +370,7 @@ static void on_read(uv_stream_t *uv_stream, ssize_t count, const uv_buf_t *buf)
     struct stream *stream = uv_stream->data;
     const uint8_t *bytes = (const uint8_t *)buf->base;
 
-    if (stream_is_over(stream) || count == 0 || stream->is_late) {
+    if (stream_is_over(stream) || count == 0 || stream->is_read_skipped) {
         return;
     }
     if (count < 0) {
@@ -385,28 +381,26 @@ static void on_read(uv_stream_t *uv_stream, ssize_t count, const uv_buf_t *buf)
     if (stream->offers_tls != NULL) {
         decide_tls(stream, bytes[0]);
     }
-    if (is_sealed(stream)) {
-        take_sealed(stream, bytes, (size_t)count);
+    if (is_encrypted(stream)) {
+        take_encrypted(stream, bytes, (size_t)count);
     } else if (stream->in.len != 0) {
         stream->in.len += (size_t)count;
         take_own(stream);
     } else {
         take_shared(stream, bytes, (size_t)count);
     }
-    go_on(stream);
+    after_delivery(stream);
 }
 
 void stream_start_reading(struct stream *stream)
 {
-    int status = 0;
-
     if (stream->is_reading || !stream->is_connected || !may_read(stream)) {
         return;
     }
-    status = uv_read_start(&stream->uv.stream, on_alloc, on_read);
+    int status = uv_read_start(&stream->uv.stream, on_alloc, on_read);
     stream->is_reading = status == 0;
     if (status != 0) {
-        stream_give_up(stream, STREAM_LOST, uv_strerror(status));
+        stream_fail(stream, STREAM_LOST, uv_strerror(status));
     }
 }
 
@@ -418,7 +412,7 @@ void stream_pause(struct stream *stream)
 void stream_resume(struct stream *stream)
 {
     stream->is_paused = false;
-    stream_note_resumed(stream);
+    stream_schedule_input(stream);
 }
 
 void stream_end(struct stream *stream)
@@ -427,7 +421,7 @@ void stream_end(struct stream *stream)
     if (!may_read(stream)) {
         stop_reading(stream);
     }
-    stream_note_change(stream);
+    stream_schedule_flush(stream);
 }
 
 /* ---- hub ---- */
@@ -465,7 +459,7 @@ void stream_hub_resume(struct stream_hub *hub)
         TAILQ_REMOVE(&hub->resumed, stream, in_resumed);
         stream->is_resumed = false;
         take_own(stream);
-        go_on(stream);
+        after_delivery(stream);
         stream = TAILQ_FIRST(&hub->resumed); /* a callback may have removed any other stream */
     }
 }
@@ -479,7 +473,7 @@ bool stream_hub_flush(struct stream_hub *hub)
     while ((stream = TAILQ_FIRST(&hub->changed)) != NULL && !stream_is_time_over(stream)) {
         TAILQ_REMOVE(&hub->changed, stream, in_changed);
         stream->is_changed = false;
-        note_time(hub);
+        start_time_budget(hub);
         stream_flush(stream);
     }
     hub->turn_end_ns = 0;

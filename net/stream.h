@@ -35,7 +35,7 @@ struct stream_hub {
     struct buffer plain;        /* shared buffer for decrypted input */
     size_t count;               /* streams that are not yet freed */
     size_t large_bytes;         /* unsent bytes of stream_send_large */
-    bool is_busy;               /* something happened since the last stream_hub_flush began */
+    bool is_busy;               /* a stream had an event since the last stream_hub_flush began */
     bool is_suspended;          /* set by the owner: only urgent streams deliver frames */
     uint64_t turn;              /* the number of the turn */
     uint64_t turn_ns;           /* time budget of each part of a turn: STREAM_TURN_NS */
@@ -104,7 +104,7 @@ struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *t
 
 /* ---- TLS ---- */
 
-/* Right after stream_accept: the other side may begin with TLS. `server` outlives the stream. */
+/* Call right after stream_accept: the other side may begin with TLS. `server` outlives the stream. */
 void stream_offer_tls(struct stream *stream, const struct tls_server *server);
 
 /* Switches both sides to TLS, after the output queued so far and after the current frame. This side is the dialer
@@ -132,7 +132,7 @@ void stream_send_now(struct stream *stream);
  * they count in hub->large_bytes instead of against SEND_QUEUE_BYTES_MAX. */
 void stream_send_large(struct stream *stream, size_t bytes);
 
-/* Bytes sent but not yet taken by the kernel. */
+/* Bytes queued but not yet taken by the kernel. */
 size_t stream_unsent_bytes(const struct stream *stream);
 /* True if so much output is unsent that no frames are delivered. */
 bool stream_is_backlogged(const struct stream *stream);

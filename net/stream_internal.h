@@ -1,26 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Declarations shared by stream.c (life, reading, the hub), stream_open.c (accepting and dialing), stream_write.c
- * (sending). Private to these files. "Sealed" means encrypted.
+ * Declarations shared by stream.c (closing, reading, the hub), stream_open.c (accepting and dialing), stream_write.c
+ * (sending). Private to these files.
  */
 #pragma once
 
 #include "common/limits.h"
 #include "net/stream.h"
 
-#define KEEP_BYTES (64u * KIB) /* empty buffers above this are freed */
-
 /* Invariants:
  *   1. At most one write request is under way; later output gathers in `out`.
  *   2. The struct is freed when its socket and `resolve.answered` are closed, nowhere else.
- *   3. After `broken`, stream_end or stream_close no frame is handed over.
+ *   3. After `broken`, stream_end or stream_close no frame is delivered.
  *   4. A partial frame is stored in `in`, decrypted; a stream without one needs no buffer of its own.
- *   5. While more than BACKLOG_BYTES are unsent no further frame is handed over. A peer that does not read its answers
+ *   5. While more than BACKLOG_BYTES are unsent no further frame is delivered. A peer that does not read its answers
  *      has to wait, so only unsolicited messages can fill the queue.
  *   6. Under any load, each of the three parts of a turn (resumed input, output, new input) ends after
  *      hub->turn_ns. The remaining work waits for the next turn, oldest first.
- *   7. With TLS, output is encrypted from `out` into `sealed` and then written. Nothing from `out` is sent before both
- *      sides have proved the key. */
+ *   7. With TLS, output is encrypted from `out` into `encrypted` and then written. Nothing from `out` is sent before
+ *      both sides have proved the key. */
 struct stream {
     struct stream_hub *hub;
     const struct stream_events *events;
@@ -42,9 +40,9 @@ struct stream {
     struct buffer writing;               /* bytes of the running write request */
     /* bytes of `writing` that the kernel took before the request */
     size_t written;
-    struct buffer sealed; /* bytes ready for the wire */
+    struct buffer encrypted; /* bytes ready for the wire */
     struct buffer out;
-    size_t out_sealed; /* leading bytes of `out` that are already in `sealed` */
+    size_t out_encrypted; /* leading bytes of `out` that are already in `encrypted` */
     struct buffer in;
     size_t large_bytes;    /* bytes declared with stream_send_large */
     uint64_t handed_bytes; /* total given to the kernel or to libuv */
@@ -54,20 +52,20 @@ struct stream {
     bool is_unix;
     bool resolving; /* `resolve.answered` is open */
     bool is_connected;
-    bool is_dialed;      /* from stream_dial, and `connected` has not been called yet */
-    bool is_tls_next;    /* TLS begins after the current frame */
-    bool is_secured;     /* the handshake is done */
-    bool has_sent_close; /* we have sent TLS close_notify */
-    bool has_heard_end;  /* the other side has sent close_notify */
+    bool is_dialed;          /* from stream_dial, and `connected` has not been called yet */
+    bool is_tls_next;        /* TLS begins after the current frame */
+    bool is_secured;         /* the handshake is done */
+    bool has_sent_close;     /* we have sent TLS close_notify */
+    bool has_received_close; /* the other side has sent close_notify */
     bool is_reading;
     bool is_writing;
-    bool is_changed;    /* in hub->changed */
-    bool is_resumed;    /* in hub->resumed */
-    bool is_late;       /* the read was skipped because the turn ran out of time */
-    bool is_paused;     /* the owner has called stream_pause */
-    bool is_backlogged; /* too much output is unsent: no frames are delivered (invariant 5) */
-    bool no_memory;     /* no memory for output: breaks at the next flush */
-    bool is_full;       /* output exceeds SEND_QUEUE_BYTES_MAX: breaks at the next flush */
+    bool is_changed;      /* in hub->changed */
+    bool is_resumed;      /* in hub->resumed */
+    bool is_read_skipped; /* the read was skipped because the turn ran out of time */
+    bool is_paused;       /* the owner has called stream_pause */
+    bool is_backlogged;   /* too much output is unsent: no frames are delivered (invariant 5) */
+    bool no_memory;       /* no memory for output: breaks at the next flush */
+    bool is_full;         /* output exceeds SEND_QUEUE_BYTES_MAX: breaks at the next flush */
     bool ending;
     bool broken;
     bool closing;
@@ -79,13 +77,13 @@ struct stream {
 bool stream_is_over(const struct stream *stream);
 
 /* Schedules the stream for the next flush. */
-void stream_note_change(struct stream *stream);
+void stream_schedule_flush(struct stream *stream);
 
 /* Schedules frame delivery for the next turn, not for the current call. */
-void stream_note_resumed(struct stream *stream);
+void stream_schedule_input(struct stream *stream);
 
-/* Marks the stream as broken and tells the owner why. Only `closed` follows. */
-void stream_give_up(struct stream *stream, enum stream_break what, const char *reason);
+/* Marks the stream as broken and tells the owner why. Only the event `closed` follows. */
+void stream_fail(struct stream *stream, enum stream_break what, const char *reason);
 
 /* Starts reading if the stream is connected and may deliver frames. */
 void stream_start_reading(struct stream *stream);
@@ -102,6 +100,9 @@ bool stream_is_time_over(const struct stream *stream);
 void stream_stop_resolving(struct stream *stream);
 
 /* ---- stream_write.c ---- */
+
+/* Frees the memory of a buffer that is empty and large. */
+void stream_trim_buffer(struct buffer *buffer);
 
 /* Writes pending output, then breaks or closes the stream, or resumes its input, as needed. */
 void stream_flush(struct stream *stream);

@@ -13,20 +13,19 @@
 #include "common/check.h"
 #include "net/stream_internal.h"
 
-#define KEEPALIVE_SECOND 30u
+#define KEEPALIVE_S 30u
 
 static struct stream *stream_new(struct stream_hub *hub, bool is_unix,
                                  const struct stream_events *events, void *arg)
 {
     struct stream *stream = calloc(1, sizeof(*stream));
-    int status = 0;
 
     if (stream == NULL) {
         return NULL;
     }
     *stream = (struct stream){.hub = hub, .events = events, .arg = arg, .is_unix = is_unix};
-    status = is_unix ? uv_pipe_init(hub->loop, &stream->uv.pipe, 0)
-                     : uv_tcp_init(hub->loop, &stream->uv.tcp);
+    int status = is_unix ? uv_pipe_init(hub->loop, &stream->uv.pipe, 0)
+                         : uv_tcp_init(hub->loop, &stream->uv.tcp);
     if (status != 0) {
         free(stream);
         return NULL;
@@ -42,7 +41,7 @@ static void set_up_socket(struct stream *stream)
     if (!stream->is_unix) {
         /* Send answers without delay. A failure is harmless. */
         (void)uv_tcp_nodelay(&stream->uv.tcp, 1);
-        (void)uv_tcp_keepalive(&stream->uv.tcp, 1, KEEPALIVE_SECOND);
+        (void)uv_tcp_keepalive(&stream->uv.tcp, 1, KEEPALIVE_S);
     }
 }
 
@@ -59,13 +58,12 @@ struct stream *stream_accept(struct stream_hub *hub, int fd, const struct stream
 {
     bool is_unix = is_unix_socket(fd);
     struct stream *stream = stream_new(hub, is_unix, events, arg);
-    int status = 0;
 
     if (stream == NULL) {
         (void)close(fd);
         return NULL;
     }
-    status = is_unix ? uv_pipe_open(&stream->uv.pipe, fd) : uv_tcp_open(&stream->uv.tcp, fd);
+    int status = is_unix ? uv_pipe_open(&stream->uv.pipe, fd) : uv_tcp_open(&stream->uv.tcp, fd);
     if (status == 0) {
         set_up_socket(stream);
     } else {
@@ -74,7 +72,7 @@ struct stream *stream_accept(struct stream_hub *hub, int fd, const struct stream
     }
     /* Failures are reported at the next flush: this function raises no events. */
     stream_start_reading(stream);
-    stream_note_change(stream);
+    stream_schedule_flush(stream);
     return stream;
 }
 
@@ -85,8 +83,8 @@ static void begin_handshake(struct stream *stream)
 {
     struct buffer nothing = {0};
 
-    (void)tls_take(stream->tls, NULL, 0, &nothing, &stream->sealed);
-    stream_note_change(stream);
+    (void)tls_take(stream->tls, NULL, 0, &nothing, &stream->encrypted);
+    stream_schedule_flush(stream);
 }
 
 void stream_offer_tls(struct stream *stream, const struct tls_server *server)
@@ -97,14 +95,14 @@ void stream_offer_tls(struct stream *stream, const struct tls_server *server)
 void stream_begin_tls(struct stream *stream, const struct tls_psk *key,
                       const struct tls_server *server)
 {
-    CHECK(stream->tls == NULL && stream->sealed.len == 0);
+    CHECK(stream->tls == NULL && stream->encrypted.len == 0);
     stream->tls = key != NULL ? tls_new_client(key) : tls_new_server(server);
     stream->is_tls_next = true;
     if (stream->tls == NULL) {
         stream_send_end(stream, ERR_MEMORY);
         return;
     }
-    stream->sealed = stream->out; /* earlier output goes out unencrypted */
+    stream->encrypted = stream->out; /* earlier output goes out unencrypted */
     stream->out = (struct buffer){0};
     if (key != NULL) {
         begin_handshake(stream);
@@ -122,7 +120,7 @@ static void on_connect(uv_connect_t *request, int status)
     }
     stream->hub->is_busy = true;
     if (status != 0) {
-        stream_give_up(stream, STREAM_CONNECT_FAILED, uv_strerror(status));
+        stream_fail(stream, STREAM_CONNECT_FAILED, uv_strerror(status));
         return;
     }
     set_up_socket(stream);
@@ -190,7 +188,7 @@ static void on_resolved(uv_async_t *answered)
     }
     stream_stop_resolving(stream);
     if (status != 0) {
-        stream_give_up(stream, STREAM_CONNECT_FAILED, uv_strerror(status));
+        stream_fail(stream, STREAM_CONNECT_FAILED, uv_strerror(status));
     }
 }
 
@@ -198,7 +196,6 @@ static int dial_host(struct stream *stream, const char *host, uint16_t port)
 {
     struct sockaddr_in v4;
     struct sockaddr_in6 v6;
-    int status = 0;
 
     if (uv_ip4_addr(host, port, &v4) == 0) {
         return dial_address(stream, (const struct sockaddr *)&v4);
@@ -206,7 +203,7 @@ static int dial_host(struct stream *stream, const char *host, uint16_t port)
     if (uv_ip6_addr(host, port, &v6) == 0) {
         return dial_address(stream, (const struct sockaddr *)&v6);
     }
-    status = uv_async_init(stream->hub->loop, &stream->resolve.answered, on_resolved);
+    int status = uv_async_init(stream->hub->loop, &stream->resolve.answered, on_resolved);
     if (status != 0) {
         return status;
     }
@@ -238,7 +235,7 @@ struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *t
     }
     stream->dial_status = dial_host(stream, to->host, to->port);
     if (stream->dial_status != 0) {
-        stream_note_change(stream);
+        stream_schedule_flush(stream);
     }
     return stream;
 }

@@ -2,13 +2,14 @@
  *
  * The output side of a stream: collects output during a turn, encrypts it and hands it to libuv.
  */
-#include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "net/stream_internal.h"
 
-#define BACKLOG_BYTES (1u * MIB)
-#define SEAL_BYTES    (256u * KIB) /* bytes encrypted at a time */
+#define KEEP_BYTES    (64u * KIB)  /* larger buffers are freed when they are empty */
+#define BACKLOG_BYTES (1u * MIB)   /* see invariant 5 */
+#define ENCRYPT_BYTES (256u * KIB) /* bytes encrypted at a time */
 
 void stream_forget_large(struct stream *stream)
 {
@@ -29,7 +30,7 @@ struct buffer *stream_send_begin(struct stream *stream)
     }
     if (is_overfull(stream)) {
         stream->is_full = true;
-        stream_note_change(stream);
+        stream_schedule_flush(stream);
         return NULL;
     }
     return &stream->out;
@@ -43,7 +44,7 @@ void stream_send_large(struct stream *stream, size_t bytes)
 
 size_t stream_unsent_bytes(const struct stream *stream)
 {
-    return stream->out.len - stream->out_sealed + stream->sealed.len + stream->writing.len -
+    return stream->out.len - stream->out_encrypted + stream->encrypted.len + stream->writing.len -
            stream->written;
 }
 
@@ -65,7 +66,7 @@ bool stream_moves(struct stream *stream, bool *out_is_slow)
 
 /* ---- writing ---- */
 
-static void drop_empty(struct buffer *buffer)
+void stream_trim_buffer(struct buffer *buffer)
 {
     if (buffer->len == 0 && buffer->capacity > KEEP_BYTES) {
         buffer_done(buffer);
@@ -73,21 +74,21 @@ static void drop_empty(struct buffer *buffer)
 }
 
 /* Encrypts the next bytes. False: no memory. */
-static bool seal(struct stream *stream)
+static bool encrypt_next(struct stream *stream)
 {
     struct buffer *out = &stream->out;
-    size_t count = out->len - stream->out_sealed;
+    size_t count = MIN(out->len - stream->out_encrypted, ENCRYPT_BYTES);
 
-    count = count < SEAL_BYTES ? count : SEAL_BYTES;
-    if (tls_send(stream->tls, out->data + stream->out_sealed, count, &stream->sealed) != ERR_OK) {
+    if (tls_send(stream->tls, out->data + stream->out_encrypted, count, &stream->encrypted) !=
+        ERR_OK) {
         return false;
     }
-    stream->out_sealed += count;
+    stream->out_encrypted += count;
     /* Move the rest only when it is shorter than the consumed part. */
-    if (stream->out_sealed > out->len / 2) {
-        buffer_consume(out, stream->out_sealed);
-        stream->out_sealed = 0;
-        drop_empty(out);
+    if (stream->out_encrypted > out->len / 2) {
+        buffer_consume(out, stream->out_encrypted);
+        stream->out_encrypted = 0;
+        stream_trim_buffer(out);
     }
     return true;
 }
@@ -103,10 +104,10 @@ void stream_send_end(struct stream *stream, enum err err)
 {
     stream->no_memory = stream->no_memory || err != ERR_OK;
     while (!stream->no_memory && needs_own_records(stream) &&
-           stream->out_sealed < stream->out.len) {
-        stream->no_memory = !seal(stream);
+           stream->out_encrypted < stream->out.len) {
+        stream->no_memory = !encrypt_next(stream);
     }
-    stream_note_change(stream);
+    stream_schedule_flush(stream);
 }
 
 /* The buffer with the bytes that are to be written next. Sets no_memory if they cannot be encrypted. */
@@ -115,10 +116,11 @@ static struct buffer *find_next(struct stream *stream)
     if (stream->tls == NULL) {
         return &stream->out;
     }
-    if (stream->sealed.len == 0 && stream->is_secured && stream->out.len != 0 && !seal(stream)) {
+    if (stream->encrypted.len == 0 && stream->is_secured && stream->out.len != 0 &&
+        !encrypt_next(stream)) {
         stream->no_memory = true;
     }
-    return &stream->sealed;
+    return &stream->encrypted;
 }
 
 void stream_send_now(struct stream *stream)
@@ -134,7 +136,7 @@ void stream_send_now(struct stream *stream)
     if (written > 0) {
         stream->handed_bytes += (size_t)written;
         buffer_consume(next, (size_t)written);
-        drop_empty(next);
+        stream_trim_buffer(next);
     }
 }
 
@@ -145,12 +147,12 @@ static void on_written(uv_write_t *request, int status)
     stream->is_writing = false;
     buffer_clear(&stream->writing);
     stream->written = 0;
-    drop_empty(&stream->writing);
+    stream_trim_buffer(&stream->writing);
     if (stream_is_over(stream)) {
         return;
     }
     if (status != 0) {
-        stream_give_up(stream, STREAM_LOST, uv_strerror(status));
+        stream_fail(stream, STREAM_LOST, uv_strerror(status));
     } else {
         stream_flush(stream);
     }
@@ -160,19 +162,17 @@ static void on_written(uv_write_t *request, int status)
 static void write_rest(struct stream *stream, struct buffer *bytes, size_t written)
 {
     struct buffer empty = stream->writing;
-    uv_buf_t rest = {0};
-    int status = 0;
 
     CHECK(!stream->is_writing && empty.len == 0);
     stream->writing = *bytes;
     *bytes = empty;
     stream->write.data = stream;
     stream->written = written;
-    rest = uv_buf_init((char *)stream->writing.data + written,
-                       (unsigned)(stream->writing.len - written));
-    status = uv_write(&stream->write, &stream->uv.stream, &rest, 1, on_written);
+    uv_buf_t rest = uv_buf_init((char *)stream->writing.data + written,
+                                (unsigned)(stream->writing.len - written));
+    int status = uv_write(&stream->write, &stream->uv.stream, &rest, 1, on_written);
     if (status != 0) {
-        stream_give_up(stream, STREAM_LOST, uv_strerror(status));
+        stream_fail(stream, STREAM_LOST, uv_strerror(status));
         return;
     }
     stream->is_writing = true;
@@ -182,38 +182,35 @@ static void write_now(struct stream *stream, struct buffer *bytes)
 {
     uv_buf_t all = uv_buf_init((char *)bytes->data, (unsigned)bytes->len);
     int status = uv_try_write(&stream->uv.stream, &all, 1);
-    size_t written = 0;
 
     if (status < 0 && status != UV_EAGAIN) {
-        stream_give_up(stream, STREAM_LOST, uv_strerror(status));
+        stream_fail(stream, STREAM_LOST, uv_strerror(status));
         return;
     }
-    written = status > 0 ? (size_t)status : 0;
+    size_t written = status > 0 ? (size_t)status : 0;
     stream->handed_bytes += bytes->len;
     if (written < bytes->len) {
         write_rest(stream, bytes, written);
     } else {
         buffer_clear(bytes);
-        drop_empty(bytes);
+        stream_trim_buffer(bytes);
     }
 }
 
 static void write_all(struct stream *stream)
 {
-    struct buffer *next = NULL;
-
     while (stream->is_connected && !stream->is_writing && !stream_is_over(stream)) {
-        next = find_next(stream);
+        struct buffer *next = find_next(stream);
         if (stream->no_memory) {
-            stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
+            stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
             return;
         }
         if (next->len == 0) {
             return;
         }
         write_now(stream, next);
-        if (next == &stream->sealed && stream_is_time_over(stream)) {
-            stream_note_change(stream);
+        if (next == &stream->encrypted && stream_is_time_over(stream)) {
+            stream_schedule_flush(stream);
             return;
         }
     }
@@ -224,7 +221,7 @@ static void finish(struct stream *stream)
 {
     if (stream->tls != NULL && !stream->has_sent_close) {
         stream->has_sent_close = true;
-        tls_end(stream->tls, &stream->sealed);
+        tls_end(stream->tls, &stream->encrypted);
         write_all(stream);
     }
     if (stream_unsent_bytes(stream) == 0) {
@@ -238,11 +235,11 @@ void stream_flush(struct stream *stream)
         return;
     }
     if (stream->dial_status != 0) {
-        stream_give_up(stream, STREAM_CONNECT_FAILED, uv_strerror(stream->dial_status));
+        stream_fail(stream, STREAM_CONNECT_FAILED, uv_strerror(stream->dial_status));
         return;
     }
     if (stream->no_memory) {
-        stream_give_up(stream, STREAM_NO_MEMORY, "out of memory");
+        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
         return;
     }
     write_all(stream);
@@ -250,7 +247,7 @@ void stream_flush(struct stream *stream)
         return;
     }
     if (stream->is_full || is_overfull(stream)) {
-        stream_give_up(stream, STREAM_FULL, "the other side does not read its messages");
+        stream_fail(stream, STREAM_FULL, "the other side does not read its messages");
         return;
     }
     if (stream->ending && stream_unsent_bytes(stream) == 0) {
@@ -262,6 +259,6 @@ void stream_flush(struct stream *stream)
     }
     if (stream->is_backlogged && !stream_is_backlogged(stream)) {
         stream->is_backlogged = false;
-        stream_note_resumed(stream);
+        stream_schedule_input(stream);
     }
 }

@@ -6,7 +6,6 @@
  *   1. OpenSSL takes all bytes of a call before the call returns. It buffers a partial record itself.
  *   2. The dialing side is secured only by a key that both sides have proved; it accepts no certificate.
  */
-#include <ctype.h>
 #include <openssl/err.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -14,6 +13,7 @@
 #include <string.h>
 
 #include "common/check.h"
+#include "common/parse.h"
 #include "net/tls_internal.h"
 
 #define RECORD_BYTES SSL3_RT_MAX_PLAIN_LENGTH
@@ -101,17 +101,6 @@ static int on_use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **out_
     return *out != NULL;
 }
 
-/* Validates a key name, which is untrusted input and goes into the log. */
-static bool is_name(const unsigned char *name, size_t len)
-{
-    for (size_t i = 0; i < len; i++) {
-        if (isalnum(name[i]) == 0 && (name[i] == 0 || strchr("._-@", name[i]) == NULL)) {
-            return false;
-        }
-    }
-    return len != 0 && len <= KEY_NAME_BYTES_MAX;
-}
-
 /* The accepting side looks up the key. */
 static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESSION **out)
 {
@@ -120,7 +109,7 @@ static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESS
 
     *out = NULL;
     tls->psk = (struct tls_psk){.name = ""};
-    if (is_name(name, len)) {
+    if (parse_is_key_name(name, len)) { /* the name is untrusted input and goes into the log */
         memcpy(tls->psk.name, name, len);
         if (tls->server->find(tls->server->arg, tls->psk.name, &found)) {
             *out = session_of(ssl, &found);
@@ -185,12 +174,11 @@ static void make_shared(void)
     }
 }
 
-/* ---- life ---- */
+/* ---- new and free ---- */
 
 static struct tls *tls_new(const struct tls_server *server)
 {
     struct tls *tls = calloc(1, sizeof(*tls));
-    BIO *bio = NULL;
 
     (void)pthread_once(&shared.once, make_shared);
     if (tls == NULL || shared.client == NULL || shared.server == NULL) {
@@ -203,7 +191,7 @@ static struct tls *tls_new(const struct tls_server *server)
         tls->ssl =
             SSL_new(server->certificates != NULL ? server->certificates->context : shared.server);
     }
-    bio = BIO_new(shared.method);
+    BIO *bio = BIO_new(shared.method);
     if (tls->ssl == NULL || bio == NULL || SSL_set_app_data(tls->ssl, tls) != 1) {
         (void)BIO_free(bio);
         SSL_free(tls->ssl);
@@ -319,18 +307,17 @@ static void explain(struct tls *tls)
 /* Handles an unsuccessful OpenSSL call. */
 static void handle_result(struct tls *tls, int result)
 {
-    switch (SSL_get_error(tls->ssl, result)) {
-    case SSL_ERROR_WANT_READ:
+    int error = SSL_get_error(tls->ssl, result);
+
+    if (error == SSL_ERROR_WANT_READ) {
         return;
-    case SSL_ERROR_ZERO_RETURN:
+    }
+    if (error == SSL_ERROR_ZERO_RETURN) {
         tls->state = TLS_ENDED;
-        return;
-    default:
-        if (tls->is_unknown) {
-            refuse_unknown(tls);
-        } else {
-            explain(tls);
-        }
+    } else if (tls->is_unknown) {
+        refuse_unknown(tls);
+    } else {
+        explain(tls);
     }
 }
 
@@ -342,9 +329,8 @@ static void run_handshake(struct tls *tls)
 
     if (result != 1) {
         handle_result(tls, result);
-        /* the server did not prove the key (invariant 2) */
     } else if (tls->server == NULL && SSL_session_reused(tls->ssl) != 1) {
-        fail(tls, "it does not know the key", true);
+        fail(tls, "it does not know the key", true); /* invariant 2 */
     } else {
         tls->state = TLS_SECURED;
         OPENSSL_cleanse(tls->psk.secret, sizeof(tls->psk.secret));
@@ -355,13 +341,11 @@ static void take_records(struct tls *tls, struct buffer *plain)
 {
     while (tls->state == TLS_SECURED) {
         uint8_t *room = buffer_reserve(plain, RECORD_BYTES);
-        int count = 0;
-
         if (room == NULL) {
             fail(tls, "out of memory", false);
             return;
         }
-        count = SSL_read(tls->ssl, room, RECORD_BYTES);
+        int count = SSL_read(tls->ssl, room, RECORD_BYTES);
         if (count > 0) {
             plain->len += (size_t)count;
         } else {
@@ -408,9 +392,14 @@ enum err tls_send(struct tls *tls, const void *bytes, size_t len, struct buffer 
     return tls->state != TLS_FAILED ? ERR_OK : ERR_MEMORY;
 }
 
+static bool is_established(const struct tls *tls)
+{
+    return tls->state == TLS_SECURED || tls->state == TLS_ENDED;
+}
+
 void tls_end(struct tls *tls, struct buffer *out)
 {
-    if (tls->state == TLS_SECURED || tls->state == TLS_ENDED) {
+    if (is_established(tls)) {
         ERR_clear_error();
         tls->to = out;
         (void)SSL_shutdown(tls->ssl);
@@ -420,14 +409,14 @@ void tls_end(struct tls *tls, struct buffer *out)
 
 const char *tls_key_name(const struct tls *tls)
 {
-    return tls->state == TLS_SECURED || tls->state == TLS_ENDED ? tls->psk.name : "";
+    return is_established(tls) ? tls->psk.name : "";
 }
 
 enum err tls_subject(const struct tls *tls, struct buffer *out)
 {
     X509 *certificate = SSL_get0_peer_certificate(tls->ssl);
 
-    return certificate != NULL && (tls->state == TLS_SECURED || tls->state == TLS_ENDED)
+    return certificate != NULL && is_established(tls)
                ? tls_append_name(X509_get_subject_name(certificate), out)
                : ERR_OK;
 }

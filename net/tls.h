@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One side of a TLS connection as bytes in and bytes out: no socket, no loop. TLS 1.3 with a pre-shared key (RFC
+ * One side of a TLS connection on byte buffers, without a socket or loop. TLS 1.3 with a pre-shared key (RFC
  * 8446, 2.2), which authenticates both sides. Each connection has its own secrets (psk_dhe_ke), so a key that leaks
  * later cannot decrypt recorded traffic. There are no early data, tickets or resumed sessions: a ticket would outlive
  * its key.

@@ -12,7 +12,7 @@
 
 /* ---- files ---- */
 
-static enum err complain(const char *file, const char *what, struct buffer *error)
+static enum err describe_failure(const char *file, const char *what, struct buffer *error)
 {
     unsigned long first = ERR_peek_error();
     const char *reason = ERR_reason_error_string(ERR_peek_last_error());
@@ -57,7 +57,8 @@ static enum err read_key(SSL_CTX *context, const char *key, struct buffer *error
         return ERR_CONFIG;
     }
     return is_read ? ERR_OK
-                   : complain(key, "cannot read a private key that matches the certificate", error);
+                   : describe_failure(key, "cannot read a private key that matches the certificate",
+                                      error);
 }
 
 static enum err read_files(SSL_CTX *context, const char *certificate, const char *key,
@@ -68,7 +69,7 @@ static enum err read_files(SSL_CTX *context, const char *certificate, const char
     ERR_clear_error();
     SSL_CTX_set_default_passwd_cb(context, refuse_pass_phrase);
     if (SSL_CTX_use_certificate_chain_file(context, certificate) != 1) {
-        return complain(certificate, "cannot read a certificate", error);
+        return describe_failure(certificate, "cannot read a certificate", error);
     }
     enum err err = read_key(context, key, error);
     if (err != ERR_OK) {
@@ -77,7 +78,7 @@ static enum err read_files(SSL_CTX *context, const char *certificate, const char
     names = SSL_load_client_CA_file(authorities);
     if (names == NULL || SSL_CTX_load_verify_file(context, authorities) != 1) {
         sk_X509_NAME_pop_free(names, X509_NAME_free);
-        return complain(authorities, "cannot read any certificates", error);
+        return describe_failure(authorities, "cannot read any certificates", error);
     }
     SSL_CTX_set_client_CA_list(context, names);
     return ERR_OK;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Between tls.c and tls_certificates.c. Nobody else includes this.
+ * Declarations shared by tls.c and tls_certificates.c. Private to these files.
  */
 #pragma once
 
