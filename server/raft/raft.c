@@ -46,12 +46,12 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_start 
     raft->members_before_index = start->members_before_index;
     raft_progress_update(raft);
     raft_election_reset(raft);
-    raft->reads.request =
-        raft_random(raft) >> 1; /* differs from numbers before a restart; never overflows */
+    /* The number differs from those used before a restart, and never overflows. */
+    raft->reads.request = raft_random(raft) >> 1;
     if (raft->self_voter && !raft->is_joint && raft_members_voters(&raft->members) == 1) {
         raft->election_deadline_ms = raft->now_ms; /* the only voter need not wait */
     }
-    raft->term_reported = raft->term;
+    raft->known.term = raft->term;
     return raft;
 }
 
@@ -63,7 +63,7 @@ void raft_free(struct raft *raft)
     raft_outbox_done(&raft->out);
     raft_outbox_done(&raft->deferred);
     raft_log_done(&raft->log);
-    raft_reads_done(&raft->reads);
+    free(raft->reads.ring);
     free(raft->done_reads);
     free(raft->save);
     free(raft);
@@ -139,30 +139,16 @@ static bool message_is_valid(const struct raft *raft, const struct raft_message 
 /* Handles a message of a newer term. False if the message is to be ignored. */
 static bool enter_newer_term(struct raft *raft, const struct raft_message *message)
 {
-    switch (message->type) {
-    case RAFT_MSG_PREVOTE:
-        return true; /* a pre-vote names a term that has not begun */
-    case RAFT_MSG_PREVOTE_ANSWER:
-        if (!message->reject) {
-            return true; /* a granted pre-vote names that future term too */
-        }
-        break;
-    case RAFT_MSG_VOTE:
-        if (raft_election_is_sticky(raft) && !message->force) {
-            return false;
-        }
-        break;
-    case RAFT_MSG_VOTE_ANSWER:
-    case RAFT_MSG_APPEND:
-    case RAFT_MSG_APPEND_ANSWER:
-    case RAFT_MSG_HEARTBEAT:
-    case RAFT_MSG_HEARTBEAT_ANSWER:
-    case RAFT_MSG_READ_INDEX:
-    case RAFT_MSG_READ_INDEX_ANSWER:
-    case RAFT_MSG_TRANSFER:
-        break;
+    enum raft_message_type type = message->type;
+
+    /* A pre-vote, and the answer that grants it, name a term that has not begun. */
+    if (type == RAFT_MSG_PREVOTE || (type == RAFT_MSG_PREVOTE_ANSWER && !message->reject)) {
+        return true;
     }
-    raft_become_follower(raft, message->term, is_from_leader(message->type) ? message->from : 0);
+    if (type == RAFT_MSG_VOTE && raft_election_is_sticky(raft) && !message->force) {
+        return false;
+    }
+    raft_become_follower(raft, message->term, is_from_leader(type) ? message->from : 0);
     return true;
 }
 
@@ -170,30 +156,17 @@ static bool enter_newer_term(struct raft *raft, const struct raft_message *messa
  * never step down, and a candidate would never win. */
 static void answer_older_term(struct raft *raft, const struct raft_message *message)
 {
-    switch (message->type) {
-    case RAFT_MSG_PREVOTE:
+    if (message->type == RAFT_MSG_PREVOTE) {
         raft_on_prevote(raft, message);
-        break;
-    case RAFT_MSG_VOTE:
+    } else if (message->type == RAFT_MSG_VOTE) {
         raft_on_vote(raft, message);
-        break;
-    case RAFT_MSG_APPEND:
-    case RAFT_MSG_HEARTBEAT:
+    } else if (message->type == RAFT_MSG_APPEND || message->type == RAFT_MSG_HEARTBEAT) {
         raft_send(raft, (struct raft_message){
                             .type = RAFT_MSG_APPEND_ANSWER,
                             .to = message->from,
                             .reject = true,
                             .log_index = message->log_index,
                         });
-        break;
-    case RAFT_MSG_PREVOTE_ANSWER:
-    case RAFT_MSG_VOTE_ANSWER:
-    case RAFT_MSG_APPEND_ANSWER:
-    case RAFT_MSG_HEARTBEAT_ANSWER:
-    case RAFT_MSG_READ_INDEX:
-    case RAFT_MSG_READ_INDEX_ANSWER:
-    case RAFT_MSG_TRANSFER:
-        break;
     }
 }
 
@@ -235,12 +208,10 @@ static enum err dispatch(struct raft *raft, const struct raft_message *message)
 
 static enum err step_message(struct raft *raft, const struct raft_message *message)
 {
-    struct raft_progress *peer = NULL;
-
     if (!message_is_valid(raft, message)) {
         return ERR_MALFORMED;
     }
-    peer = raft_progress_find(raft, message->from);
+    struct raft_progress *peer = raft_progress_find(raft, message->from);
     if (peer != NULL) {
         peer->closed = false;
     }
@@ -330,8 +301,8 @@ static void step_peer_closed(struct raft *raft, uint64_t id)
         /* The peer may return with an older disk. So an entry counts for a majority, and is reported to the peer as
          * committed, only after the peer has acknowledged it again. */
         peer->match = PLANT(MATCH_KEPT, peer->match, 0);
-        /* a heartbeat reports `had` to the peer */
-        raft->heartbeat_wanted = raft->heartbeat_wanted || peer->had > 0;
+        /* a heartbeat reports `stored_index` to the peer */
+        raft->heartbeat_wanted = raft->heartbeat_wanted || peer->stored_index > 0;
     }
     raft_election_on_peer_closed(raft, id);
 }
@@ -403,11 +374,9 @@ static enum err step_event(struct raft *raft, const struct raft_event *event)
 
 enum err raft_step(struct raft *raft, const struct raft_event *event)
 {
-    enum err err = ERR_OK;
-
     CHECK_OP(event->now_ms, >=, raft->now_ms);
     raft->now_ms = event->now_ms;
-    err = step_event(raft, event);
+    enum err err = step_event(raft, event);
     return raft->no_memory ? ERR_MEMORY : err;
 }
 
@@ -430,7 +399,7 @@ void raft_status(const struct raft *raft, struct raft_status *out)
         .last_index = raft->log.last_index,
         .durable_index = raft->log.durable_index,
         .applied_index = raft->log.applied_index,
-        .lacks_entries = raft_log_lacks(&raft->log),
+        .lacks_entries = raft_log_has_loss(&raft->log),
         .members_index = raft->members_index,
         .change_ready = raft_change_is_ready(raft),
         .peer_count = raft->peer_count,
@@ -439,7 +408,8 @@ void raft_status(const struct raft *raft, struct raft_status *out)
         const struct raft_progress *peer = &raft->peer[i];
         out->peer[i] = (struct raft_peer_status){
             .id = peer->id,
-            .match_index = raft->role == RAFT_LEADER && peer->closed ? peer->had : peer->match,
+            .match_index =
+                raft->role == RAFT_LEADER && peer->closed ? peer->stored_index : peer->match,
             .next_index = peer->next,
             .snapshot = raft->role == RAFT_LEADER && peer->state == RAFT_SNAPSHOT,
             .active = raft->role == RAFT_LEADER && !peer->closed &&

@@ -100,8 +100,8 @@ enum raft_message_type {
  *   PREVOTE            also hint_index, hint_term, as in a HEARTBEAT
  *   (PRE)VOTE_ANSWER   term, reject
  *   APPEND             log_index, log_term = entry before the first; commit; entries
- *   APPEND_ANSWER      reject ? log_index = rejected prev, hint_index, hint_term : log_index =
- *                      durable match index, log_term = its term or 0; commit = the follower's, or 0
+ *   APPEND_ANSWER      rejected: log_index as in the APPEND; hint_index, hint_term = the last entry that may match
+ *                      accepted: log_index = durable match index; log_term = its term or 0; the sender's commit or 0
  *   HEARTBEAT          commit (never beyond the follower's match), context = round, or 0: no
  *                      answer; log_index = durable at the leader, if leader and receiver are a majority;
  *                      hint_index, hint_term = the last entry that the receiver once had (raft_loss.c), or 0
@@ -137,10 +137,10 @@ enum raft_event_type {
     RAFT_EV_TERM_SAVED,  /* term: the {term, vote} record of that save is durable */
     RAFT_EV_LOG_SAVED,   /* index, term of the last durable entry of one save */
     RAFT_EV_APPLIED,     /* index: applied to the tree */
-    RAFT_EV_FETCHED,     /* peer, log_term = term of the entry before the first, entries: what a
-                            fetch asked for; entry_count 0: not available (compacted) */
+    RAFT_EV_FETCHED,     /* peer, entries: the result of a fetch, empty if they are compacted;
+                            log_term: term of the entry before the first */
     RAFT_EV_PEER_CLOSED, /* peer: its connection broke; if it is the leader: pre-vote in 0-30 ms */
-    RAFT_EV_PEER_CONNECTED, /* peer: reachable again; a leader gets PEER_CLOSED instead */
+    RAFT_EV_PEER_CONNECTED, /* peer: it is reachable again; a leader gets PEER_CLOSED instead */
     RAFT_EV_TRANSFER,       /* peer: hand leadership to this voter */
     RAFT_EV_STALLED,        /* this process was itself stalled: do not campaign on old ticks */
     RAFT_EV_CHANGE,         /* members: the target, not joint; the leader takes all steps to it */

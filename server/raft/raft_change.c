@@ -43,18 +43,13 @@ void raft_members_truncated(struct raft *raft, uint64_t index)
 static void append_members(struct raft *raft, const struct raft_members *members)
 {
     struct buffer bytes = {0};
-    struct raft_entry *entry = NULL;
 
     if (raft_members_encode(members, &bytes) == ERR_OK) {
-        entry = raft_entry_new(RAFT_ENTRY_MEMBERS, bytes.data, bytes.len);
+        raft_leader_append(raft, RAFT_ENTRY_MEMBERS, bytes.data, bytes.len);
+    } else {
+        raft->no_memory = true;
     }
     buffer_done(&bytes);
-    if (entry == NULL) {
-        raft->no_memory = true;
-        return;
-    }
-    raft_leader_append(raft, entry);
-    raft_entry_unref(entry);
 }
 
 bool raft_change_is_ready(const struct raft *raft)
@@ -66,7 +61,6 @@ bool raft_change_is_ready(const struct raft *raft)
 enum err raft_change(struct raft *raft, const struct raft_members *wanted)
 {
     struct raft_members next;
-    enum err err = ERR_OK;
 
     if (raft->role != RAFT_LEADER) {
         return ERR_NOT_LEADER;
@@ -77,7 +71,7 @@ enum err raft_change(struct raft *raft, const struct raft_members *wanted)
     if (!raft_members_can_follow(&raft->members, wanted)) {
         return ERR_INVALID;
     }
-    err = raft_members_between(&raft->members, wanted, &next);
+    enum err err = raft_members_between(&raft->members, wanted, &next);
     if (err == ERR_OK) {
         append_members(raft, &next);
     }
@@ -86,12 +80,10 @@ enum err raft_change(struct raft *raft, const struct raft_members *wanted)
 
 void raft_change_finish(struct raft *raft)
 {
-    struct raft_members final;
-
     if (!raft->is_joint || !raft_leader_is_ready(raft) ||
         raft->members_index > raft->log.commit_index) {
         return;
     }
-    final = raft_members_final(&raft->members);
+    struct raft_members final = raft_members_final(&raft->members);
     append_members(raft, &final);
 }

@@ -18,7 +18,6 @@
 void *raft_grow(struct raft *raft, void *array, size_t *capacity, size_t needed, size_t size)
 {
     size_t grown = *capacity != 0 ? *capacity : CAPACITY_MIN;
-    void *moved = NULL;
 
     if (array != NULL && needed <= *capacity) {
         return array;
@@ -26,7 +25,7 @@ void *raft_grow(struct raft *raft, void *array, size_t *capacity, size_t needed,
     while (grown < needed) {
         grown *= 2;
     }
-    moved = realloc(array, grown * size);
+    void *moved = realloc(array, grown * size);
     if (moved == NULL) {
         raft->no_memory = true;
         return NULL;
@@ -48,28 +47,21 @@ void raft_outbox_done(struct raft_outbox *outbox)
 {
     raft_outbox_clear(outbox);
     free(outbox->messages);
-    free(outbox->entry_at);
     free(outbox->pool);
 }
 
 void raft_outbox_add(struct raft *raft, struct raft_outbox *outbox,
                      const struct raft_message *message)
 {
-    struct raft_message *messages = raft_grow(raft, outbox->messages, &outbox->messages_capacity,
-                                              outbox->count + 1, sizeof(*messages));
-    size_t *entry_at = raft_grow(raft, outbox->entry_at, &outbox->entry_at_capacity,
-                                 outbox->count + 1, sizeof(*entry_at));
+    struct raft_message *messages =
+        raft_grow(raft, outbox->messages, &outbox->capacity, outbox->count + 1, sizeof(*messages));
 
-    /* One array may have been reallocated even if the other could not grow. */
-    outbox->messages = messages != NULL ? messages : outbox->messages;
-    outbox->entry_at = entry_at != NULL ? entry_at : outbox->entry_at;
-    if (messages == NULL || entry_at == NULL) {
+    if (messages == NULL) {
         return;
     }
     CHECK_OP(message->entry_count, <=, outbox->pool_count);
-    messages[outbox->count] = *message;
-    entry_at[outbox->count] = outbox->pool_count - message->entry_count;
-    outbox->count++;
+    outbox->messages = messages;
+    messages[outbox->count++] = *message;
 }
 
 void raft_send_entry(struct raft *raft, struct raft_entry *entry)
@@ -155,42 +147,34 @@ static void effects_save(struct raft *raft)
     effects->truncate_index = log->truncate_index;
     effects->save = save;
     effects->save_count = count;
-    if (raft->loss_is_news) {
+    if (raft->loss_is_unsaved) {
         effects->lost_index = log->lost_index;
         effects->lost_term = log->lost_term;
     }
 }
 
-static void effects_messages(struct raft *raft)
+/* Points each message at its entries. The pool may have moved since the message was queued. */
+static void link_entries(struct raft_outbox *out)
 {
-    struct raft_outbox *out = &raft->out;
+    size_t at = 0;
 
     for (size_t i = 0; i < out->count; i++) {
         if (out->messages[i].entry_count > 0) {
-            out->messages[i].entries = &out->pool[out->entry_at[i]];
+            out->messages[i].entries = &out->pool[at];
+            at += out->messages[i].entry_count;
         }
     }
-    raft->effects.messages = out->messages;
-    raft->effects.message_count = out->count;
+    CHECK_OP(at, <=, out->pool_count);
 }
 
 static uint64_t next_deadline(const struct raft *raft)
 {
-    uint64_t deadline_ms = raft->now_ms + DEADLINE_MS_MAX;
-    uint64_t role_ms = RAFT_NEVER;
+    uint64_t deadline_ms = MIN(raft->now_ms + DEADLINE_MS_MAX, raft_reads_deadline(raft));
 
     if (raft->role == RAFT_LEADER) {
-        role_ms = raft->heartbeat_deadline_ms;
-    } else if (raft_may_campaign(raft)) {
-        role_ms = raft->election_deadline_ms;
+        return MIN(deadline_ms, raft->heartbeat_deadline_ms);
     }
-    if (role_ms < deadline_ms) {
-        deadline_ms = role_ms;
-    }
-    if (raft_reads_deadline(raft) < deadline_ms) {
-        deadline_ms = raft_reads_deadline(raft);
-    }
-    return deadline_ms;
+    return raft_may_campaign(raft) ? MIN(deadline_ms, raft->election_deadline_ms) : deadline_ms;
 }
 
 /* The last entry that is applied and, on a leader, stored by every peer. */
@@ -199,7 +183,7 @@ static uint64_t done_index(const struct raft *raft)
     uint64_t index = raft->log.applied_index;
 
     for (size_t i = 0; raft->role == RAFT_LEADER && i < raft->peer_count; i++) {
-        index = raft->peer[i].match < index ? raft->peer[i].match : index;
+        index = MIN(index, raft->peer[i].match);
     }
     return index;
 }
@@ -216,53 +200,45 @@ const struct raft_effects *raft_effects(struct raft *raft)
         raft_follower_flush(raft);
         raft_reads_flush(raft);
     }
-    *effects = (struct raft_effects){0};
+    link_entries(&raft->out);
+    *effects = (struct raft_effects){
+        .messages = raft->out.messages,
+        .message_count = raft->out.count,
+        .fetches = raft->fetches,
+        .fetch_count = raft->fetch_count,
+        .snapshots = raft->snapshots,
+        .snapshot_count = raft->snapshot_count,
+        .reads = raft->done_reads,
+        .read_count = raft->done_read_count,
+        .apply_index =
+            PLANT(APPLY_UNSYNCED, log->commit_index, MIN(log->commit_index, log->durable_index)),
+        .role_changed = raft->role != raft->known.role || raft->leader != raft->known.leader ||
+                        raft->term != raft->known.term,
+        .deadline_ms = next_deadline(raft),
+    };
     effects_save(raft);
-    effects_messages(raft);
-    effects->fetches = raft->fetches;
-    effects->fetch_count = raft->fetch_count;
-    effects->snapshots = raft->snapshots;
-    effects->snapshot_count = raft->snapshot_count;
-    effects->reads = raft->done_reads;
-    effects->read_count = raft->done_read_count;
-    effects->apply_index = PLANT(APPLY_UNSYNCED, true, log->commit_index < log->durable_index)
-                               ? log->commit_index
-                               : log->durable_index;
-    effects->role_changed = raft->role != raft->role_reported ||
-                            raft->leader != raft->leader_reported ||
-                            raft->term != raft->term_reported;
-    effects->deadline_ms = next_deadline(raft);
     raft->reported = (struct raft_reported){
         .is_open = true,
         .pool_count = raft->out.pool_count,
         .truncations = log->truncations,
-        .role = raft->role,
-        .leader = raft->leader,
-        .term = raft->term,
+        .view = {.role = raft->role, .leader = raft->leader, .term = raft->term},
     };
     return effects;
 }
 
-/* Removes the reported messages. Messages added since then stay for the next turn. */
-static void outbox_taken(struct raft_outbox *out, size_t message_count, size_t pool_count)
+/* Removes the first `reported` elements of an array. Elements added since raft_effects stay for the next turn. */
+static void drop_first(void *array, size_t *count, size_t reported, size_t size)
 {
-    for (size_t i = 0; i < pool_count; i++) {
-        raft_entry_unref(out->pool[i]);
-    }
-    out->count -= message_count;
-    out->pool_count -= pool_count;
-    if (out->pool_count > 0) {
-        memmove(out->pool, out->pool + pool_count, out->pool_count * sizeof(*out->pool));
-    }
-    for (size_t i = 0; i < out->count; i++) {
-        out->messages[i] = out->messages[i + message_count];
-        out->entry_at[i] = out->entry_at[i + message_count] - pool_count;
+    *count -= reported;
+    if (*count > 0) {
+        memmove(array, (uint8_t *)array + reported * size, *count * size);
     }
 }
 
 void raft_effects_done(struct raft *raft)
 {
     const struct raft_effects *effects = &raft->effects;
+    struct raft_outbox *out = &raft->out;
 
     if (!raft->reported.is_open) {
         return;
@@ -273,23 +249,20 @@ void raft_effects_done(struct raft *raft)
         raft->record_term = effects->term;
         raft->record_vote = effects->vote;
     }
-    raft->loss_is_news = raft->loss_is_news && effects->lost_index == 0;
+    raft->loss_is_unsaved = raft->loss_is_unsaved && effects->lost_index == 0;
     if (effects->save_count > 0) {
         /* The log was not truncated since raft_effects (invariant 3 of raft.c). */
         CHECK_OP(raft->reported.truncations, ==, raft->log.truncations);
         raft_log_submitted(&raft->log, effects->save_count);
     }
-    outbox_taken(&raft->out, effects->message_count, raft->reported.pool_count);
-    raft->fetch_count -= effects->fetch_count;
-    memmove(raft->fetches, raft->fetches + effects->fetch_count,
-            raft->fetch_count * sizeof(raft->fetches[0]));
-    raft->snapshot_count = 0; /* only raft_effects adds snapshots */
-    raft->done_read_count -= effects->read_count;
-    if (raft->done_read_count > 0) {
-        memmove(raft->done_reads, raft->done_reads + effects->read_count,
-                raft->done_read_count * sizeof(raft->done_reads[0]));
+    for (size_t i = 0; i < raft->reported.pool_count; i++) {
+        raft_entry_unref(out->pool[i]);
     }
-    raft->role_reported = raft->reported.role;
-    raft->leader_reported = raft->reported.leader;
-    raft->term_reported = raft->reported.term;
+    drop_first(out->pool, &out->pool_count, raft->reported.pool_count, sizeof(*out->pool));
+    drop_first(out->messages, &out->count, effects->message_count, sizeof(*out->messages));
+    drop_first(raft->fetches, &raft->fetch_count, effects->fetch_count, sizeof(*raft->fetches));
+    drop_first(raft->done_reads, &raft->done_read_count, effects->read_count,
+               sizeof(*raft->done_reads));
+    raft->snapshot_count = 0; /* only raft_effects adds snapshots */
+    raft->known = raft->reported.view;
 }

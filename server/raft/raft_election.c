@@ -2,14 +2,14 @@
  *
  * Elections: when a replica campaigns, and which candidate gets its vote. The winner continues in raft_replicate.c.
  *
- *                 time over, own log durable        majority would vote
+ *                 timeout, own log durable          majority would vote
  *     FOLLOWER ----------------------> PRE_CANDIDATE -----------------> CANDIDATE
  *        ^  ^                               |                             |    |
  *        |  +--- leader heard, refused -----+-----------------------------+    | majority voted
  *        |                                                                     v
  *        +----- newer term, or no majority heard for election_max_ms ------ LEADER
  *
- * A candidate asked by its leader (transfer) goes from FOLLOWER to CANDIDATE at once.
+ * In a leadership transfer, the chosen follower becomes a CANDIDATE at once.
  *
  * Rules, each for its own kind of fault (docs/consensus.md, "Elections"):
  *   1. A term begins only after a majority said it would vote (PreVote, dissertation 9.6).
@@ -29,19 +29,17 @@
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
 
-#define GONE_MS         30u /* longest delay of a pre-vote after the leader's connection broke */
+#define FAILOVER_MS     30u /* longest delay of a pre-vote after the leader's connection broke */
 #define RETRY_MS_MIN    5u  /* shortest delay between two attempts without a leader */
-#define RETRY_SHIFT_MAX 4u  /* the retry span starts at GONE_MS and doubles this many times */
+#define RETRY_SHIFT_MAX 4u  /* the retry span starts at FAILOVER_MS and doubles this many times */
 #define YIELD_MS        20u /* time left to another pre-candidate before we campaign */
 #define UNSYNCED_MS     10u /* delay until we check again whether the disk has caught up */
 
 /* splitmix64 (Steele, Lea, Flood: "Fast splittable pseudorandom number generators"). */
 uint64_t raft_random(struct raft *raft)
 {
-    uint64_t z = 0;
-
     raft->random += UINT64_C(0x9E3779B97F4A7C15);
-    z = raft->random;
+    uint64_t z = raft->random;
     z = (z ^ (z >> 30)) * UINT64_C(0xBF58476D1CE4E5B9);
     z = (z ^ (z >> 27)) * UINT64_C(0x94D049BB133111EB);
     return z ^ (z >> 31);
@@ -64,7 +62,7 @@ void raft_election_reset(struct raft *raft)
 static void retry_soon(struct raft *raft)
 {
     uint32_t shift = raft->attempts > 0 ? raft->attempts - 1 : 0;
-    uint64_t span = (uint64_t)GONE_MS << (shift < RETRY_SHIFT_MAX ? shift : RETRY_SHIFT_MAX);
+    uint64_t span = (uint64_t)FAILOVER_MS << MIN(shift, RETRY_SHIFT_MAX);
 
     raft->election_deadline_ms =
         raft->now_ms + random_between(raft, RETRY_MS_MIN, RETRY_MS_MIN + span);
@@ -143,7 +141,7 @@ static bool log_is_durable(const struct raft *raft)
 
 static void request_votes(struct raft *raft, enum raft_message_type type, uint64_t term, bool force)
 {
-    bool tells = PLANT(LOSS_NOT_IN_PREVOTE, false, type == RAFT_MSG_PREVOTE);
+    bool has_hint = PLANT(LOSS_NOT_IN_PREVOTE, false, type == RAFT_MSG_PREVOTE);
 
     CHECK(log_is_durable(raft));
     for (size_t i = 0; i < raft->peer_count; i++) {
@@ -157,8 +155,8 @@ static void request_votes(struct raft *raft, enum raft_message_type type, uint64
                             .term = term,
                             .log_index = raft->log.durable_index,
                             .log_term = raft->log.durable_term,
-                            .hint_index = tells ? raft->peer[i].had : 0,
-                            .hint_term = tells ? raft->peer[i].had_term : 0,
+                            .hint_index = has_hint ? raft->peer[i].stored_index : 0,
+                            .hint_term = has_hint ? raft->peer[i].stored_term : 0,
                             .force = force,
                         });
     }
@@ -183,7 +181,7 @@ static uint64_t granted_by(const struct raft_progress *peer)
 }
 
 /* 1 if this voter granted its vote or still may. A disconnected voter will not answer. */
-static uint64_t possible_of(const struct raft_progress *peer)
+static uint64_t may_grant(const struct raft_progress *peer)
 {
     return granted_by(peer) == 1 || (peer->vote == RAFT_VOTE_NONE && !peer->closed) ? 1 : 0;
 }
@@ -197,10 +195,10 @@ static bool is_won(const struct raft *raft)
 
 static bool is_lost(const struct raft *raft)
 {
-    return raft_majority_value(raft, 1 /* our own vote */, possible_of) == 0;
+    return raft_majority_value(raft, 1 /* our own vote */, may_grant) == 0;
 }
 
-static void win_if_won(struct raft *raft)
+static void advance_if_won(struct raft *raft)
 {
     if (raft->role == RAFT_PRE_CANDIDATE && is_won(raft)) {
         campaign(raft, false /* not forced */);
@@ -219,7 +217,7 @@ static void give_up_if_lost(struct raft *raft)
     }
     raft_become_follower(raft, raft->term, 0 /* no leader */);
     if (voted) {
-        retry_soon(raft); /* the vote was split: nobody leads this term */
+        retry_soon(raft); /* the vote was split: this term has no leader */
     }
 }
 
@@ -236,7 +234,7 @@ static void start_prevote(struct raft *raft)
         retry_soon(raft);
     }
     request_votes(raft, RAFT_MSG_PREVOTE, raft->term + 1, false /* not forced */);
-    win_if_won(raft); /* a sole voter wins at once */
+    advance_if_won(raft); /* a sole voter wins at once */
 }
 
 void raft_election_tick(struct raft *raft)
@@ -270,30 +268,27 @@ void raft_election_on_record_durable(struct raft *raft)
     if (raft->role == RAFT_CANDIDATE && raft->own_vote == RAFT_VOTE_NONE) {
         CHECK_OP(raft->saved_vote, ==, raft->config.id);
         raft->own_vote = RAFT_VOTE_GRANTED;
-        win_if_won(raft);
+        advance_if_won(raft);
     }
 }
 
 void raft_election_on_peer_closed(struct raft *raft, uint64_t id)
 {
-    uint64_t deadline_ms = 0;
-
     if (raft->role == RAFT_FOLLOWER && raft->leader == id && !raft->leader_gone) {
         raft->leader_gone = true;
-        deadline_ms = raft->now_ms + random_between(raft, 0, GONE_MS);
-        if (deadline_ms < raft->election_deadline_ms) {
-            raft->election_deadline_ms = deadline_ms;
-        }
+        uint64_t deadline_ms = raft->now_ms + random_between(raft, 0, FAILOVER_MS);
+        raft->election_deadline_ms = MIN(raft->election_deadline_ms, deadline_ms);
     }
     give_up_if_lost(raft);
 }
 
-/* The peer may have returned with an older disk. Our pre-vote tells the peer so before its election timeout ends. */
+/* The peer may have returned with an older disk. Our pre-vote has_hint the peer so before its election timeout ends. */
 void raft_election_on_peer_connected(struct raft *raft, uint64_t id)
 {
     const struct raft_progress *peer = raft_progress_find(raft, id);
 
-    if (peer != NULL && peer->had > 0 && raft->leader == 0 && raft->role != RAFT_CANDIDATE) {
+    if (peer != NULL && peer->stored_index > 0 && raft->leader == 0 &&
+        raft->role != RAFT_CANDIDATE) {
         raft->election_deadline_ms = raft->now_ms;
     }
 }
@@ -301,7 +296,7 @@ void raft_election_on_peer_connected(struct raft *raft, uint64_t id)
 static bool is_up_to_date(const struct raft *raft, const struct raft_message *message)
 {
     const struct raft_log *log = &raft->log;
-    bool lacks = PLANT(LOSS_IGNORED, false, raft_log_lacks(log));
+    bool lacks = PLANT(LOSS_IGNORED, false, raft_log_has_loss(log));
     uint64_t index = lacks ? log->lost_index : log->durable_index;
     uint64_t term = lacks ? log->lost_term : log->durable_term;
 
@@ -313,7 +308,7 @@ static bool is_up_to_date(const struct raft *raft, const struct raft_message *me
  * little. */
 static void yield_to(struct raft *raft, const struct raft_message *message)
 {
-    uint64_t deadline_ms = raft->now_ms + YIELD_MS + random_between(raft, 0, GONE_MS);
+    uint64_t deadline_ms = raft->now_ms + YIELD_MS + random_between(raft, 0, FAILOVER_MS);
 
     if (raft->role == RAFT_PRE_CANDIDATE) {
         bool equal = message->log_term == raft->log.durable_term &&
@@ -376,7 +371,7 @@ void raft_on_vote_answer(struct raft *raft, const struct raft_message *message)
         return;
     }
     peer->vote = message->reject ? RAFT_VOTE_REFUSED : RAFT_VOTE_GRANTED;
-    win_if_won(raft);
+    advance_if_won(raft);
     give_up_if_lost(raft);
 }
 

@@ -36,11 +36,11 @@ void raft_follower_commit(struct raft *raft)
 {
     const struct raft_log *log = &raft->log;
     struct raft_progress *leader = raft_progress_find(raft, raft->leader);
-    uint64_t theirs = PLANT(COMMIT_ALONE, UINT64_MAX, raft->leader_durable);
-    uint64_t index = log->durable_index < raft->verified ? log->durable_index : raft->verified;
+    uint64_t leader_durable = PLANT(COMMIT_ALONE, UINT64_MAX, raft->leader_durable);
+    uint64_t index = MIN(log->durable_index, raft->verified);
     uint64_t term = 0;
 
-    index = index < theirs ? index : theirs;
+    index = MIN(index, leader_durable);
     if (index > log->commit_index && leader != NULL && raft_is_majority_with(raft, leader) &&
         raft_log_term(log, index, &term) && term == raft->term) {
         commit_to(raft, index);
@@ -48,7 +48,7 @@ void raft_follower_commit(struct raft *raft)
 }
 
 /* Compares one (index, term) of the message with the local log. */
-static enum fit place_fits(const struct raft *raft, uint64_t index, uint64_t term)
+static enum fit entry_fits(const struct raft *raft, uint64_t index, uint64_t term)
 {
     const struct raft_log *log = &raft->log;
     uint64_t known = 0;
@@ -84,7 +84,7 @@ static enum fit message_fits(const struct raft *raft, const struct raft_message 
                              bool *out_prev, size_t *out_count)
 {
     bool unknown_fits = first_known_fits(raft, message);
-    enum fit fit = place_fits(raft, message->log_index, message->log_term);
+    enum fit fit = entry_fits(raft, message->log_index, message->log_term);
     size_t count = 0;
 
     *out_count = 0;
@@ -97,7 +97,7 @@ static enum fit message_fits(const struct raft *raft, const struct raft_message 
         if (entry->index > raft->log.last_index) {
             break;
         }
-        fit = place_fits(raft, entry->index, entry->term);
+        fit = entry_fits(raft, entry->index, entry->term);
         if (fit != FIT_YES && !(fit == FIT_UNKNOWN && unknown_fits)) {
             *out_count = count;
             return fit;
@@ -185,10 +185,9 @@ enum err raft_on_append(struct raft *raft, const struct raft_message *message)
     uint64_t end = message->log_index + message->entry_count;
     bool prev_fits = false;
     size_t count = 0;
-    enum fit fit = FIT_NO;
 
     raft_leader_heard(raft, message->from);
-    fit = message_fits(raft, message, &prev_fits, &count);
+    enum fit fit = message_fits(raft, message, &prev_fits, &count);
     if (fit == FIT_BROKEN) {
         return ERR_MALFORMED;
     }
@@ -207,15 +206,11 @@ enum err raft_on_append(struct raft *raft, const struct raft_message *message)
     if (raft->no_memory) {
         return ERR_MEMORY;
     }
-    commit_to(raft, message->commit < end ? message->commit : end);
-    if (end < raft->log.commit_index) {
-        end = raft->log.commit_index; /* every leader has all committed entries */
-    }
-    if (raft->verified < end) {
-        raft->verified = end;
-    }
+    commit_to(raft, MIN(message->commit, end));
+    /* Committed entries match too: every leader has them. */
+    raft->verified = MAX(raft->verified, MAX(end, raft->log.commit_index));
     raft_follower_commit(raft); /* Entries already on disk may now be verified. */
-    if (message->log_index + message->entry_count <= raft->log.durable_index) {
+    if (end <= raft->log.durable_index) {
         raft->ack_wanted = true; /* all entries of the message are durable already */
     }
     return ERR_OK;
@@ -227,15 +222,14 @@ void raft_on_heartbeat(struct raft *raft, const struct raft_message *message)
     struct raft_progress *leader = raft_progress_find(raft, message->from);
 
     raft_leader_heard(raft, message->from);
-    commit_to(raft, message->commit < log->last_index ? message->commit : log->last_index);
+    commit_to(raft, MIN(message->commit, log->last_index));
     if (message->log_index > raft->leader_durable) {
         raft->leader_durable = message->log_index;
         raft_follower_commit(raft);
     }
     if (leader != NULL) {
-        uint64_t had =
-            raft->leader_durable < raft->verified ? raft->leader_durable : raft->verified;
-        raft_loss_note(raft, leader, had, 0 /* term unknown */);
+        raft_loss_note(raft, leader, MIN(raft->leader_durable, raft->verified),
+                       0 /* term unknown */);
     }
     if (message->context != 0) {
         raft_send(raft, (struct raft_message){
@@ -249,8 +243,8 @@ void raft_on_heartbeat(struct raft *raft, const struct raft_message *message)
 void raft_follower_flush(struct raft *raft)
 {
     const struct raft_log *log = &raft->log;
-    uint64_t equal = PLANT(ACK_UNVERIFIED, UINT64_MAX, raft->verified);
-    uint64_t match = log->durable_index < equal ? log->durable_index : equal;
+    uint64_t verified = PLANT(ACK_UNVERIFIED, UINT64_MAX, raft->verified);
+    uint64_t match = MIN(log->durable_index, verified);
     uint64_t term = 0;
 
     if (raft->role != RAFT_FOLLOWER || raft->leader == 0 ||

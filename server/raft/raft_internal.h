@@ -7,8 +7,16 @@
  */
 #pragma once
 
+#include <sys/param.h>
+
 #include "common/check.h"
 #include "server/raft/raft_state.h"
+
+/* The memory that an entry takes, for limits. */
+static inline size_t raft_entry_bytes(const struct raft_entry *entry)
+{
+    return sizeof(*entry) + entry->len;
+}
 
 /* ---- raft.c ---- */
 
@@ -50,9 +58,9 @@ void raft_log_submitted(struct raft_log *log, size_t count);
 /* Records a completed save. True if durable_index moved. */
 bool raft_log_saved(struct raft_log *log, uint64_t index, uint64_t term);
 /* True if the disk has lost entries and not regained them: the durable log ends before them. */
-bool raft_log_lacks(const struct raft_log *log);
+bool raft_log_has_loss(const struct raft_log *log);
 /* Records that the disk once had this entry. True if this reveals a loss that was not known yet. */
-bool raft_log_had(struct raft_log *log, uint64_t index, uint64_t term);
+bool raft_log_note_stored(struct raft_log *log, uint64_t index, uint64_t term);
 /* Drops the oldest entries from memory. Entries up to `done_index` are dropped while more than RAFT_TAIL_BYTES_MIN are
  * in memory, later entries only while more than RAFT_TAIL_BYTES_MAX are. */
 void raft_log_trim(struct raft_log *log, uint64_t done_index);
@@ -86,9 +94,9 @@ struct raft_members raft_members_final(const struct raft_members *joint);
 struct raft_progress *raft_progress_find(struct raft *raft, uint64_t id);
 /* Rebuilds the peers from the members. Peers that stay keep their progress. */
 void raft_progress_update(struct raft *raft);
-/* In order: true if this replica has a vote, if it may campaign, and if the peer has a vote. */
-bool raft_self_votes(const struct raft *raft);
 bool raft_may_campaign(const struct raft *raft);
+/* True if this replica, or the peer, is a voter in the old or the new configuration. */
+bool raft_self_votes(const struct raft *raft);
 bool raft_peer_votes(const struct raft_progress *peer);
 /* Returns the value that a majority of the voters has reached (both the old and the new voters, if joint). `self`
  * is this replica's value. */
@@ -109,8 +117,8 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
  * the peer reported it, or 0. It is needed because we do not know the terms of entries from before our start. */
 void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
                     uint64_t term);
-/* Call when a term begins. Lowers each peer's `had` to the commit index, because the new leader may replace uncommitted
- * entries. */
+/* Call when a term begins. Lowers each peer's `stored_index` to the commit index, because the new leader may replace
+ * uncommitted entries. */
 void raft_loss_enter_term(struct raft *raft);
 /* Checks whether the message names entries that the local disk has lost. Ignores messages of an older term. */
 void raft_loss_on_message(struct raft *raft, const struct raft_message *message);
@@ -139,8 +147,8 @@ void raft_on_transfer(struct raft *raft, const struct raft_message *message);
 
 void raft_become_leader(struct raft *raft);
 enum err raft_propose(struct raft *raft, struct raft_entry *entry, int64_t time_back_ns);
-/* Leader: appends an entry in the current term. */
-void raft_leader_append(struct raft *raft, struct raft_entry *entry);
+/* Leader: creates an entry and appends it in the current term. */
+void raft_leader_append(struct raft *raft, uint8_t type, const void *data, size_t len);
 void raft_on_snapshot_ended(struct raft *raft, uint64_t id, uint64_t index);
 void raft_leader_tick(struct raft *raft);
 /* True if this peer and this replica together are a majority, as in an ensemble of three. */
@@ -162,7 +170,7 @@ void raft_follower_flush(struct raft *raft);
 
 /* Call after an append: a new configuration takes effect at once. */
 void raft_members_appended(struct raft *raft, const struct raft_entry *entry);
-/* The entries from `index` on were removed. */
+/* Call after the entries from `index` on were removed. */
 void raft_members_truncated(struct raft *raft, uint64_t index);
 enum err raft_change(struct raft *raft, const struct raft_members *wanted);
 bool raft_change_is_ready(const struct raft *raft);
@@ -171,7 +179,6 @@ void raft_change_finish(struct raft *raft);
 
 /* ---- raft_read.c ---- */
 
-void raft_reads_done(struct raft_reads *reads);
 enum err raft_reads_add(struct raft *raft, uint64_t context, uint64_t from);
 /* Leader: handles a follower's request. */
 void raft_on_read_index(struct raft *raft, const struct raft_message *message);
@@ -179,7 +186,7 @@ void raft_on_read_index(struct raft *raft, const struct raft_message *message);
 void raft_reads_ask(struct raft *raft, uint64_t round);
 /* Leader: completes the reads up to this confirmed round. */
 void raft_reads_confirm(struct raft *raft, uint64_t round);
-/* Follower: the answer to a request. */
+/* Follower: handles the leader's answer. */
 void raft_on_read_index_answer(struct raft *raft, const struct raft_message *message);
 /* Fails all reads with ERR_NO_LEADER, after a change of leader. */
 void raft_reads_fail(struct raft *raft);

@@ -75,11 +75,6 @@ void raft_log_init(struct raft_log *log, const struct raft_start *start)
     log->run_count = 1;
 }
 
-static size_t entry_bytes(const struct raft_entry *entry)
-{
-    return sizeof(*entry) + entry->len;
-}
-
 static struct raft_entry **slot(const struct raft_log *log, uint64_t index)
 {
     return &log->ring[index & (log->ring_capacity - 1)];
@@ -91,8 +86,6 @@ void raft_log_done(struct raft_log *log)
         raft_entry_unref(*slot(log, i));
     }
     free(log->ring);
-    log->ring = NULL;
-    log->tail_first = log->last_index + 1;
 }
 
 struct raft_entry *raft_log_entry(const struct raft_log *log, uint64_t index)
@@ -175,7 +168,7 @@ enum err raft_log_append(struct raft_log *log, struct raft_entry *entry)
     log->last_term = entry->term;
     log->last_time_ns = entry->time_ns;
     *slot(log, entry->index) = raft_entry_ref(entry);
-    log->tail_bytes += entry_bytes(entry);
+    log->tail_bytes += raft_entry_bytes(entry);
     run_add(log->runs, &log->run_count, entry->index, entry->term);
     return ERR_OK;
 }
@@ -186,15 +179,13 @@ void raft_log_truncate(struct raft_log *log, uint64_t index, uint64_t term_befor
     CHECK_OP(index, <=, log->last_index);
     for (uint64_t i = log->last_index; i >= index && i >= log->tail_first; i--) {
         struct raft_entry *entry = *slot(log, i);
-        log->tail_bytes -= entry_bytes(entry);
+        log->tail_bytes -= raft_entry_bytes(entry);
         raft_entry_unref(entry);
     }
     log->truncations++;
     log->last_index = index - 1;
     log->last_term = term_before;
-    if (log->tail_first > index) {
-        log->tail_first = index;
-    }
+    log->tail_first = MIN(log->tail_first, index);
     while (log->run_count > 0 && log->runs[log->run_count - 1].index >= index) {
         log->run_count--;
     }
@@ -261,12 +252,12 @@ static bool is_behind(uint64_t end_index, uint64_t end_term, uint64_t index, uin
     return end_term != term ? end_term < term : end_index < index;
 }
 
-bool raft_log_lacks(const struct raft_log *log)
+bool raft_log_has_loss(const struct raft_log *log)
 {
     return is_behind(log->durable_index, log->durable_term, log->lost_index, log->lost_term);
 }
 
-bool raft_log_had(struct raft_log *log, uint64_t index, uint64_t term)
+bool raft_log_note_stored(struct raft_log *log, uint64_t index, uint64_t term)
 {
     if (!is_behind(log->durable_index, log->durable_term, index, term) ||
         !is_behind(log->lost_index, log->lost_term, index, term)) {
@@ -283,7 +274,7 @@ void raft_log_trim(struct raft_log *log, uint64_t done_index)
                (log->tail_first <= done_index ? RAFT_TAIL_BYTES_MIN : RAFT_TAIL_BYTES_MAX) &&
            log->tail_first <= log->durable_index && log->tail_first <= log->commit_index) {
         struct raft_entry *entry = *slot(log, log->tail_first);
-        log->tail_bytes -= entry_bytes(entry);
+        log->tail_bytes -= raft_entry_bytes(entry);
         log->tail_first++;
         raft_entry_unref(entry);
     }
@@ -292,16 +283,12 @@ void raft_log_trim(struct raft_log *log, uint64_t done_index)
 void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *index,
                         uint64_t *out_term)
 {
-    size_t i = 0;
-
     *out_term = 0;
-    if (*index > log->last_index) {
-        *index = log->last_index;
-    }
+    *index = MIN(*index, log->last_index);
     if (*index < log->runs[0].index) {
         return;
     }
-    for (i = run_find(log, *index) + 1; i > 0; i--) {
+    for (size_t i = run_find(log, *index) + 1; i > 0; i--) {
         const struct raft_run *run = &log->runs[i - 1];
         if (run->term <= term) {
             *out_term = run->term;

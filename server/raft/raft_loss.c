@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Detects rolled-back disks. An older copy of a data folder looks intact, so only other replicas can notice it
- * (docs/consensus.md, "Damaged and old disks"). Each replica remembers the last entry that each peer had.
+ * (docs/consensus.md, "Damaged and old disks"). Each replica remembers the last entry that each peer has stored.
  * Heartbeats and pre-votes name that entry, and a peer whose log ends before it knows of its loss.
  *
  * Invariants:
- *   1. A peer's `had` is committed, or an entry in the log of this term's leader. So the peer can have removed that
- *      entry only in a newer term, and an intact disk is never mistaken for an old one.
+ *   1. A peer's `stored_index` is committed, or an entry in the log of this term's leader. So the peer can have
+ *      removed that entry only in a newer term, and an intact disk is never mistaken for an old one.
  *   2. A replica that learns of a loss has forgotten its term, too. It enters the sender's term, so that no deposed
  *      leader can form a majority with it.
  */
@@ -16,10 +16,10 @@
 void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,
                     uint64_t term)
 {
-    if (index > peer->had) {
-        peer->had = index;
-        peer->had_term = term > peer->had_term ? term : peer->had_term;
-        (void)raft_log_term(&raft->log, index, &peer->had_term);
+    if (index > peer->stored_index) {
+        peer->stored_index = index;
+        peer->stored_term = MAX(peer->stored_term, term);
+        (void)raft_log_term(&raft->log, index, &peer->stored_term);
     }
 }
 
@@ -29,9 +29,9 @@ void raft_loss_enter_term(struct raft *raft)
 
     for (size_t i = 0; i < raft->peer_count; i++) {
         struct raft_progress *peer = &raft->peer[i];
-        if (peer->had > commit) {
-            peer->had = 0;
-            peer->had_term = 0;
+        if (peer->stored_index > commit) {
+            peer->stored_index = 0;
+            peer->stored_term = 0;
             raft_loss_note(raft, peer, commit, 0 /* term unknown */);
         }
     }
@@ -45,10 +45,10 @@ void raft_loss_on_message(struct raft *raft, const struct raft_message *message)
     /* This incarnation has not promised to keep the entries of an earlier one. */
     if ((!is_prevote && message->type != RAFT_MSG_HEARTBEAT) || !raft->self_is_member ||
         term < raft->term || message->hint_term > term ||
-        !raft_log_had(&raft->log, message->hint_index, message->hint_term)) {
+        !raft_log_note_stored(&raft->log, message->hint_index, message->hint_term)) {
         return;
     }
-    raft->loss_is_news = true;
+    raft->loss_is_unsaved = true;
     if (term > raft->term || raft->role != RAFT_FOLLOWER) {
         raft_become_follower(raft, PLANT(LOSS_TERM_KEPT, raft->term, term), 0 /* no leader */);
     }

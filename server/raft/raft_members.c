@@ -27,63 +27,36 @@ static uint8_t flags_of(const struct raft_member *member)
                      (member->leaving ? FLAG_LEAVING : 0) | (member->joining ? FLAG_JOINING : 0));
 }
 
-static enum err member_encode(const struct raft_member *member, struct buffer *out)
-{
-    size_t address_len = strlen(member->address);
-    enum err err = ERR_OK;
-
-    CHECK_OP(address_len, <=, ADDRESS_BYTES_MAX);
-    err = buffer_append_be64(out, member->id);
-    if (err == ERR_OK) {
-        err = buffer_append_be64(out, member->incarnation);
-    }
-    if (err == ERR_OK) {
-        err = buffer_append_u8(out, flags_of(member));
-    }
-    if (err == ERR_OK) {
-        err = buffer_append_u8(out, (uint8_t)address_len);
-    }
-    if (err == ERR_OK) {
-        err = buffer_append(out, member->address, address_len);
-    }
-    return err;
-}
-
-/* The creator of the list maintains last_id, but a higher id in the list takes precedence. */
-static uint64_t last_id_of(const struct raft_members *members)
-{
-    uint64_t id = members->member[members->count - 1].id;
-
-    return id > members->last_id ? id : members->last_id;
-}
-
 enum err raft_members_encode(const struct raft_members *members, struct buffer *out)
 {
-    enum err err = ERR_OK;
+    uint8_t bytes[HEAD_BYTES + MEMBERS_MAX * (MEMBER_BYTES + ADDRESS_BYTES_MAX)] = {FORMAT};
+    uint8_t *at = bytes + HEAD_BYTES;
 
     CHECK(members->count > 0 && members->count <= MEMBERS_MAX);
-    err = buffer_append_u8(out, FORMAT);
-    if (err == ERR_OK) {
-        err = buffer_append_be64(out, last_id_of(members));
+    /* The creator of the list maintains last_id, but a higher id in the list takes precedence. */
+    put_be64(bytes + 1, MAX(members->last_id, members->member[members->count - 1].id));
+    bytes[HEAD_BYTES - 1] = (uint8_t)members->count;
+    for (size_t i = 0; i < members->count; i++) {
+        const struct raft_member *member = &members->member[i];
+        size_t address_len = strlen(member->address);
+        CHECK_OP(address_len, <=, ADDRESS_BYTES_MAX);
+        put_be64(at, member->id);
+        put_be64(at + 8, member->incarnation);
+        at[16] = flags_of(member);
+        at[17] = (uint8_t)address_len;
+        memcpy(at + MEMBER_BYTES, member->address, address_len);
+        at += MEMBER_BYTES + address_len;
     }
-    if (err == ERR_OK) {
-        err = buffer_append_u8(out, (uint8_t)members->count);
-    }
-    for (size_t i = 0; i < members->count && err == ERR_OK; i++) {
-        err = member_encode(&members->member[i], out);
-    }
-    return err;
+    return buffer_append(out, bytes, (size_t)(at - bytes));
 }
 
-/* Reads one member and advances *offset past it. */
-static enum err member_decode(const uint8_t *data, size_t len, size_t *offset,
-                              struct raft_member *out)
+/* Reads one member and advances *offset past it. False if the bytes are malformed. */
+static bool member_decode(const uint8_t *data, size_t len, size_t *offset, struct raft_member *out)
 {
     const uint8_t *at = data + *offset;
-    size_t address_len = 0;
 
     if (len - *offset < MEMBER_BYTES) {
-        return ERR_MALFORMED;
+        return false;
     }
     out->id = get_be64(at);
     out->incarnation = get_be64(at + 8);
@@ -91,15 +64,15 @@ static enum err member_decode(const uint8_t *data, size_t len, size_t *offset,
     out->was_voter = (at[16] & FLAG_WAS_VOTER) != 0;
     out->leaving = (at[16] & FLAG_LEAVING) != 0;
     out->joining = (at[16] & FLAG_JOINING) != 0;
-    address_len = at[17];
+    size_t address_len = at[17];
     if (at[16] > FLAGS_ALL || len - *offset - MEMBER_BYTES < address_len ||
         memchr(at + MEMBER_BYTES, 0, address_len) != NULL) {
-        return ERR_MALFORMED;
+        return false;
     }
     memcpy(out->address, at + MEMBER_BYTES, address_len);
     out->address[address_len] = 0;
     *offset += MEMBER_BYTES + address_len;
-    return ERR_OK;
+    return true;
 }
 
 enum err raft_members_decode(const uint8_t *data, size_t len, struct raft_members *out)
@@ -115,11 +88,8 @@ enum err raft_members_decode(const uint8_t *data, size_t len, struct raft_member
     members.last_id = get_be64(data + 1);
     members.count = data[HEAD_BYTES - 1];
     for (size_t i = 0; i < members.count; i++) {
-        enum err err = member_decode(data, len, &offset, &members.member[i]);
-        if (err != ERR_OK) {
-            return err;
-        }
-        if (members.member[i].id <= id_before) {
+        if (!member_decode(data, len, &offset, &members.member[i]) ||
+            members.member[i].id <= id_before) {
             return ERR_MALFORMED;
         }
         id_before = members.member[i].id;
@@ -187,28 +157,16 @@ bool raft_members_can_follow(const struct raft_members *now, const struct raft_m
     return true;
 }
 
-/* Voters of `members` that are not voters in `others`. */
-static size_t voters_not_in(const struct raft_members *members, const struct raft_members *others)
-{
-    size_t count = 0;
-
-    for (size_t i = 0; i < members->count; i++) {
-        const struct raft_member *other = raft_members_find(others, members->member[i].id);
-        if (members->member[i].voter && (other == NULL || !other->voter)) {
-            count++;
-        }
-    }
-    return count;
-}
-
-static bool anybody_leaves(const struct raft_members *now, const struct raft_members *wanted)
+/* True if a member leaves or the set of voters changes. */
+static bool needs_joint(const struct raft_members *now, const struct raft_members *wanted)
 {
     for (size_t i = 0; i < now->count; i++) {
-        if (raft_members_find(wanted, now->member[i].id) == NULL) {
+        const struct raft_member *after = raft_members_find(wanted, now->member[i].id);
+        if (after == NULL || after->voter != now->member[i].voter) {
             return true;
         }
     }
-    return false;
+    return raft_members_voters(wanted) != raft_members_voters(now); /* a new member is a voter */
 }
 
 /* Puts a member into its place by id. */
@@ -234,11 +192,8 @@ enum err raft_members_between(const struct raft_members *now, const struct raft_
     enum err err = ERR_OK;
 
     *out = *wanted;
-    if (out->last_id < now->last_id) {
-        out->last_id = now->last_id;
-    }
-    if (voters_not_in(now, wanted) + voters_not_in(wanted, now) == 0 &&
-        !anybody_leaves(now, wanted)) {
+    out->last_id = MAX(wanted->last_id, now->last_id);
+    if (!needs_joint(now, wanted)) {
         return ERR_OK;
     }
     for (size_t i = 0; i < out->count; i++) {

@@ -4,14 +4,13 @@
  *
  *     PROBE --------- an append is accepted -----------> REPLICATE
  *      | ^ ^                                              |     |
- *      | | +--- rejected, connection closed, no answer ---+     |
- *      | +------ snapshot taken, failed or not needed ------+   | needs what the log
- *      +------------ needs what the log has no more ---> SNAPSHOT   has no more
- *                                                         ^-----+
+ *      | | +--- rejected, connection closed, no answer ---+     | needs compacted entries
+ *      | +------ snapshot installed, failed or not needed --+   v
+ *      +------------ needs compacted entries -------------> SNAPSHOT
  *
  * PROBE: match is a lower bound; at most one append is in flight (probe_sent) until the peer answers it or a
  * heartbeat. REPLICATE: match is exact as of the last answer; appends go out ahead of the answers, at most
- * INFLIGHT_MESSAGES_MAX and INFLIGHT_BYTES_MAX of them. SNAPSHOT: nothing but heartbeats goes out.
+ * INFLIGHT_MESSAGES_MAX and INFLIGHT_BYTES_MAX of them. SNAPSHOT: only heartbeats go out.
  *
  * Invariants: match < next; inflight_count is 0 in PROBE and SNAPSHOT; inflight last_index ascends.
  */
@@ -28,13 +27,6 @@ struct raft_progress *raft_progress_find(struct raft *raft, uint64_t id)
         }
     }
     return NULL;
-}
-
-static void window_clear(struct raft_progress *peer)
-{
-    peer->inflight_first = 0;
-    peer->inflight_count = 0;
-    peer->inflight_bytes = 0;
 }
 
 void raft_progress_update(struct raft *raft)
@@ -86,7 +78,7 @@ bool raft_may_campaign(const struct raft *raft)
 {
     const struct raft_member *before = NULL;
 
-    if (PLANT(LOSS_CAMPAIGNS, false, raft_log_lacks(&raft->log))) {
+    if (PLANT(LOSS_CAMPAIGNS, false, raft_log_has_loss(&raft->log))) {
         return false; /* Other replicas may rely on the lost entries. */
     }
     if (raft->members_index > raft->log.commit_index && raft->members_before.count > 0) {
@@ -102,19 +94,19 @@ bool raft_peer_votes(const struct raft_progress *peer)
     return peer->voter || peer->was_voter;
 }
 
-/* The value that a majority of the old (`was`) or the new voters has reached. */
-static uint64_t majority_value(const struct raft *raft, bool was, uint64_t self,
+/* The value that a majority of the old or the new voters has reached. */
+static uint64_t majority_value(const struct raft *raft, bool of_old, uint64_t self,
                                uint64_t (*value_of)(const struct raft_progress *peer))
 {
     uint64_t values[MEMBERS_MAX + 1];
     size_t count = 0;
 
-    if (was ? raft->self_was_voter : raft->self_voter) {
+    if (of_old ? raft->self_was_voter : raft->self_voter) {
         values[count++] = self;
     }
     for (size_t i = 0; i < raft->peer_count; i++) {
         const struct raft_progress *peer = &raft->peer[i];
-        if (was ? peer->was_voter : peer->voter) {
+        if (of_old ? peer->was_voter : peer->voter) {
             values[count++] = value_of(peer);
         }
     }
@@ -124,13 +116,13 @@ static uint64_t majority_value(const struct raft *raft, bool was, uint64_t self,
 uint64_t raft_majority_value(const struct raft *raft, uint64_t self,
                              uint64_t (*value_of)(const struct raft_progress *peer))
 {
-    uint64_t to_come = majority_value(raft, false /* new voters */, self, value_of);
-    uint64_t before = UINT64_MAX;
+    uint64_t of_new = majority_value(raft, false /* new voters */, self, value_of);
+    uint64_t of_old = UINT64_MAX;
 
     if (raft->is_joint) {
-        before = majority_value(raft, true /* old voters */, self, value_of);
+        of_old = majority_value(raft, true /* old voters */, self, value_of);
     }
-    return to_come < before ? to_come : before;
+    return MIN(of_new, of_old);
 }
 
 void raft_progress_probe(struct raft *raft, struct raft_progress *peer)
@@ -149,7 +141,9 @@ void raft_progress_probe(struct raft *raft, struct raft_progress *peer)
     peer->durable_sent = 0;
     peer->commits = false;
     peer->moved_ms = raft->now_ms;
-    window_clear(peer);
+    peer->inflight_first = 0;
+    peer->inflight_count = 0;
+    peer->inflight_bytes = 0;
     CHECK_OP(peer->match, <, peer->next);
 }
 

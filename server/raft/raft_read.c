@@ -27,12 +27,6 @@
 #define RESEND_HEARTBEATS 2u /* heartbeats until an unanswered request is resent */
 #define TIMEOUT_ELECTIONS 5u /* the longest wait of a read, even with a leader */
 
-void raft_reads_done(struct raft_reads *reads)
-{
-    free(reads->ring);
-    reads->ring = NULL;
-}
-
 static struct raft_waiting_read *read_at(const struct raft_reads *reads, size_t i)
 {
     return &reads->ring[(reads->first + i) & (reads->capacity - 1)];
@@ -112,7 +106,7 @@ static uint64_t committed_anywhere(const struct raft *raft)
 {
     uint64_t announced = PLANT(READ_BEHIND_FOLLOWER, 0, raft->durable_announced);
 
-    return announced > raft->log.commit_index ? announced : raft->log.commit_index;
+    return MAX(announced, raft->log.commit_index);
 }
 
 void raft_reads_ask(struct raft *raft, uint64_t round)
@@ -146,9 +140,9 @@ void raft_reads_confirm(struct raft *raft, uint64_t round)
         struct raft_waiting_read read = pop(reads);
         if (read.from == 0) {
             finish(raft, read.context, read.index, ERR_OK);
-            continue;
+        } else {
+            answer(raft, read.from, read.context, read.index);
         }
-        answer(raft, read.from, read.context, read.index);
     }
 }
 

@@ -13,14 +13,9 @@
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
 
-#define RESEND_MS_MAX 5000u /* for a peer that answers heartbeats but no appends */
-#define LINK_BYTES_MS 128u  /* bytes per ms; a slower link is assumed to lose messages */
-#define NOOP_NS_MAX   1000000u
-
-static size_t entry_bytes(const struct raft_entry *entry)
-{
-    return sizeof(*entry) + entry->len;
-}
+#define RESEND_MS_MAX 5000u    /* for a peer that answers heartbeats but no appends */
+#define LINK_BYTES_MS 128u     /* bytes per ms; a slower link is assumed to lose messages */
+#define NOOP_NS_MAX   1000000u /* the longest random step of the time in a no-op */
 
 static uint64_t match_of(const struct raft_progress *peer)
 {
@@ -37,30 +32,38 @@ static uint64_t heard_of(const struct raft_progress *peer)
     return peer->heard_ms;
 }
 
-void raft_leader_append(struct raft *raft, struct raft_entry *entry)
+static void append(struct raft *raft, struct raft_entry *entry)
 {
     entry->index = raft->log.last_index + 1;
     entry->term = raft->term;
-    if (entry->type != RAFT_ENTRY_COMMAND) {
-        entry->time_ns = raft->log.last_time_ns; /* the core creates this entry and has no clock */
-    }
-    /* After a restore, an entry may get the index and term of a lost entry. While entry times stand still it would
-     * get the same time too, and clients could not tell the two apart (server/native/restored.h). */
-    if (entry->type == RAFT_ENTRY_NOOP) {
-        entry->time_ns += 1 + (int64_t)(raft_random(raft) % NOOP_NS_MAX);
-    }
     if (raft_log_append(&raft->log, entry) != ERR_OK) {
         raft->no_memory = true;
         return;
     }
-    raft->uncommitted_bytes += entry_bytes(entry);
+    raft->uncommitted_bytes += raft_entry_bytes(entry);
     raft_members_appended(raft, entry);
+}
+
+void raft_leader_append(struct raft *raft, uint8_t type, const void *data, size_t len)
+{
+    struct raft_entry *entry = raft_entry_new(type, data, len);
+
+    if (entry == NULL) {
+        raft->no_memory = true;
+        return;
+    }
+    entry->time_ns = raft->log.last_time_ns; /* the core has no clock */
+    /* After a restore, an entry may get the index and term of a lost entry. While entry times stand still it would
+     * get the same time too, and clients could not tell the two apart (server/native/restored.h). */
+    if (type == RAFT_ENTRY_NOOP) {
+        entry->time_ns += 1 + (int64_t)(raft_random(raft) % NOOP_NS_MAX);
+    }
+    append(raft, entry);
+    raft_entry_unref(entry);
 }
 
 void raft_become_leader(struct raft *raft)
 {
-    struct raft_entry *noop = NULL;
-
     CHECK(raft->role == RAFT_CANDIDATE && raft_record_is_durable(raft));
     CHECK_OP(raft->log.durable_index, ==, raft->log.last_index);
     raft->role = RAFT_LEADER;
@@ -84,13 +87,7 @@ void raft_become_leader(struct raft *raft)
         raft_progress_probe(raft, peer);
     }
     raft_set_leader(raft, raft->config.id);
-    noop = raft_entry_new(RAFT_ENTRY_NOOP, NULL, 0);
-    if (noop == NULL) {
-        raft->no_memory = true;
-        return;
-    }
-    raft_leader_append(raft, noop);
-    raft_entry_unref(noop);
+    raft_leader_append(raft, RAFT_ENTRY_NOOP, NULL, 0);
 }
 
 enum err raft_propose(struct raft *raft, struct raft_entry *entry, int64_t time_back_ns)
@@ -103,22 +100,20 @@ enum err raft_propose(struct raft *raft, struct raft_entry *entry, int64_t time_
         return ERR_NOT_LEADER;
     }
     if (raft->transfer_to != 0 ||
-        raft->uncommitted_bytes + entry_bytes(entry) > UNCOMMITTED_BYTES_MAX) {
+        raft->uncommitted_bytes + raft_entry_bytes(entry) > UNCOMMITTED_BYTES_MAX) {
         return ERR_LIMIT;
     }
     if (entry->time_ns < last_ns &&
         (time_back_ns == 0 || entry->time_ns > last_ns - time_back_ns)) {
         entry->time_ns = last_ns;
     }
-    raft_leader_append(raft, entry);
+    append(raft, entry);
     return ERR_OK;
 }
 
 static void confirm_round(struct raft *raft)
 {
-    uint64_t round = raft_majority_value(raft, raft->round, round_of);
-
-    raft_reads_confirm(raft, round);
+    raft_reads_confirm(raft, raft_majority_value(raft, raft->round, round_of));
 }
 
 void raft_leader_commit(struct raft *raft)
@@ -133,7 +128,7 @@ void raft_leader_commit(struct raft *raft)
     for (uint64_t i = log->commit_index + 1; i <= index; i++) {
         /* Entries before the no-op were never counted. Uncommitted entries are never trimmed from memory. */
         if (i >= raft->noop_index) {
-            raft->uncommitted_bytes -= entry_bytes(raft_log_entry(log, i));
+            raft->uncommitted_bytes -= raft_entry_bytes(raft_log_entry(log, i));
         }
     }
     log->commit_index = index;
@@ -147,13 +142,14 @@ static uint64_t commit_for(const struct raft *raft, const struct raft_progress *
 {
     uint64_t known = PLANT(HEARTBEAT_COMMIT, UINT64_MAX, peer->match);
 
-    return known < raft->log.commit_index ? known : raft->log.commit_index;
+    return MIN(known, raft->log.commit_index);
 }
 
 bool raft_is_majority_with(const struct raft *raft, struct raft_progress *peer)
 {
     uint64_t acked = peer->round_acked;
 
+    /* Test whether a round that only the two of us have answered counts as confirmed. */
     peer->round_acked = UINT64_MAX;
     bool is_majority = raft_majority_value(raft, UINT64_MAX, round_of) == UINT64_MAX;
     peer->round_acked = acked;
@@ -163,7 +159,7 @@ bool raft_is_majority_with(const struct raft *raft, struct raft_progress *peer)
 /* Sends a heartbeat. With `round` 0 it asks for no answer. */
 static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64_t round)
 {
-    bool may_lack = PLANT(LOSS_NOT_TOLD, false, peer->had > peer->match);
+    bool may_lack = PLANT(LOSS_NOT_TOLD, false, peer->stored_index > peer->match);
 
     peer->commit_sent = commit_for(raft, peer);
     if (raft_is_majority_with(raft, peer)) {
@@ -173,9 +169,7 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
         /* The peer remembers this index (raft_loss.c). The index must be committed. Otherwise a peer with an older
          * configuration could take the two of us for a majority and commit up to the index, and our reads would not
          * wait for those entries. */
-        peer->durable_sent = raft->log.durable_index < raft->log.commit_index
-                                 ? raft->log.durable_index
-                                 : raft->log.commit_index;
+        peer->durable_sent = MIN(raft->log.durable_index, raft->log.commit_index);
     }
     raft_send(raft, (struct raft_message){
                         .type = RAFT_MSG_HEARTBEAT,
@@ -183,8 +177,8 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
                         .log_index = peer->durable_sent,
                         .commit = peer->commit_sent,
                         .context = round,
-                        .hint_index = may_lack ? peer->had : 0,
-                        .hint_term = may_lack ? peer->had_term : 0,
+                        .hint_index = may_lack ? peer->stored_index : 0,
+                        .hint_term = may_lack ? peer->stored_term : 0,
                     });
 }
 
@@ -233,7 +227,7 @@ static void send_append(struct raft *raft, struct raft_progress *peer, uint64_t 
                         .commit = commit,
                         .entry_count = count,
                     });
-    peer->commit_sent = end < commit ? end : commit;
+    peer->commit_sent = MIN(end, commit);
     raft_progress_sent(raft, peer, end, bytes);
 }
 
@@ -253,11 +247,11 @@ static bool send_next(struct raft *raft, struct raft_progress *peer)
     while (!peer->probe_again && count < APPEND_ENTRIES_MAX &&
            peer->next + count <= log->last_index) {
         struct raft_entry *entry = raft_log_entry(log, peer->next + count);
-        if (count > 0 && bytes + entry_bytes(entry) > APPEND_BYTES_MAX) {
+        if (count > 0 && bytes + raft_entry_bytes(entry) > APPEND_BYTES_MAX) {
             break;
         }
         raft_send_entry(raft, entry);
-        bytes += entry_bytes(entry);
+        bytes += raft_entry_bytes(entry);
         count++;
     }
     send_append(raft, peer, prev_term, count, bytes);
@@ -298,12 +292,10 @@ static void replicate(struct raft *raft, struct raft_progress *peer)
 
 static void transfer_flush(struct raft *raft)
 {
-    struct raft_progress *peer = NULL;
-
     if (raft->transfer_to == 0 || raft->transfer_sent) {
         return;
     }
-    peer = raft_progress_find(raft, raft->transfer_to);
+    struct raft_progress *peer = raft_progress_find(raft, raft->transfer_to);
     if (peer != NULL && peer->match == raft->log.last_index) {
         raft->transfer_sent = true;
         raft_send(raft, (struct raft_message){.type = RAFT_MSG_TRANSFER, .to = peer->id});
@@ -356,7 +348,7 @@ static void resend_lost(struct raft *raft, struct raft_progress *peer)
         raft->now_ms - peer->moved_ms < peer->resend_ms + peer->inflight_bytes / LINK_BYTES_MS) {
         return;
     }
-    peer->resend_ms = peer->resend_ms * 2 < RESEND_MS_MAX ? peer->resend_ms * 2 : RESEND_MS_MAX;
+    peer->resend_ms = MIN(peer->resend_ms * 2, RESEND_MS_MAX);
     raft_progress_probe(raft, peer);
 }
 
@@ -403,16 +395,15 @@ static void on_reject(struct raft *raft, struct raft_progress *peer,
         raft_log_find_term(&raft->log, message->hint_term, &hint, &term);
     }
     if (hint < next) {
-        next = hint + 1 < next ? hint + 1 : next;
+        next = hint + 1;
     }
-    peer->next = next > peer->match ? next : peer->match + 1;
+    peer->next = MAX(next, peer->match + 1);
     raft_progress_probe(raft, peer);
 }
 
 enum err raft_on_append_answer(struct raft *raft, const struct raft_message *message)
 {
     struct raft_progress *peer = raft_progress_find(raft, message->from);
-    bool moved = false;
 
     if (raft->role != RAFT_LEADER || peer == NULL) {
         return ERR_OK;
@@ -426,7 +417,7 @@ enum err raft_on_append_answer(struct raft *raft, const struct raft_message *mes
     }
     peer->commits = message->commit > 0;
     raft_loss_note(raft, peer, message->log_index, message->log_term);
-    moved = raft_progress_matched(raft, peer, message->log_index);
+    bool moved = raft_progress_matched(raft, peer, message->log_index);
     if (peer->state == RAFT_SNAPSHOT && peer->next >= raft->log.disk_first) {
         raft_progress_probe(raft, peer); /* the peer no longer needs a snapshot */
     }
@@ -502,7 +493,7 @@ enum err raft_on_fetched(struct raft *raft, const struct raft_event *event)
     }
     for (; count < event->entry_count && count < APPEND_ENTRIES_MAX; count++) {
         raft_send_entry(raft, event->entries[count]);
-        bytes += entry_bytes(event->entries[count]);
+        bytes += raft_entry_bytes(event->entries[count]);
     }
     send_append(raft, peer, event->log_term, count, bytes);
     return ERR_OK;

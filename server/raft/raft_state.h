@@ -8,7 +8,7 @@
 
 #define RAFT_NEVER UINT64_MAX
 
-/* Terms of the entries from `index` on, up to the next run. */
+/* A run of entries with the same term. It begins at `index` and ends before the next run. */
 struct raft_run {
     uint64_t index;
     uint64_t term;
@@ -19,7 +19,7 @@ struct raft_run {
 /* The log as this replica sees it. Invariants:
  *   1. ring[i & (ring_capacity - 1)] is entry i exactly for tail_first <= i <= last_index.
  *   2. runs[0].index <= tail_first - 1, and terms are known from runs[0].index to last_index.
- *   3. durable_index <= last_index: the disk holds these entries, none of them to be truncated.
+ *   3. durable_index <= last_index: the disk holds these entries, and no truncation of them is pending.
  *   4. A truncation and later entries are submitted only after all earlier saves have been reported. So a report
  *      never refers to a suffix that has been replaced since. */
 struct raft_log {
@@ -34,7 +34,8 @@ struct raft_log {
     uint64_t applied_index;
     uint64_t durable_index;
     uint64_t durable_term;
-    uint64_t lost_index; /* the disk once had this entry; 0: it has lost none. See raft_log_lacks */
+    uint64_t
+        lost_index; /* the disk once had this entry; 0: it has lost none. See raft_log_has_loss */
     uint64_t lost_term;
     uint64_t save_next;  /* the first entry not yet submitted */
     uint64_t disk_last;  /* the last entry that was ever submitted and not truncated on disk */
@@ -69,20 +70,20 @@ struct raft_inflight {
     size_t bytes;
 };
 
-/* The state of one peer. Apart from its identity, `closed`, `vote` and `had`, the fields serve the leader. */
+/* The state of one peer. Apart from its identity, `closed`, `vote` and `stored_index`, the fields serve the leader. */
 struct raft_progress {
     uint64_t id;
     uint64_t incarnation;
     bool voter;
     bool was_voter; /* joint: a voter in the old configuration */
-    bool closed;    /* its connection broke and nothing has come since */
+    bool closed;    /* the connection broke, and no message has arrived since */
     enum raft_vote_state vote;
     enum raft_progress_state state;
     /* durable on the peer and equal to our log, as reported on this connection */
     uint64_t match;
-    uint64_t had;      /* the last entry that its disk must still have (raft_loss.c) */
-    uint64_t had_term; /* term of that entry or, if unknown, of an earlier one */
-    uint64_t next;     /* the next entry to send; > match */
+    uint64_t stored_index; /* the last entry that the peer's disk must still have (raft_loss.c) */
+    uint64_t stored_term;  /* term of that entry or, if unknown, of an earlier one */
+    uint64_t next;         /* the next entry to send; > match */
     bool probe_sent;
     bool probe_again;   /* this probe is a retry and carries no entries */
     uint64_t probe_end; /* the last entry of the probe */
@@ -124,16 +125,21 @@ struct raft_reads {
     uint64_t resend_ms;
 };
 
-/* Messages; entries of message i are at pool[entry_at[i]]. Each pool entry is a reference. */
+/* Messages to send. `pool` holds a reference to each of their entries, in the order of the messages. */
 struct raft_outbox {
     struct raft_message *messages;
-    size_t *entry_at;
     size_t count;
-    size_t messages_capacity;
-    size_t entry_at_capacity;
+    size_t capacity;
     struct raft_entry **pool;
     size_t pool_count;
     size_t pool_capacity;
+};
+
+/* The values whose change sets effects.role_changed. */
+struct raft_view {
+    enum raft_role role;
+    uint64_t leader;
+    uint64_t term;
 };
 
 /* The output of the last raft_effects, remembered for raft_effects_done. */
@@ -141,9 +147,7 @@ struct raft_reported {
     bool is_open;
     size_t pool_count;
     uint64_t truncations;
-    enum raft_role role;
-    uint64_t leader;
-    uint64_t term;
+    struct raft_view view;
 };
 
 struct raft {
@@ -182,7 +186,7 @@ struct raft {
     uint64_t timeout_ms; /* timeout of the current election */
     uint64_t election_deadline_ms;
     uint64_t heard_ms;   /* when the leader was last heard */
-    bool leader_gone;    /* the leader's connection broke; until a leader is heard */
+    bool leader_gone;    /* the leader's connection broke, and no leader was heard since */
     uint32_t attempts;   /* elections since a leader was heard */
     bool campaign_waits; /* a campaign waits until the local log is durable */
     bool transfer_waits; /* a leadership transfer waits until the local log is durable */
@@ -193,7 +197,7 @@ struct raft {
     uint64_t acked;
     bool ack_wanted;
     uint64_t leader_durable; /* durable on the leader, as reported in this term */
-    bool loss_is_news;       /* log.lost_index still has to be saved */
+    bool loss_is_unsaved;    /* log.lost_index still has to be saved */
 
     /* Leader. */
     uint64_t noop_index;        /* the first entry of this term */
@@ -222,7 +226,5 @@ struct raft {
     size_t save_capacity;
     struct raft_effects effects;
     struct raft_reported reported;
-    enum raft_role role_reported;
-    uint64_t leader_reported;
-    uint64_t term_reported;
+    struct raft_view known; /* as of the last raft_effects_done */
 };
