@@ -10,9 +10,10 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
-#include "server/log/log_records.h"
+#include "server/log/log_internal.h"
 
 #define ZEROS_BYTES (64u * KIB) /* bytes zeroed in advance at a time */
 
@@ -27,13 +28,12 @@ struct log_segment *log_tail(struct log *log)
 enum err log_segments_reserve(struct log *log)
 {
     size_t capacity = log->segment_capacity == 0 ? 16 : log->segment_capacity * 2;
-    struct log_segment *segments = NULL;
 
     if (log->segment_count < log->segment_capacity) {
         return ERR_OK;
     }
     CHECK(pthread_mutex_lock(&log->lock) == 0);
-    segments = realloc(log->segments, capacity * sizeof(*segments));
+    struct log_segment *segments = realloc(log->segments, capacity * sizeof(*segments));
     if (segments != NULL) {
         log->segments = segments;
         log->segment_capacity = capacity;
@@ -57,97 +57,82 @@ void log_segments_add(struct log *log, const struct log_header *header)
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
 }
 
-enum err log_segment_begin(struct log *log, uint64_t bytes, int *out_fd)
+enum err log_segment_begin(struct log *log, uint64_t bytes, struct log_file *out)
 {
-    uint64_t reserve = bytes > log->segment_bytes ? bytes : log->segment_bytes;
-    enum err err =
-        log_disk_open(&log->disk, LOG_SEGMENT_TMP_NAME, O_RDWR | O_CREAT | O_TRUNC, out_fd);
+    enum err err = log_file_open(&log->disk, "segment.tmp", O_RDWR | O_CREAT | O_TRUNC, out);
 
-    if (err == ERR_OK) {
-        err = log_disk_reserve(&log->disk, *out_fd, LOG_SEGMENT_TMP_NAME, reserve);
-    }
-    if (err != ERR_OK && *out_fd >= 0 && (err == ERR_NO_SPACE || err == ERR_UNSUPPORTED)) {
-        err = ERR_OK; /* the file grows with each write instead */
-    }
-    return err;
-}
-
-enum err log_segment_publish(struct log *log, uint64_t first_index, int fd)
-{
-    char name[LOG_NAME_BYTES];
-    enum err err = log_disk_sync(&log->disk, fd, LOG_SEGMENT_TMP_NAME);
-
-    log_segment_name(name, first_index);
     if (err != ERR_OK) {
         return err;
     }
-    return log_disk_rename(&log->disk, LOG_SEGMENT_TMP_NAME, name);
+    err = log_file_reserve(out, MAX(bytes, log->segment_bytes));
+    /* Without reserved space the file grows with each write. */
+    return err == ERR_NO_SPACE || err == ERR_UNSUPPORTED ? ERR_OK : err;
 }
 
-enum err log_segment_give_up(struct log *log, enum err err, int *fd)
+enum err log_segment_abandon(struct log_file *file, enum err err)
 {
-    if (err == ERR_NO_SPACE && *fd >= 0 &&
-        log_disk_cut(&log->disk, *fd, LOG_SEGMENT_TMP_NAME, 0) != ERR_OK) {
+    if (err == ERR_NO_SPACE && file->disk != NULL && log_file_truncate(file, 0) != ERR_OK) {
         err = ERR_IO;
     }
-    log_disk_close(&log->disk, fd);
+    log_file_close(file);
     return err;
 }
 
-enum err log_segment_make(struct log *log, struct log_header *header, int *out_fd)
+enum err log_segment_make(struct log *log, struct log_header *header, struct log_file *out)
 {
     uint8_t sector[LOG_SECTOR_BYTES];
     enum err err = log_segments_reserve(log);
 
     log_header_encode(sector, header);
     if (err == ERR_OK) {
-        err = log_segment_begin(log, sizeof(sector), out_fd);
+        err = log_segment_begin(log, sizeof(sector), out);
     }
     if (err == ERR_OK) {
-        err = log_disk_write(&log->disk, *out_fd, LOG_SEGMENT_TMP_NAME, sector, sizeof(sector), 0);
+        err = log_file_write(out, sector, sizeof(sector), 0);
     }
     if (err == ERR_OK) {
-        err = log_segment_publish(log, header->before.index + 1, *out_fd);
+        err = log_file_publish(out, log_segment_name(header->before.index + 1).text);
     }
-    return err == ERR_OK ? err : log_segment_give_up(log, err, out_fd);
+    return err == ERR_OK ? err : log_segment_abandon(out, err);
 }
 
 enum err log_segment_create(struct log *log)
 {
     struct log_header header = {.before = log->last, .generation = log->generation};
-    int fd = -1;
-    enum err err = log_segment_make(log, &header, &fd);
+    struct log_file file = {0};
+    enum err err = log_segment_make(log, &header, &file);
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        log_file_close(&log->tail_file);
+        log->tail_file = file;
+        log_segments_add(log, &header);
     }
-    log_disk_close(&log->disk, &log->tail_fd);
-    log->tail_fd = fd;
-    log_segments_add(log, &header);
-    return ERR_OK;
+    return err;
 }
 
 /* ---- open and close ---- */
 
-static enum err log_new(const struct log_options *options, struct log **out)
+/* NULL: no memory. */
+static struct log *log_new(const struct log_options *options)
 {
-    struct log *log = calloc(1, sizeof(*log));
+    struct log *log = malloc(sizeof(*log));
+    char *folder = strdup(options->folder);
 
-    if (log == NULL) {
-        return ERR_MEMORY;
+    if (log == NULL || folder == NULL) {
+        free(log);
+        free(folder);
+        return NULL;
     }
-    CHECK(pthread_mutex_init(&log->lock, /* attributes */ NULL) == 0);
-    CHECK(pthread_mutex_init(&log->read_lock, /* attributes */ NULL) == 0);
-    log->tail_fd = -1;
-    log->vote_fd = -1;
-    log->end_fd = -1;
-    log->group.max = LOG_GROUP_BYTES_MAX;
-    log->segment_bytes = options->segment_bytes != 0 ? options->segment_bytes : LOG_SEGMENT_BYTES;
-    log->folder = strdup(options->folder);
-    log->disk = (struct log_disk){.io = options->io, .folder = log->folder};
-    log_window_init(&log->window, &log->disk);
-    *out = log;
-    return log->folder != NULL ? ERR_OK : ERR_MEMORY;
+    *log = (struct log){
+        .disk = {.io = options->io, .folder = folder},
+        .folder = folder,
+        .segment_bytes = options->segment_bytes != 0 ? options->segment_bytes : LOG_SEGMENT_BYTES,
+        .group = {.max = LOG_GROUP_BYTES_MAX},
+        .lock = PTHREAD_MUTEX_INITIALIZER,
+        .read_lock = PTHREAD_MUTEX_INITIALIZER,
+    };
+    log->window.disk = log->disk;
+    return log;
 }
 
 void log_close(struct log *log)
@@ -155,10 +140,11 @@ void log_close(struct log *log)
     if (log == NULL) {
         return;
     }
-    log_disk_close(&log->disk, &log->tail_fd);
-    log_disk_close(&log->disk, &log->vote_fd);
-    log_disk_close(&log->disk, &log->end_fd);
-    log_window_done(&log->window);
+    log_file_close(&log->tail_file);
+    log_file_close(&log->vote_file);
+    log_file_close(&log->end_file);
+    log_window_close(&log->window);
+    buffer_done(&log->window.bytes);
     for (size_t i = 0; i < log->segment_count; i++) {
         free(log->segments[i].marks);
     }
@@ -193,15 +179,14 @@ static void describe(const struct log *log, enum err err, struct buffer *error)
 enum err log_open(const struct log_options *options, struct log **out, struct log_state *state,
                   struct buffer *error)
 {
-    struct log *log = NULL;
+    struct log *log = log_new(options);
     bool is_low = false;
-    enum err err = log_new(options, &log);
 
     *state = (struct log_state){0};
-    if (err != ERR_OK) {
-        goto out;
+    if (log == NULL) {
+        return ERR_MEMORY;
     }
-    err = log_space_open(log);
+    enum err err = log_space_open(log);
     if (err == ERR_OK) {
         err = log_vote_open(log, state);
     }
@@ -219,7 +204,8 @@ enum err log_open(const struct log_options *options, struct log **out, struct lo
     }
     if (err != ERR_OK) {
         describe(log, err, error);
-        goto out;
+        log_close(log);
+        return err;
     }
     log->last_index = log->last.index;
     state->first_index = log->before.index + 1;
@@ -233,64 +219,57 @@ enum err log_open(const struct log_options *options, struct log **out, struct lo
         state->members_are_lost = log_end_has_lost_members(log);
     }
     *out = log;
-    log = NULL;
-out:
-    log_close(log);
-    return err;
+    return ERR_OK;
 }
 
 /* ---- append ---- */
 
 /* Zeroes space ahead of small groups. The first write to preallocated space needs a metadata update, and fdatasync
  * waits for it. Groups written over the zeros need no such update. A full disk is no error: the zeros are optional. */
-static enum err write_zeros(struct log *log, const char *name, uint64_t from)
+static enum err write_zeros(struct log *log, uint64_t from)
 {
     static const uint8_t zeros[ZEROS_BYTES];
     struct log_segment *tail = log_tail(log);
     uint64_t end = (from / ZEROS_BYTES + 1) * ZEROS_BYTES;
     uint64_t size = 0;
-    enum err err = ERR_OK;
 
     if (from < tail->zeros_end || log->group.len >= ZEROS_BYTES / 2) {
         return ERR_OK;
     }
     tail->zeros_end = end;
-    err = log_disk_size(&log->disk, log->tail_fd, name, &size);
-    end = end < size ? end : size; /* a file without reserved space grows by its groups only */
+    enum err err = log_file_size(&log->tail_file, &size);
+    end = MIN(end, size); /* a file without reserved space grows by its groups only */
     if (err != ERR_OK || end <= from) {
         return err;
     }
-    err = log_disk_write(&log->disk, log->tail_fd, name, zeros, end - from, from);
+    err = log_file_write(&log->tail_file, zeros, end - from, from);
     return err == ERR_NO_SPACE ? ERR_OK : err;
 }
 
-enum err log_write_group(struct log *log, const struct log_group *group)
+enum err log_write_group(struct log *log)
 {
     struct log_segment *tail = log_tail(log);
-    char name[LOG_NAME_BYTES];
-    enum err err = ERR_OK;
+    struct log_group group;
 
-    CHECK_OP(group->bytes, ==, log->group.len);
-    log_segment_name(name, tail->first_index);
-    err =
-        log_disk_write(&log->disk, log->tail_fd, name, log->group.data, log->group.len, tail->end);
+    CHECK(log_group_peek(log->group.data, tail->end, UINT64_MAX, &group));
+    CHECK_OP(group.bytes, ==, log->group.len);
+    enum err err = log_file_write(&log->tail_file, log->group.data, log->group.len, tail->end);
     if (err == ERR_OK) {
-        err = write_zeros(log, name, tail->end + log->group.len);
+        err = write_zeros(log, tail->end + log->group.len);
     }
     if (err == ERR_NO_SPACE) {
         /* Remove the partial write: the group that replaces it may be shorter. */
-        return log_disk_cut(&log->disk, log->tail_fd, name, tail->end) == ERR_OK ? err : ERR_IO;
+        return log_file_truncate(&log->tail_file, tail->end) == ERR_OK ? err : ERR_IO;
     }
     if (err == ERR_OK) {
-        err = log_disk_sync(&log->disk, log->tail_fd, name);
+        err = log_file_sync(&log->tail_file);
     }
     if (err != ERR_OK) {
         return err;
     }
     CHECK(pthread_mutex_lock(&log->lock) == 0);
-    err = log_segment_reserve(tail);
+    err = log_segment_add(tail, &group);
     if (err == ERR_OK) {
-        log_segment_add(tail, group);
         log->last_index = log->last.index;
     }
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
@@ -318,27 +297,20 @@ static enum err append_group(struct log *log, struct raft_entry *const *entries,
 {
     const struct raft_entry *last = entries[count - 1];
     const struct log_position before = log->last;
-    struct log_group group = {.kind = LOG_GROUP_ENTRIES, .count = (uint32_t)count};
     enum err err = encode_entries(log, entries, count);
 
-    if (err != ERR_OK) {
-        return err;
-    }
-    if (is_full(log, log->group.len)) {
+    if (err == ERR_OK && is_full(log, log->group.len)) {
         err = log_segment_create(log);
         if (err == ERR_OK) {
             /* The checksum covers the group's position. */
             err = encode_entries(log, entries, count);
         }
-        if (err != ERR_OK) {
-            return err;
-        }
     }
-    group.bytes = (uint32_t)log->group.len;
-    group.first_index = entries[0]->index;
-    group.checksum = log_group_checksum(&log->group);
+    if (err != ERR_OK) {
+        return err;
+    }
     log->last = (struct log_position){last->index, last->term, last->time_ns};
-    err = log_write_group(log, &group);
+    err = log_write_group(log);
     if (err == ERR_NO_SPACE) {
         log->last = before;
     }
@@ -355,8 +327,6 @@ static enum err append_group(struct log *log, struct raft_entry *const *entries,
 
 enum err log_append(struct log *log, struct raft_entry *const *entries, size_t count)
 {
-    size_t done = 0;
-
     if (log->failed) {
         return ERR_IO;
     }
@@ -365,7 +335,7 @@ enum err log_append(struct log *log, struct raft_entry *const *entries, size_t c
         CHECK_OP(entries[i]->index, ==, log->last.index + 1 + i);
         CHECK_OP(entries[i]->term, >=, i > 0 ? entries[i - 1]->term : log->last.term);
     }
-    while (done < count) {
+    for (size_t done = 0; done < count;) {
         size_t fit = log_group_fit(entries + done, count - done);
         enum err err = ERR_OK;
         do {

@@ -44,7 +44,7 @@ struct log_io {
     int (*space)(void *context, const char *folder, uint64_t *out_total, uint64_t *out_free);
 };
 
-/* The system calls of Linux. */
+/* The implementation with the system calls of Linux. */
 extern const struct log_io log_io_system;
 
 struct log_options {
@@ -83,9 +83,9 @@ struct log_state {
 
 struct log;
 
-/* Opens or makes the log and recovers: a torn last group is dropped; the unsealed tail is copied to
- * a new segment and synced before it is trusted. ERR_CORRUPT: a group that was damaged after it was
- * durable, or a hole: the replica must not vote; `error` (if not NULL) gets one sentence with file,
+/* Opens or makes the log and recovers: a torn last group is dropped; the last segment is copied to
+ * a new file and synced before it is trusted. ERR_CORRUPT: a group was damaged after it was
+ * durable, or entries are missing, so the replica must not vote; `error` (if not NULL) gets one sentence with file,
  * offset and values. ERR_IO, ERR_NO_SPACE, ERR_MEMORY likewise. A full disk is no error if the
  * reserve, or writing in place, is enough. A lost vote record is left untouched until log_save_term: the caller
  * knows whether other replicas rely on it (state->vote_is_lost). */
@@ -151,7 +151,7 @@ uint64_t log_index_of_bytes(struct log *log, uint64_t bytes);
 
 struct log_thread;
 
-/* One piece of work, as raft_effects gives it; done in the order of submission. */
+/* The writes that one raft_effects asks for. The thread does them in the order of submission. */
 struct log_save {
     bool save_term;
     uint64_t term;

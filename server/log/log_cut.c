@@ -11,10 +11,10 @@
 #include <string.h>
 
 #include "common/check.h"
-#include "server/log/log_records.h"
+#include "server/log/log_internal.h"
 
 /* Turns ERR_NO_SPACE into ERR_IO: once a change has begun, a full disk is like any other failure. */
-static enum err final(enum err err)
+static enum err without_retry(enum err err)
 {
     return err == ERR_NO_SPACE ? ERR_IO : err;
 }
@@ -22,10 +22,9 @@ static enum err final(enum err err)
 /* Takes a segment out of the table and removes its file. */
 static enum err remove_segment(struct log *log, size_t at)
 {
-    char name[LOG_NAME_BYTES];
-
     CHECK(at < log->segment_count && log->segment_count > 1);
-    log_segment_name(name, log->segments[at].first_index);
+    struct log_name name = log_segment_name(log->segments[at].first_index);
+
     CHECK(pthread_mutex_lock(&log->read_lock) == 0);
     CHECK(pthread_mutex_lock(&log->lock) == 0);
     free(log->segments[at].marks);
@@ -36,56 +35,41 @@ static enum err remove_segment(struct log *log, size_t at)
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
     log_window_close(&log->window);
     CHECK(pthread_mutex_unlock(&log->read_lock) == 0);
-    return final(log_disk_unlink(&log->disk, name));
+    return without_retry(log_disk_unlink(&log->disk, name.text));
 }
 
 /* ---- truncate ---- */
 
-/* Removes the segments that begin after `index`, newest first. */
-static enum err remove_newest(struct log *log, uint64_t index)
-{
-    enum err err = ERR_OK;
-    char name[LOG_NAME_BYTES];
-
-    if (log_tail(log)->first_index <= index) {
-        return ERR_OK;
-    }
-    log_disk_close(&log->disk, &log->tail_fd);
-    while (err == ERR_OK && log_tail(log)->first_index > index) {
-        err = remove_segment(log, log->segment_count - 1);
-    }
-    if (err == ERR_OK) {
-        log_segment_name(name, log_tail(log)->first_index);
-        err = final(log_disk_open(&log->disk, name, O_RDWR, &log->tail_fd));
-    }
-    return err;
-}
-
-/* Hides the truncated entries from readers and removes whole segments. */
+/* Hides the entries after `before` from readers. Removes the segments that begin after the first hidden entry, newest
+ * first. */
 static enum err truncate_after(struct log *log, const struct log_position *before)
 {
-    /* Readers must not find the entries that are about to be removed. */
     CHECK(pthread_mutex_lock(&log->lock) == 0);
     log->last_index = before->index;
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
     log->last = *before;
     log->truncation_due = true;
-    return remove_newest(log, before->index + 1);
+    if (log_tail(log)->first_index <= before->index + 1) {
+        return ERR_OK;
+    }
+    log_file_close(&log->tail_file);
+    while (log_tail(log)->first_index > before->index + 1) {
+        enum err err = remove_segment(log, log->segment_count - 1);
+        if (err != ERR_OK) {
+            return err;
+        }
+    }
+    struct log_name name = log_segment_name(log_tail(log)->first_index);
+    return without_retry(log_file_open(&log->disk, name.text, O_RDWR, &log->tail_file));
 }
 
 /* Writes the truncation group that cancels the entries after log->last. */
 static enum err write_truncation(struct log *log)
 {
     const struct log_segment *tail = log_tail(log);
-    struct log_group group = {.kind = LOG_GROUP_TRUNCATION, .first_index = log->last.index + 1};
     enum err err = log_group_encode_truncation(&log->group, &log->last, tail->end, tail->chain);
 
-    if (err != ERR_OK) {
-        return err;
-    }
-    group.bytes = (uint32_t)log->group.len;
-    group.checksum = log_group_checksum(&log->group);
-    return log_write_group(log, &group);
+    return err == ERR_OK ? log_write_group(log) : err;
 }
 
 enum err log_truncate(struct log *log, uint64_t index)
@@ -103,7 +87,7 @@ enum err log_truncate(struct log *log, uint64_t index)
             return ERR_OK;
         }
         if (index - 1 > log->before.index) {
-            err = final(log_position_of(log, index - 1, &before));
+            err = without_retry(log_position_of(log, index - 1, &before));
             log->disk.failure = err != ERR_OK ? log->window.disk.failure : log->disk.failure;
         }
         if (err == ERR_OK) {
@@ -131,7 +115,7 @@ enum err log_truncate(struct log *log, uint64_t index)
 /* ---- compact ---- */
 
 /* True if the only segment has entries and all of them may be removed. */
-static bool all_may_go(struct log *log, uint64_t index)
+static bool may_remove_all(struct log *log, uint64_t index)
 {
     return log->segment_count == 1 && !log->truncation_due && index > log->last.index &&
            log->last.index >= log_tail(log)->first_index;
@@ -147,7 +131,7 @@ enum err log_compact(struct log *log, uint64_t index)
     while (err == ERR_OK && log->segment_count > 1 && log->segments[1].first_index <= index) {
         err = remove_segment(log, 0);
     }
-    if (err == ERR_OK && all_may_go(log, index)) {
+    if (err == ERR_OK && may_remove_all(log, index)) {
         do {
             err = log_segment_create(log);
         } while (log_make_room(log, &err));
@@ -168,10 +152,9 @@ static enum err remove_others(struct log *log, uint64_t first_index)
     enum err err = ERR_OK;
 
     for (size_t i = 0; i < log->segment_count && err == ERR_OK; i++) {
-        char name[LOG_NAME_BYTES];
-        log_segment_name(name, log->segments[i].first_index);
-        if (log->segments[i].first_index != first_index) {
-            err = final(log_disk_unlink(&log->disk, name));
+        uint64_t other = log->segments[i].first_index;
+        if (other != first_index) {
+            err = without_retry(log_disk_unlink(&log->disk, log_segment_name(other).text));
         }
     }
     return err;
@@ -198,7 +181,7 @@ enum err log_reset(struct log *log, uint64_t index, uint64_t term)
 {
     struct log_header header = {.before = {.index = index, .term = term},
                                 .generation = log->generation + 1};
-    int fd = -1;
+    struct log_file file = {0};
     enum err err = ERR_OK;
 
     CHECK(index < UINT64_MAX && (index > 0 || term == 0));
@@ -206,7 +189,7 @@ enum err log_reset(struct log *log, uint64_t index, uint64_t term)
         return ERR_IO;
     }
     do {
-        err = log_segment_make(log, &header, &fd);
+        err = log_segment_make(log, &header, &file);
     } while (log_make_room(log, &err));
     if (err == ERR_NO_SPACE) {
         return err;
@@ -215,8 +198,8 @@ enum err log_reset(struct log *log, uint64_t index, uint64_t term)
         CHECK(pthread_mutex_lock(&log->read_lock) == 0);
         log_window_close(&log->window);
         CHECK(pthread_mutex_unlock(&log->read_lock) == 0);
-        log_disk_close(&log->disk, &log->tail_fd);
-        log->tail_fd = fd;
+        log_file_close(&log->tail_file);
+        log->tail_file = file;
         err = remove_others(log, index + 1);
         begin_with(log, &header);
         if (err == ERR_OK) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The file calls of the log, checked: names become paths, short and interrupted calls are
- * continued, and a failure is kept with file, offset and errno for the line that reports it.
+ * The file calls of the log. They turn names into paths, continue short and interrupted calls, and record the file,
+ * offset and errno of a failure for the error message.
  *
  * An interrupted call is made again: SIGSTOP and debuggers interrupt without any handler. No call is
  * repeated after another error: a second fdatasync would report success for pages that the first one
@@ -32,7 +32,7 @@ static enum err failed(struct log_disk *disk, const char *call, const char *name
 {
     disk->failure =
         (struct log_failure){.call = call, .errno_value = errno_value, .offset = offset};
-    (void)snprintf(disk->failure.name, sizeof(disk->failure.name), "%s", name);
+    (void)snprintf(disk->failure.name.text, sizeof(disk->failure.name.text), "%s", name);
     if (errno_value == ENOSPC || errno_value == EDQUOT) {
         return ERR_NO_SPACE;
     }
@@ -53,121 +53,114 @@ static bool make_path(const struct log_disk *disk, const char *name, char path[s
     return len > 0 && len < PATH_MAX;
 }
 
-enum err log_disk_open(struct log_disk *disk, const char *name, int flags, int *out_fd)
+enum err log_file_open(struct log_disk *disk, const char *name, int flags, struct log_file *out)
 {
     char path[PATH_MAX];
-    int fd = -1;
 
-    CHECK(*out_fd == -1);
+    CHECK(out->disk == NULL);
     if (!make_path(disk, name, path)) {
         return failed(disk, "open", name, 0, ENAMETOOLONG);
     }
-    fd = (int)TEMP_FAILURE_RETRY(disk->io->open(disk->io->context, path, flags, S_IRUSR | S_IWUSR));
+    long fd = TEMP_FAILURE_RETRY(disk->io->open(disk->io->context, path, flags, S_IRUSR | S_IWUSR));
     if (fd < 0) {
         return failed(disk, "open", name, 0, errno);
     }
-    *out_fd = fd;
+    *out = (struct log_file){.disk = disk, .fd = (int)fd};
+    (void)snprintf(out->name.text, sizeof(out->name.text), "%s", name);
     return ERR_OK;
 }
 
-void log_disk_close(struct log_disk *disk, int *fd)
+void log_file_close(struct log_file *file)
 {
-    if (*fd >= 0) {
+    if (file->disk != NULL) {
         /* Ignore errors: all acknowledged data was synced before. */
-        (void)disk->io->close(disk->io->context, *fd);
-        *fd = -1;
+        (void)file->disk->io->close(file->disk->io->context, file->fd);
+        file->disk = NULL;
     }
 }
 
-enum err log_disk_size(struct log_disk *disk, int fd, const char *name, uint64_t *out_size)
+enum err log_file_size(struct log_file *file, uint64_t *out_size)
 {
-    off_t size = TEMP_FAILURE_RETRY(disk->io->size(disk->io->context, fd));
+    const struct log_io *io = file->disk->io;
+    off_t size = TEMP_FAILURE_RETRY(io->size(io->context, file->fd));
 
     if (size < 0) {
-        return failed(disk, "fstat", name, 0, errno);
+        return failed(file->disk, "fstat", file->name.text, 0, errno);
     }
     *out_size = (uint64_t)size;
     return ERR_OK;
 }
 
-enum err log_disk_read(struct log_disk *disk, int fd, const char *name, void *to, size_t len,
-                       uint64_t offset)
+enum err log_file_read(struct log_file *file, void *to, size_t len, uint64_t offset)
 {
-    uint8_t *bytes = to;
-    size_t done = 0;
+    const struct log_io *io = file->disk->io;
     int interrupts = 0;
 
-    while (done < len) {
-        ssize_t got = disk->io->pread(disk->io->context, fd, bytes + done, len - done,
-                                      (off_t)(offset + done));
+    for (size_t done = 0; done < len;) {
+        uint64_t at = offset + done;
+        ssize_t got = io->pread(io->context, file->fd, (uint8_t *)to + done, len - done, (off_t)at);
         if (got > 0) {
             done += (size_t)got;
-        } else if (got == 0) {
-            return failed(disk, "pread", name, offset + done, 0);
-        } else if (!is_interrupted(&interrupts)) {
-            return failed(disk, "pread", name, offset + done, errno);
+        } else if (got == 0 || !is_interrupted(&interrupts)) {
+            return failed(file->disk, "pread", file->name.text, at, got == 0 ? 0 : errno);
         }
     }
     return ERR_OK;
 }
 
-enum err log_disk_write(struct log_disk *disk, int fd, const char *name, const void *from,
-                        size_t len, uint64_t offset)
+enum err log_file_write(struct log_file *file, const void *from, size_t len, uint64_t offset)
 {
+    const struct log_io *io = file->disk->io;
     const uint8_t *bytes = from;
-    size_t done = 0;
     int interrupts = 0;
 
-    while (done < len) {
-        ssize_t put = disk->io->pwrite(disk->io->context, fd, bytes + done, len - done,
-                                       (off_t)(offset + done));
+    for (size_t done = 0; done < len;) {
+        uint64_t at = offset + done;
+        ssize_t put = io->pwrite(io->context, file->fd, bytes + done, len - done, (off_t)at);
         if (put > 0) {
             done += (size_t)put;
-        } else if (put == 0) {
-            return failed(disk, "pwrite", name, offset + done, ENOSPC);
-        } else if (!is_interrupted(&interrupts)) {
-            return failed(disk, "pwrite", name, offset + done, errno);
+        } else if (put == 0 || !is_interrupted(&interrupts)) {
+            return failed(file->disk, "pwrite", file->name.text, at, put == 0 ? ENOSPC : errno);
         }
     }
     return ERR_OK;
 }
 
-enum err log_disk_sync(struct log_disk *disk, int fd, const char *name)
+enum err log_file_sync(struct log_file *file)
 {
-    long result = TEMP_FAILURE_RETRY(disk->io->fdatasync(disk->io->context, fd));
+    const struct log_io *io = file->disk->io;
+    long result = TEMP_FAILURE_RETRY(io->fdatasync(io->context, file->fd));
 
-    return result == 0 ? ERR_OK : sync_failed(disk, "fdatasync", name);
+    return result == 0 ? ERR_OK : sync_failed(file->disk, "fdatasync", file->name.text);
 }
 
-enum err log_disk_cut(struct log_disk *disk, int fd, const char *name, uint64_t len)
+enum err log_file_truncate(struct log_file *file, uint64_t len)
 {
-    long result = TEMP_FAILURE_RETRY(disk->io->ftruncate(disk->io->context, fd, (off_t)len));
+    const struct log_io *io = file->disk->io;
+    long result = TEMP_FAILURE_RETRY(io->ftruncate(io->context, file->fd, (off_t)len));
 
-    return result == 0 ? ERR_OK : failed(disk, "ftruncate", name, len, errno);
+    return result == 0 ? ERR_OK : failed(file->disk, "ftruncate", file->name.text, len, errno);
 }
 
-enum err log_disk_reserve(struct log_disk *disk, int fd, const char *name, uint64_t len)
+enum err log_file_reserve(struct log_file *file, uint64_t len)
 {
-    const struct log_io *io = disk->io;
+    const struct log_io *io = file->disk->io;
     enum err err = ERR_UNSUPPORTED;
     int interrupts = 0;
-    int result = 0;
 
     do {
-        result = io->fallocate(io->context, fd, 0, (off_t)len);
-    } while (result != 0 && is_interrupted(&interrupts));
-    if (result == 0) {
-        return ERR_OK;
-    }
+        if (io->fallocate(io->context, file->fd, 0, (off_t)len) == 0) {
+            return ERR_OK;
+        }
+    } while (is_interrupted(&interrupts));
     /* Some file systems restart fallocate after each signal. If frequent signals keep it from finishing, the file
      * grows as it is written. */
     if (errno != EOPNOTSUPP && errno != EINTR) {
-        err = failed(disk, "fallocate", name, 0, errno);
+        err = failed(file->disk, "fallocate", file->name.text, 0, errno);
     }
     /* Release a partial reservation: small groups may still fit. */
-    if ((err == ERR_NO_SPACE || err == ERR_UNSUPPORTED) &&
-        log_disk_cut(disk, fd, name, 0) != ERR_OK) {
-        err = ERR_IO;
+    if ((err == ERR_NO_SPACE || err == ERR_UNSUPPORTED) && log_file_truncate(file, 0) != ERR_OK) {
+        return ERR_IO;
     }
     return err;
 }
@@ -179,17 +172,23 @@ static enum err sync_folder(struct log_disk *disk)
     return result == 0 ? ERR_OK : sync_failed(disk, "fsync", ".");
 }
 
-enum err log_disk_rename(struct log_disk *disk, const char *from, const char *to)
+enum err log_file_publish(struct log_file *file, const char *name)
 {
-    char from_path[PATH_MAX];
-    char to_path[PATH_MAX];
+    struct log_disk *disk = file->disk;
+    char from[PATH_MAX];
+    char to[PATH_MAX];
+    enum err err = log_file_sync(file);
 
-    if (!make_path(disk, from, from_path) || !make_path(disk, to, to_path)) {
-        return failed(disk, "rename", to, 0, ENAMETOOLONG);
+    if (err != ERR_OK) {
+        return err;
     }
-    if (TEMP_FAILURE_RETRY(disk->io->rename(disk->io->context, from_path, to_path)) != 0) {
-        return failed(disk, "rename", to, 0, errno);
+    if (!make_path(disk, file->name.text, from) || !make_path(disk, name, to)) {
+        return failed(disk, "rename", name, 0, ENAMETOOLONG);
     }
+    if (TEMP_FAILURE_RETRY(disk->io->rename(disk->io->context, from, to)) != 0) {
+        return failed(disk, "rename", name, 0, errno);
+    }
+    (void)snprintf(file->name.text, sizeof(file->name.text), "%s", name);
     return sync_folder(disk);
 }
 
@@ -235,5 +234,5 @@ void log_failure_text(const struct log_failure *failure, char text[static LOG_TE
         reason = strerror_r(failure->errno_value, buffer, sizeof(buffer));
     }
     (void)snprintf(text, LOG_TEXT_BYTES, "%s of %s at %" PRIu64 ": %s", failure->call,
-                   failure->name, failure->offset, reason);
+                   failure->name.text, failure->offset, reason);
 }

@@ -18,9 +18,10 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/param.h>
 
 #include "common/plant.h"
-#include "server/log/log_records.h"
+#include "server/log/log_internal.h"
 
 #define END_NAME  "end"
 #define END_MAGIC UINT64_C(0x51464c4f47454e44) /* "QFLOGEND" */
@@ -31,17 +32,13 @@ static bool is_older(const struct log_position *a, const struct log_position *b)
     return a->term != b->term ? a->term < b->term : a->index < b->index;
 }
 
-/* A full disk is no error: the file is then older than the log, as after a power failure. */
 static enum err write_end(struct log *log, const struct log_position *end)
 {
-    uint64_t members_index = log->members_index < end->index ? log->members_index : end->index;
-    const struct log_slot slot = {.magic = END_MAGIC,
-                                  .word = {end->index, end->term, members_index}};
+    uint64_t members_index = MIN(log->members_index, end->index);
     uint8_t sector[LOG_SECTOR_BYTES];
-    enum err err = ERR_OK;
 
-    log_slot_encode(sector, &slot);
-    err = log_disk_write(&log->disk, log->end_fd, END_NAME, sector, sizeof(sector), 0);
+    log_slot_encode(sector, END_MAGIC, (struct log_slot){{end->index, end->term, members_index}});
+    enum err err = log_file_write(&log->end_file, sector, sizeof(sector), 0);
     if (err == ERR_OK) {
         log->end = *end;
         log->members_index = members_index;
@@ -53,20 +50,20 @@ static enum err write_end(struct log *log, const struct log_position *end)
 enum err log_end_open(struct log *log)
 {
     uint8_t sector[LOG_SECTOR_BYTES];
-    struct log_slot slot = {.magic = END_MAGIC};
+    struct log_slot slot;
     uint64_t size = 0;
-    enum err err = log_disk_open(&log->disk, END_NAME, O_RDWR, &log->end_fd);
+    enum err err = log_file_open(&log->disk, END_NAME, O_RDWR, &log->end_file);
 
     if (err != ERR_OK && log->disk.failure.errno_value == ENOENT) {
-        err = log_disk_open(&log->disk, END_NAME, O_RDWR | O_CREAT, &log->end_fd);
+        err = log_file_open(&log->disk, END_NAME, O_RDWR | O_CREAT, &log->end_file);
     }
     if (err == ERR_OK) {
-        err = log_disk_size(&log->disk, log->end_fd, END_NAME, &size);
+        err = log_file_size(&log->end_file, &size);
     }
     if (err == ERR_OK && size >= sizeof(sector)) {
-        err = log_disk_read(&log->disk, log->end_fd, END_NAME, sector, sizeof(sector), 0);
+        err = log_file_read(&log->end_file, sector, sizeof(sector), 0);
         /* If the file is damaged, assume that the log is intact: disks are expected to fail in one place at a time. */
-        if (err == ERR_OK && log_slot_decode(sector, &slot)) {
+        if (err == ERR_OK && log_slot_decode(sector, END_MAGIC, &slot)) {
             log->end = (struct log_position){.index = slot.word[0], .term = slot.word[1]};
             log->members_index = slot.word[2];
             log->end_is_unsynced = true; /* The record may be in the page cache only. */
@@ -89,7 +86,7 @@ bool log_end_has_lost_members(const struct log *log)
 
 void log_end_note_members(struct log *log, uint64_t index)
 {
-    log->members_index = index > log->members_index ? index : log->members_index;
+    log->members_index = MAX(log->members_index, index);
 }
 
 enum err log_end_catch_up(struct log *log)
@@ -105,6 +102,7 @@ enum err log_end_note(struct log *log)
     bool is_due = PLANT(END_NOT_WRITTEN, false, is_older(&log->end, &log->last));
     enum err err = is_due ? write_end(log, &log->last) : ERR_OK;
 
+    /* A full disk is no error: the file is then older than the log, as after a power failure. */
     return err == ERR_NO_SPACE ? ERR_OK : err;
 }
 
@@ -141,7 +139,7 @@ enum err log_sync_end(struct log *log)
     enum err err = ERR_OK;
 
     if (log->end_is_unsynced) {
-        err = log_disk_sync(&log->disk, log->end_fd, END_NAME);
+        err = log_file_sync(&log->end_file);
         log->end_is_unsynced = err != ERR_OK;
     }
     return err;

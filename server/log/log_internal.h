@@ -1,55 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Declarations shared within server/log. Outsiders include only log.h.
- *
- * A segment file, all numbers big-endian, everything in units of one sector (512 bytes):
- *
- *     sector 0   segment header: magic, format version, generation, first index, term and time of
- *                the entry before it, checksum in the last 8 bytes
- *     then       groups, each beginning on a sector and padded to one with zeros
- *     then       zeros to the end of the file (preallocated)
- *
- * A group is the unit that one fdatasync makes durable. It is never partly rewritten, and no group shares a sector
- * with another, so that a torn write cannot damage an older group:
- *
- *     offset 0  be64  XXH3-64 over all other bytes of the group
- *            8  be32  magic
- *           12  be32  kind: entries or truncation
- *           16  be32  bytes, header and padding included
- *           20  be32  number of entries
- *           24  be64  first index; of a truncation the first one that is removed
- *           32  be64  offset of this group in its file
- *           40  be64  checksum of the group before (of the header, for the first): the chain
- *           48        entries; of a truncation one entry head: the entry before the cut
- *     the last 16  the trailer (log_torn.h)
- *
- * The offset ensures that a copy of a group, for example in an entry's data, is never mistaken for a group.
- *
- *     entry: be64 index, be64 term, be64 time_ns, be32 len, u8 type, u8 1 (0 in groups of older
- *            programs, which have no trailer), 2 zero bytes, data
- *
- * A truncation within a segment is a group too: removing entries rewrites nothing, is atomic, and
- * leaves every byte before a durable end unchanged.
- *
- * A reset of the log makes a segment of the next generation. The newest generation in the folder is
- * the log; segments of older generations are left over from a crash during the reset.
  */
 #pragma once
 
 #include <pthread.h>
 
-#include "server/log/log.h"
+#include "server/log/log_format.h"
 
-#define LOG_SECTOR_BYTES 512u
-#define LOG_NAME_BYTES   32u /* "%020u.log" and its NUL */
-#define LOG_TEXT_BYTES   192u
+#define LOG_TEXT_BYTES 192u
 
 /* ---- file calls that record their failures (log_disk.c) ---- */
 
 /* The last failed call; `call` is NULL if none has failed. */
 struct log_failure {
     const char *call; /* static; NULL: none */
-    char name[LOG_NAME_BYTES];
+    struct log_name name;
     int errno_value; /* 0: the file is shorter than it must be */
     uint64_t offset;
 };
@@ -60,22 +26,27 @@ struct log_disk {
     struct log_failure failure;
 };
 
+struct log_file {
+    struct log_disk *disk; /* NULL: the file is closed */
+    int fd;
+    struct log_name name;
+};
+
 /* Each function retries interrupted and short calls. An error fills disk->failure and is ERR_IO, ERR_NO_SPACE or
  * ERR_MEMORY. A failed sync is always ERR_IO, because its data stays lost. `name` is the file name within the
  * folder. */
-enum err log_disk_open(struct log_disk *disk, const char *name, int flags, int *out_fd);
-void log_disk_close(struct log_disk *disk, int *fd); /* -1 is fine; sets -1 */
-enum err log_disk_size(struct log_disk *disk, int fd, const char *name, uint64_t *out_size);
-enum err log_disk_read(struct log_disk *disk, int fd, const char *name, void *to, size_t len,
-                       uint64_t offset);
-enum err log_disk_write(struct log_disk *disk, int fd, const char *name, const void *from,
-                        size_t len, uint64_t offset);
-enum err log_disk_sync(struct log_disk *disk, int fd, const char *name);
-enum err log_disk_cut(struct log_disk *disk, int fd, const char *name, uint64_t len);
-/* Reserves `len` bytes of an empty file. ERR_NO_SPACE or ERR_UNSUPPORTED: it is still empty. */
-enum err log_disk_reserve(struct log_disk *disk, int fd, const char *name, uint64_t len);
-/* The new name is durable when these return. */
-enum err log_disk_rename(struct log_disk *disk, const char *from, const char *to);
+enum err log_file_open(struct log_disk *disk, const char *name, int flags, struct log_file *out);
+void log_file_close(struct log_file *file); /* a closed file is fine */
+enum err log_file_size(struct log_file *file, uint64_t *out_size);
+enum err log_file_read(struct log_file *file, void *to, size_t len, uint64_t offset);
+enum err log_file_write(struct log_file *file, const void *from, size_t len, uint64_t offset);
+enum err log_file_sync(struct log_file *file);
+enum err log_file_truncate(struct log_file *file, uint64_t len);
+/* Preallocates `len` bytes of an empty file. ERR_NO_SPACE or ERR_UNSUPPORTED: the file is still empty. */
+enum err log_file_reserve(struct log_file *file, uint64_t len);
+/* Syncs the file, then renames it durably. */
+enum err log_file_publish(struct log_file *file, const char *name);
+/* Removes a file durably. */
 enum err log_disk_unlink(struct log_disk *disk, const char *name);
 enum err log_disk_list(struct log_disk *disk, void (*each)(void *arg, const char *name), void *arg);
 enum err log_disk_space(struct log_disk *disk, uint64_t *out_total, uint64_t *out_free);
@@ -83,134 +54,18 @@ enum err log_disk_space(struct log_disk *disk, uint64_t *out_total, uint64_t *ou
 /* One clause for log lines and errors: `pwrite of 00...1.log at 512: No space left on device`. */
 void log_failure_text(const struct log_failure *failure, char text[static LOG_TEXT_BYTES]);
 
-/* ---- format (log_segment.c) ---- */
-
-enum log_group_kind {
-    LOG_GROUP_ENTRIES = 1,
-    LOG_GROUP_TRUNCATION = 2,
-};
-
-#define LOG_GROUP_HEADER_BYTES 48u
-#define LOG_ENTRY_HEADER_BYTES 32u
-#define LOG_TRAILER_BYTES      16u
-/* The overhead of each group. */
-#define LOG_GROUP_FRAME_BYTES (LOG_GROUP_HEADER_BYTES + LOG_TRAILER_BYTES)
-/* Data of the largest entry that fits a group. */
-#define LOG_ENTRY_BYTES_MAX (LOG_GROUP_BYTES_MAX - LOG_GROUP_FRAME_BYTES - LOG_ENTRY_HEADER_BYTES)
-
-/* Identifies an entry, often the one before a segment or a truncation. */
-struct log_position {
-    uint64_t index;
-    uint64_t term;
-    int64_t time_ns;
-};
-
-struct log_group {
-    uint32_t kind;
-    uint32_t bytes;
-    uint32_t count;
-    uint64_t first_index;
-    uint64_t chain;    /* checksum of the group before */
-    uint64_t checksum; /* checksum of this group */
-};
-
-/* An entry in the bytes of a group; `data` points into them. */
-struct log_entry_view {
-    struct log_position at;
-    uint8_t type;
-    uint32_t len;
-    const uint8_t *data;
-};
-
-#define LOG_SEGMENT_TMP_NAME "segment.tmp"
-
-void log_segment_name(char name[static LOG_NAME_BYTES], uint64_t first_index);
-/* True if `name` is the name of a segment. */
-bool log_segment_parse_name(const char *name, uint64_t *out_first_index);
-
-struct log_header {
-    struct log_position before; /* the entry in front of the segment */
-    uint32_t generation;
-    uint64_t checksum;
-};
-
-/* Encodes a header and sets its checksum. */
-void log_header_encode(uint8_t sector[static LOG_SECTOR_BYTES], struct log_header *header);
-bool log_header_decode(const uint8_t sector[static LOG_SECTOR_BYTES], struct log_header *out);
-
-/* How many of the entries fit one group; at least one. */
-size_t log_group_fit(struct raft_entry *const *entries, size_t count);
-
-/* Makes the buffer hold one group, ready to be written at `offset`. ERR_MEMORY. */
-enum err log_group_encode(struct buffer *out, struct raft_entry *const *entries, size_t count,
-                          uint64_t offset, uint64_t chain);
-enum err log_group_encode_truncation(struct buffer *out, const struct log_position *before,
-                                     uint64_t offset, uint64_t chain);
-/* The checksum of the group in the buffer. */
-uint64_t log_group_checksum(const struct buffer *group);
-
-/* Decodes a group header from one sector. False if no group can begin here. */
-bool log_group_peek(const uint8_t sector[static LOG_SECTOR_BYTES], uint64_t offset, uint64_t end,
-                    struct log_group *out);
-/* True if the checksum over all group->bytes matches. */
-bool log_group_is_whole(const uint8_t *bytes, const struct log_group *group);
-/* True if the group that begins with this sector has a trailer. */
-bool log_group_has_trailer(const uint8_t sector[static LOG_SECTOR_BYTES]);
-
-/* Reads the next entry of an intact group; *position starts at 0. False after the last entry, or if the group is
- * malformed: then fewer than group->count entries were read. */
-bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t *position,
-                    struct log_entry_view *out);
-
-/* ---- index of a segment (log_segment.c) ---- */
-
-/* The index is sparse: one mark per about 64 KiB of file, and one after each truncation. A mark covers the indexes
- * from its own up to the next mark's. Searching from the mark's offset, the first group that holds such an index
- * holds the live entry. (Truncated entries are stored after earlier marks, which no longer cover them.) */
-struct log_mark {
-    uint64_t index;
-    uint64_t offset;
-};
-
-struct log_segment {
-    uint64_t first_index;
-    struct log_position before;
-    uint64_t end;       /* offset after the last durable group */
-    uint64_t chain;     /* checksum of the last durable group */
-    uint64_t zeros_end; /* reserved space has been zeroed in advance up to here */
-    struct log_mark *marks;
-    size_t mark_count;
-    size_t mark_capacity;
-};
-
-/* The part of a segment to search for an index. */
-struct log_extent {
-    uint64_t segment; /* first index of the segment */
-    uint64_t offset;
-    uint64_t end;
-    uint64_t index_end; /* one past the last index of the extent */
-};
-
-/* Makes room for one more mark, so that log_segment_add cannot fail. */
-enum err log_segment_reserve(struct log_segment *segment);
-/* Takes the group that begins at segment->end into the index. */
-void log_segment_add(struct log_segment *segment, const struct log_group *group);
-void log_segment_find(const struct log_segment *segment, uint64_t index, struct log_extent *out);
-
 /* ---- reading through a window (log_read.c) ---- */
 
 /* The part of one segment file that was read last. */
 struct log_window {
-    struct log_disk disk;
-    int fd; /* -1: none open */
-    uint64_t segment;
-    uint64_t offset; /* file offset of `bytes` */
+    struct log_disk disk; /* separate from the writer's, because another thread reads */
+    struct log_file file;
+    uint64_t segment; /* first index of the segment in `file` */
+    uint64_t offset;  /* file offset of `bytes` */
     struct buffer bytes;
 };
 
-void log_window_init(struct log_window *window, const struct log_disk *disk);
-void log_window_close(struct log_window *window); /* the window may be used again */
-void log_window_done(struct log_window *window);
+void log_window_close(struct log_window *window); /* keeps the memory of `bytes` */
 enum err log_window_open(struct log_window *window, uint64_t segment);
 /* Returns `len` bytes at `offset`, valid until the next call. Reads nothing past `end`, because only bytes before a
  * durable end are immutable. */
@@ -219,11 +74,9 @@ enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, 
 
 /* ---- the log ---- */
 
-#define LOG_RESERVE_NAME "reserve"
-
 /* Invariants:
  *   1. segments[0] exists; each next one begins after the last index of the one before.
- *   2. The last segment is the tail, open as tail_fd; only it is written to.
+ *   2. The last segment is the tail, open as tail_file; only it is written to.
  *   3. Nothing is written while an earlier group of this log is unsynced.
  *   4. `end` of a segment moves only after its fdatasync: readers see durable entries only.
  *   5. After `end` the tail holds only zeros, except during a write.
@@ -233,17 +86,17 @@ struct log {
     char *folder;
     uint64_t segment_bytes;
     bool failed; /* a write failed: nothing more is written */
-    int tail_fd;
-    int vote_fd;           /* -1: the record was lost; the next vote makes a new one */
-    uint64_t vote_counter; /* counter of the newest vote record */
-    int end_fd;
+    struct log_file tail_file;
+    struct log_file vote_file; /* closed: the record was lost; the next vote makes a new one */
+    uint64_t vote_counter;     /* counter of the newest vote record */
+    struct log_file end_file;
     struct log_position end; /* content of the file `end`; time_ns is not used */
     uint64_t members_index;  /* no later entry, present or lost, changes the members */
     bool end_is_unsynced;
     struct buffer group; /* the group that is being written */
     struct log_position last;
     uint32_t generation;
-    bool truncation_due; /* the disk is full: `last` is cut, but no truncation group is written */
+    bool truncation_due; /* `last` is truncated, but a full disk delays the truncation group */
     bool has_reserve;
     bool no_reserve; /* the file system cannot preallocate space */
     bool low_space;  /* the last result of log_check_space */
@@ -267,20 +120,19 @@ enum err log_segments_reserve(struct log *log);
 /* Appends an empty segment to the table. */
 void log_segments_add(struct log *log, const struct log_header *header);
 
-/* log_segment_begin creates the temporary file of a segment and preallocates at least `bytes` if there is space.
- * log_segment_publish syncs and renames it; only then does the segment exist. (log.c) */
-enum err log_segment_begin(struct log *log, uint64_t bytes, int *out_fd);
-enum err log_segment_publish(struct log *log, uint64_t first_index, int fd);
-/* Frees the space and closes the file after an error before log_segment_publish. Returns the error to report. */
-enum err log_segment_give_up(struct log *log, enum err err, int *fd);
+/* Creates a segment under a temporary name, and preallocates at least `bytes` if there is space. The segment exists
+ * only after log_file_publish. (log.c) */
+enum err log_segment_begin(struct log *log, uint64_t bytes, struct log_file *out);
+/* Frees the space of an unpublished segment after `err`, and closes it. Returns the error to report. (log.c) */
+enum err log_segment_abandon(struct log_file *file, enum err err);
 /* Makes the file of a new segment after header->before. (log.c) */
-enum err log_segment_make(struct log *log, struct log_header *header, int *out_fd);
+enum err log_segment_make(struct log *log, struct log_header *header, struct log_file *out);
 /* Creates a new tail segment after log->last. (log.c) */
 enum err log_segment_create(struct log *log);
 
 /* Writes the group in log->group at the end of the tail, syncs it, and lets readers see it up to log->last.
  * ERR_NO_SPACE: nothing is written. (log.c) */
-enum err log_write_group(struct log *log, const struct log_group *group);
+enum err log_write_group(struct log *log);
 
 /* True if the call that ended with *err should be retried: it was ERR_NO_SPACE and the reserve has now been
  * released. May change *err. (log_space.c) */
@@ -295,3 +147,24 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
 
 /* Looks up the live entry `index`. ERR_NO_NODE. (log_read.c) */
 enum err log_position_of(struct log *log, uint64_t index, struct log_position *out);
+
+/* Reads the vote and rewrites it to a new file before trusting it. Leaves a lost record untouched. (log_vote.c) */
+enum err log_vote_open(struct log *log, struct log_state *state);
+
+/* ---- the file `end` (log_end.c) ---- */
+
+/* Reads the file `end`, or makes it. */
+enum err log_end_open(struct log *log);
+/* True if the file `end` names entries that the log lacks. */
+bool log_end_is_ahead(const struct log *log);
+/* True if the log has lost entries, and one of them may have changed the members. */
+bool log_end_has_lost_members(const struct log *log);
+/* Notes that this entry may change the members. The next write of the file `end` records this. */
+void log_end_note_members(struct log *log, uint64_t index);
+/* Like log_end_note, but called after recovery. The file may lag behind the log after a power failure, or if an older
+ * release wrote the log. */
+enum err log_end_catch_up(struct log *log);
+/* Records that the log is durable up to log->last. */
+enum err log_end_note(struct log *log);
+/* Call before removing all entries after `before`. ERR_NO_SPACE: try again. */
+enum err log_end_cut(struct log *log, const struct log_position *before);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The file calls of the log as system calls of Linux. The simulator has a disk of its own in their
- * place; log_disk.c is the only caller of either.
+ * The file calls of the log as system calls of Linux. The simulator replaces them with a virtual disk.
  */
 #include "server/log/log.h"
 
@@ -116,23 +115,17 @@ static int system_list(void *context, const char *folder, void (*each)(void *arg
 {
     DIR *directory = opendir(folder);
     const struct dirent *entry = NULL;
-    int errno_value = 0;
 
     (void)context;
     if (directory == NULL) {
         return -1;
     }
-    for (;;) {
-        errno = 0;
-        entry = readdir(directory);
-        if (entry == NULL) {
-            break;
-        }
+    for (errno = 0; (entry = readdir(directory)) != NULL; errno = 0) {
         if (entry->d_type == DT_REG || entry->d_type == DT_UNKNOWN) {
             each(arg, entry->d_name);
         }
     }
-    errno_value = errno;
+    int errno_value = errno;
     (void)closedir(directory);
     errno = errno_value;
     return errno_value == 0 ? 0 : -1;

@@ -7,7 +7,7 @@
  * under it. Only the removal of whole files must exclude readers (log_cut.c takes read_lock).
  */
 #include <fcntl.h>
-#include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "server/log/log_internal.h"
@@ -17,54 +17,36 @@
 
 /* ---- the window ---- */
 
-void log_window_init(struct log_window *window, const struct log_disk *disk)
-{
-    *window = (struct log_window){.disk = {.io = disk->io, .folder = disk->folder}, .fd = -1};
-}
-
 void log_window_close(struct log_window *window)
 {
-    log_disk_close(&window->disk, &window->fd);
+    log_file_close(&window->file);
     buffer_clear(&window->bytes);
-}
-
-void log_window_done(struct log_window *window)
-{
-    log_window_close(window);
-    buffer_done(&window->bytes);
 }
 
 enum err log_window_open(struct log_window *window, uint64_t segment)
 {
-    char name[LOG_NAME_BYTES];
-
-    if (window->fd >= 0 && window->segment == segment) {
+    if (window->file.disk != NULL && window->segment == segment) {
         return ERR_OK;
     }
     log_window_close(window);
-    log_segment_name(name, segment);
     window->segment = segment;
-    return log_disk_open(&window->disk, name, O_RDONLY, &window->fd);
+    return log_file_open(&window->disk, log_segment_name(segment).text, O_RDONLY, &window->file);
 }
 
 enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, uint64_t end,
                         const uint8_t **out)
 {
     struct buffer *bytes = &window->bytes;
-    char name[LOG_NAME_BYTES];
-    size_t wanted = len > WINDOW_BYTES ? len : WINDOW_BYTES;
-    enum err err = ERR_OK;
 
-    CHECK(window->fd >= 0 && offset <= end && len <= end - offset);
+    CHECK(window->file.disk != NULL && offset <= end && len <= end - offset);
     if (offset < window->offset || offset - window->offset > bytes->len ||
         len > bytes->len - (size_t)(offset - window->offset)) {
-        wanted = wanted > end - offset ? (size_t)(end - offset) : wanted;
+        size_t wanted = (size_t)MIN(MAX(len, WINDOW_BYTES), end - offset);
         buffer_clear(bytes);
         if (buffer_reserve(bytes, wanted) == NULL) {
             return ERR_MEMORY;
         }
-        log_segment_name(name, window->segment);
-        err = log_disk_read(&window->disk, window->fd, name, bytes->data, wanted, offset);
+        enum err err = log_file_read(&window->file, bytes->data, wanted, offset);
         if (err != ERR_OK) {
             return err;
         }
@@ -92,63 +74,84 @@ static enum err locate(struct log *log, uint64_t index, struct log_extent *out)
         log_segment_find(&log->segments[i], index, out);
         uint64_t index_end =
             i + 1 < log->segment_count ? log->segments[i + 1].first_index : log->last_index + 1;
-        out->index_end = out->index_end < index_end ? out->index_end : index_end;
+        out->index_end = MIN(out->index_end, index_end);
         err = ERR_OK;
     }
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
     return err;
 }
 
+/* A read of consecutive entries. */
 struct walk {
     uint64_t index; /* index of the next entry wanted */
-    /* Takes one entry; returns false to stop. */
-    bool (*take)(void *arg, const struct log_entry_view *entry, enum err *err);
-    void *arg;
+    bool is_done;
+    struct raft_entry **entries; /* NULL: only the position of one entry is wanted */
+    size_t count;
+    size_t count_max;
+    size_t bytes_left;
+    struct log_position position;
 };
 
-/* Hands the entries of one group to walk->take, from walk->index on. */
+static enum err take_entry(struct walk *walk, const struct log_entry_view *view)
+{
+    if (walk->entries == NULL || (walk->count > 0 && view->len > walk->bytes_left)) {
+        walk->position = view->at;
+        walk->is_done = true;
+        return ERR_OK;
+    }
+    struct raft_entry *entry = raft_entry_new(view->type, view->data, view->len);
+    if (entry == NULL) {
+        return ERR_MEMORY;
+    }
+    entry->index = view->at.index;
+    entry->term = view->at.term;
+    entry->time_ns = view->at.time_ns;
+    walk->entries[walk->count++] = entry;
+    walk->bytes_left -= MIN(view->len, walk->bytes_left);
+    walk->is_done = walk->count == walk->count_max;
+    walk->index++;
+    return ERR_OK;
+}
+
+/* Takes the entries of one group, from walk->index to before index_end. */
 static enum err walk_group(struct walk *walk, const uint8_t *bytes, const struct log_group *group,
-                           uint64_t index_end, bool *out_more)
+                           uint64_t index_end)
 {
     struct log_entry_view entry;
     size_t position = 0;
-    enum err err = ERR_OK;
 
-    for (uint32_t i = 0; i < group->count && walk->index < index_end; i++) {
+    if (!log_group_is_whole(bytes, group)) {
+        return ERR_CORRUPT;
+    }
+    for (uint32_t i = 0; i < group->count && walk->index < index_end && !walk->is_done; i++) {
         if (!log_entry_next(bytes, group, &position, &entry) ||
             entry.at.index != group->first_index + i) {
             return ERR_CORRUPT;
         }
-        if (entry.at.index < walk->index) {
-            continue;
+        if (entry.at.index >= walk->index && take_entry(walk, &entry) != ERR_OK) {
+            return ERR_MEMORY;
         }
-        *out_more = walk->take(walk->arg, &entry, &err);
-        if (err != ERR_OK || !*out_more) {
-            return err;
-        }
-        walk->index++;
     }
     return ERR_OK;
 }
 
 /* Walks the groups of one extent. The caller holds read_lock. */
-static enum err walk_extent(struct log *log, struct walk *walk, const struct log_extent *extent,
-                            bool *out_more)
+static enum err walk_extent(struct log_window *window, struct walk *walk,
+                            const struct log_extent *extent)
 {
-    struct log_window *window = &log->window;
     uint64_t offset = extent->offset;
     enum err err = log_window_open(window, extent->segment);
 
-    while (err == ERR_OK && *out_more && walk->index < extent->index_end) {
+    while (err == ERR_OK && !walk->is_done && walk->index < extent->index_end) {
         const uint8_t *bytes = NULL;
         struct log_group group;
-        /* The group with the index was durable, so it must be met before the end. */
+        /* The group with the index was durable, so it must come before the end. */
         if (offset >= extent->end) {
             return ERR_CORRUPT;
         }
         err = log_window_get(window, offset, LOG_SECTOR_BYTES, extent->end, &bytes);
         if (err != ERR_OK) {
-            break;
+            return err;
         }
         if (!log_group_peek(bytes, offset, extent->end, &group)) {
             return ERR_CORRUPT;
@@ -158,11 +161,8 @@ static enum err walk_extent(struct log *log, struct walk *walk, const struct log
                 return ERR_CORRUPT;
             }
             err = log_window_get(window, offset, group.bytes, extent->end, &bytes);
-            if (err == ERR_OK && !log_group_is_whole(bytes, &group)) {
-                return ERR_CORRUPT;
-            }
             if (err == ERR_OK) {
-                err = walk_group(walk, bytes, &group, extent->index_end, out_more);
+                err = walk_group(walk, bytes, &group, extent->index_end);
             }
         }
         offset += group.bytes;
@@ -170,89 +170,46 @@ static enum err walk_extent(struct log *log, struct walk *walk, const struct log
     return err;
 }
 
-/* Walks from walk->index to the end or until `take` stops. ERR_NO_NODE: no entry was found. */
+/* Walks from walk->index until the walk is done or the log ends. ERR_NO_NODE: no entry was found. */
 static enum err walk_log(struct log *log, struct walk *walk)
 {
     struct log_extent extent;
-    uint64_t start = walk->index;
-    bool more = true;
     enum err err = ERR_OK;
 
     CHECK(pthread_mutex_lock(&log->read_lock) == 0);
-    while (err == ERR_OK && more) {
+    while (err == ERR_OK && !walk->is_done) {
         err = locate(log, walk->index, &extent);
         if (err == ERR_OK) {
-            err = walk_extent(log, walk, &extent, &more);
+            err = walk_extent(&log->window, walk, &extent);
         }
     }
     CHECK(pthread_mutex_unlock(&log->read_lock) == 0);
-    return err == ERR_NO_NODE && walk->index > start ? ERR_OK : err;
-}
-
-struct reading {
-    size_t bytes_left;
-    size_t count_max;
-    struct raft_entry **out;
-    size_t count;
-};
-
-static bool take_entry(void *arg, const struct log_entry_view *view, enum err *err)
-{
-    struct reading *reading = arg;
-    struct raft_entry *entry = NULL;
-
-    if (reading->count > 0 && view->len > reading->bytes_left) {
-        return false;
-    }
-    entry = raft_entry_new(view->type, view->data, view->len);
-    if (entry == NULL) {
-        *err = ERR_MEMORY;
-        return false;
-    }
-    entry->index = view->at.index;
-    entry->term = view->at.term;
-    entry->time_ns = view->at.time_ns;
-    reading->out[reading->count] = entry;
-    reading->count++;
-    reading->bytes_left -= view->len < reading->bytes_left ? view->len : reading->bytes_left;
-    return reading->count < reading->count_max;
+    return err == ERR_NO_NODE && walk->count > 0 ? ERR_OK : err;
 }
 
 enum err log_read(struct log *log, uint64_t index, size_t bytes_max, size_t count_max,
                   struct raft_entry **out, size_t *out_count)
 {
-    struct reading reading = {.bytes_left = bytes_max, .count_max = count_max, .out = out};
-    struct walk walk = {.index = index, .take = take_entry, .arg = &reading};
-    enum err err = ERR_OK;
+    struct walk walk = {
+        .index = index, .entries = out, .count_max = count_max, .bytes_left = bytes_max};
 
     CHECK(count_max > 0);
-    *out_count = 0;
-    err = walk_log(log, &walk);
-    if (err != ERR_OK) {
-        for (size_t i = 0; i < reading.count; i++) {
-            raft_entry_unref(out[i]);
-        }
-        return err;
+    enum err err = walk_log(log, &walk);
+    while (err != ERR_OK && walk.count > 0) {
+        raft_entry_unref(out[--walk.count]);
     }
-    CHECK(reading.count > 0);
-    *out_count = reading.count;
-    return ERR_OK;
-}
-
-static bool take_position(void *arg, const struct log_entry_view *entry, enum err *err)
-{
-    struct log_position *out = arg;
-
-    (void)err;
-    *out = entry->at;
-    return false;
+    CHECK(err != ERR_OK || walk.count > 0);
+    *out_count = walk.count;
+    return err;
 }
 
 enum err log_position_of(struct log *log, uint64_t index, struct log_position *out)
 {
-    struct walk walk = {.index = index, .take = take_position, .arg = out};
+    struct walk walk = {.index = index};
+    enum err err = walk_log(log, &walk);
 
-    return walk_log(log, &walk);
+    *out = walk.position;
+    return err;
 }
 
 enum err log_term(struct log *log, uint64_t index, uint64_t *out_term)
@@ -274,14 +231,12 @@ enum err log_term(struct log *log, uint64_t index, uint64_t *out_term)
     return err;
 }
 
-/* ---- figures ---- */
+/* ---- sizes and indexes ---- */
 
 uint64_t log_last_index(struct log *log)
 {
-    uint64_t index = 0;
-
     CHECK(pthread_mutex_lock(&log->lock) == 0);
-    index = log->last_index;
+    uint64_t index = log->last_index;
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
     return index;
 }
@@ -301,12 +256,12 @@ uint64_t log_bytes(struct log *log)
 uint64_t log_index_of_bytes(struct log *log, uint64_t bytes)
 {
     uint64_t index = 0;
-    uint64_t behind = 0;
+    uint64_t kept_bytes = 0;
 
     CHECK(pthread_mutex_lock(&log->lock) == 0);
-    for (size_t i = log->segment_count; i > 0 && (index == 0 || behind < bytes); i--) {
+    for (size_t i = log->segment_count; i > 0 && (index == 0 || kept_bytes < bytes); i--) {
         index = log->segments[i - 1].first_index;
-        behind += log->segments[i - 1].end;
+        kept_bytes += log->segments[i - 1].end;
     }
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
     return index;

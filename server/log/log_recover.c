@@ -5,7 +5,7 @@
  *     whole group                      -> taken into the index
  *     only zeros to the end of file    -> the end
  *     torn, last segment               -> dropped: it was never reported as durable
- *     bad, anything else               -> ERR_CORRUPT: it was durable once, and others count on it
+ *     bad, anything else               -> ERR_CORRUPT: it was durable once, and other replicas rely on it
  *     a gap between two segments       -> ERR_CORRUPT
  *     segments of an older generation  -> removed: the log was reset
  *
@@ -14,13 +14,10 @@
  */
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
+#include <sys/param.h>
 
-#include "common/check.h"
 #include "server/log/log_internal.h"
-#include "server/log/log_torn.h"
 
 #define COPY_BYTES (256u * KIB)
 
@@ -39,9 +36,7 @@ static enum err corrupt(struct recovery *recovery, uint64_t offset, const char *
                         uint64_t found, uint64_t expected)
 {
     const struct log *log = recovery->log;
-    char name[LOG_NAME_BYTES];
 
-    log_segment_name(name, log->window.segment);
     if (recovery->error != NULL) {
         (void)buffer_printf(recovery->error,
                             "%s/%s: %s at offset %" PRIu64 " (found %" PRIu64 ", expected %" PRIu64
@@ -49,13 +44,14 @@ static enum err corrupt(struct recovery *recovery, uint64_t offset, const char *
                             "; move the data folder away and start again, and the other replicas "
                             "rebuild this one; if there is no other replica, restore a copy of the "
                             "folder, or accept the loss with --recover-alone",
-                            log->folder, name, what, offset, found, expected, log->last.index);
+                            log->folder, log->window.file.name.text, what, offset, found, expected,
+                            log->last.index);
     }
     return ERR_CORRUPT;
 }
 
 /* Handles damage to a group that was durable: the start fails, unless give_up_damaged is set. */
-static enum err damaged(struct recovery *recovery, const char *what, uint64_t behind)
+static enum err damaged(struct recovery *recovery, const char *what, uint64_t found_at)
 {
     uint64_t end = log_tail(recovery->log)->end;
 
@@ -64,7 +60,7 @@ static enum err damaged(struct recovery *recovery, const char *what, uint64_t be
         recovery->torn_bytes = recovery->size - end;
         return ERR_OK;
     }
-    return corrupt(recovery, end, what, behind, end);
+    return corrupt(recovery, end, what, found_at, end);
 }
 
 /* ---- groups ---- */
@@ -74,13 +70,12 @@ static enum err group_at(struct recovery *recovery, uint64_t offset, struct log_
                          const uint8_t **out_bytes, bool *out_whole)
 {
     struct log_window *window = &recovery->log->window;
-    enum err err = ERR_OK;
 
     *out_whole = false;
     if (recovery->size - offset < LOG_SECTOR_BYTES) {
         return ERR_OK;
     }
-    err = log_window_get(window, offset, LOG_SECTOR_BYTES, recovery->size, out_bytes);
+    enum err err = log_window_get(window, offset, LOG_SECTOR_BYTES, recovery->size, out_bytes);
     if (err != ERR_OK || !log_group_peek(*out_bytes, offset, recovery->size, out)) {
         return err;
     }
@@ -146,21 +141,14 @@ static enum err take_group(struct recovery *recovery, const struct log_group *gr
                            const uint8_t *bytes)
 {
     struct log_segment *tail = log_tail(recovery->log);
-    enum err err = ERR_OK;
 
     if (group->chain != tail->chain) {
         return corrupt(recovery, tail->end, "a group whose predecessor is missing", group->chain,
                        tail->chain);
     }
-    err = group->kind == LOG_GROUP_ENTRIES ? take_entries(recovery, group, bytes)
-                                           : take_truncation(recovery, group, bytes);
-    if (err == ERR_OK) {
-        err = log_segment_reserve(tail);
-    }
-    if (err == ERR_OK) {
-        log_segment_add(tail, group);
-    }
-    return err;
+    enum err err = group->kind == LOG_GROUP_ENTRIES ? take_entries(recovery, group, bytes)
+                                                    : take_truncation(recovery, group, bytes);
+    return err == ERR_OK ? log_segment_add(tail, group) : err;
 }
 
 /* Classifies the rest of the file when no intact group begins at tail->end: end of log, torn group or damage. */
@@ -172,8 +160,7 @@ static enum err check_rest(struct recovery *recovery)
     uint64_t end = tail->end;
 
     for (uint64_t at = end; at < recovery->size; at += LOG_SECTOR_BYTES) {
-        uint64_t left = recovery->size - at;
-        size_t len = left < LOG_SECTOR_BYTES ? (size_t)left : LOG_SECTOR_BYTES;
+        size_t len = (size_t)MIN(recovery->size - at, LOG_SECTOR_BYTES);
         uint64_t used = rest.bytes;
         const uint8_t *bytes = NULL;
         struct log_group group;
@@ -211,13 +198,11 @@ static enum err open_segment(struct recovery *recovery, uint64_t first_index,
                              struct log_header *out)
 {
     struct log *log = recovery->log;
-    char name[LOG_NAME_BYTES];
     const uint8_t *bytes = NULL;
     enum err err = log_window_open(&log->window, first_index);
 
-    log_segment_name(name, first_index);
     if (err == ERR_OK) {
-        err = log_disk_size(&log->window.disk, log->window.fd, name, &recovery->size);
+        err = log_file_size(&log->window.file, &recovery->size);
     }
     if (err != ERR_OK) {
         return err;
@@ -245,7 +230,6 @@ static enum err take_header(struct recovery *recovery, const struct log_header *
 {
     struct log *log = recovery->log;
     const struct log_position *before = &header->before;
-    enum err err = ERR_OK;
 
     if (log->segment_count == 0) {
         log->before = *before;
@@ -257,7 +241,7 @@ static enum err take_header(struct recovery *recovery, const struct log_header *
         return corrupt(recovery, 0, "a different term before the first index", before->term,
                        log->last.term);
     }
-    err = log_segments_reserve(log);
+    enum err err = log_segments_reserve(log);
     if (err == ERR_OK) {
         log_segments_add(log, header);
     }
@@ -288,19 +272,18 @@ static enum err recover_segment(struct recovery *recovery, uint64_t first_index)
     return check_rest(recovery);
 }
 
-/* Writes the intact part of the tail to tail_fd. */
-static enum err write_tail(struct log *log, const char *name)
+/* Writes the intact part of the tail to tail_file. */
+static enum err write_tail(struct log *log)
 {
     const struct log_segment *tail = log_tail(log);
     enum err err = ERR_OK;
 
     for (uint64_t at = 0; at < tail->end && err == ERR_OK; at += COPY_BYTES) {
-        uint64_t left = tail->end - at;
-        size_t len = left < COPY_BYTES ? (size_t)left : COPY_BYTES;
+        size_t len = (size_t)MIN(tail->end - at, COPY_BYTES);
         const uint8_t *bytes = NULL;
         err = log_window_get(&log->window, at, len, tail->end, &bytes);
         if (err == ERR_OK) {
-            err = log_disk_write(&log->disk, log->tail_fd, name, bytes, len, at);
+            err = log_file_write(&log->tail_file, bytes, len, at);
         }
     }
     return err;
@@ -311,15 +294,15 @@ static enum err write_tail(struct log *log, const char *name)
 static enum err recreate_tail(struct log *log)
 {
     const struct log_segment *tail = log_tail(log);
-    enum err err = log_segment_begin(log, tail->end, &log->tail_fd);
+    enum err err = log_segment_begin(log, tail->end, &log->tail_file);
 
     if (err == ERR_OK) {
-        err = write_tail(log, LOG_SEGMENT_TMP_NAME);
+        err = write_tail(log);
     }
     if (err == ERR_OK) {
-        err = log_segment_publish(log, tail->first_index, log->tail_fd);
+        err = log_file_publish(&log->tail_file, log_segment_name(tail->first_index).text);
     }
-    return err == ERR_OK ? err : log_segment_give_up(log, err, &log->tail_fd);
+    return err == ERR_OK ? err : log_segment_abandon(&log->tail_file, err);
 }
 
 /* Like recreate_tail, when there is no space for a new file: rewrites the same bytes in place. After a crash each
@@ -328,21 +311,19 @@ static enum err recreate_tail(struct log *log)
 static enum err renew_tail_in_place(struct recovery *recovery)
 {
     struct log *log = recovery->log;
-    char name[LOG_NAME_BYTES];
-    enum err err = ERR_OK;
+    struct log_name name = log_segment_name(log_tail(log)->first_index);
+    enum err err = log_file_open(&log->disk, name.text, O_RDWR, &log->tail_file);
 
-    log_segment_name(name, log_tail(log)->first_index);
-    err = log_disk_open(&log->disk, name, O_RDWR, &log->tail_fd);
     if (err == ERR_OK) {
-        err = write_tail(log, name);
+        err = write_tail(log);
     }
     if (err == ERR_OK && recovery->torn_bytes != 0) {
-        err = log_disk_cut(&log->disk, log->tail_fd, name, log_tail(log)->end);
+        err = log_file_truncate(&log->tail_file, log_tail(log)->end);
     }
     if (err != ERR_OK) {
         return err;
     }
-    return log_disk_sync(&log->disk, log->tail_fd, name);
+    return log_file_sync(&log->tail_file);
 }
 
 static enum err renew_tail(struct recovery *recovery)
@@ -369,32 +350,19 @@ struct listed {
 };
 
 struct listing {
-    struct listed *segment;
-    size_t count;
-    size_t capacity;
+    struct buffer segments; /* an array of struct listed */
     bool no_memory;
 };
 
 static void note_segment(void *arg, const char *name)
 {
     struct listing *listing = arg;
-    uint64_t first_index = 0;
+    struct listed segment = {0};
 
-    if (!log_segment_parse_name(name, &first_index)) {
-        return;
+    if (log_segment_parse_name(name, &segment.first_index) &&
+        buffer_append(&listing->segments, &segment, sizeof(segment)) != ERR_OK) {
+        listing->no_memory = true;
     }
-    if (listing->count == listing->capacity) {
-        size_t capacity = listing->capacity == 0 ? 16 : listing->capacity * 2;
-        struct listed *more = realloc(listing->segment, capacity * sizeof(*more));
-        if (more == NULL) {
-            listing->no_memory = true;
-            return;
-        }
-        listing->segment = more;
-        listing->capacity = capacity;
-    }
-    listing->segment[listing->count] = (struct listed){.first_index = first_index};
-    listing->count++;
 }
 
 static int compare(const void *a, const void *b)
@@ -405,50 +373,51 @@ static int compare(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
+static enum err remove_listed(struct log *log, const struct listed *segment)
+{
+    return log_disk_unlink(&log->disk, log_segment_name(segment->first_index).text);
+}
+
 /* Removes the segments left over from a reset, and sorts the rest. */
-static enum err drop_old_generations(struct recovery *recovery, struct listing *listing)
+static enum err drop_old_generations(struct recovery *recovery, struct listed *segments,
+                                     size_t *count)
 {
     struct log *log = recovery->log;
     size_t kept = 0;
     enum err err = ERR_OK;
 
-    for (size_t i = 0; i < listing->count && err == ERR_OK; i++) {
-        struct listed *segment = &listing->segment[i];
+    for (size_t i = 0; i < *count && err == ERR_OK; i++) {
         struct log_header header = {.generation = 0};
-        err = open_segment(recovery, segment->first_index, &header);
-        segment->generation = header.generation;
-        if (segment->generation > log->generation) {
-            log->generation = segment->generation;
-        }
+        err = open_segment(recovery, segments[i].first_index, &header);
+        segments[i].generation = header.generation;
+        log->generation = MAX(log->generation, header.generation);
     }
     log_window_close(&log->window);
-    for (size_t i = 0; i < listing->count && err == ERR_OK; i++) {
-        char name[LOG_NAME_BYTES];
-        if (listing->segment[i].generation == log->generation) {
-            listing->segment[kept] = listing->segment[i];
-            kept++;
-            continue;
+    for (size_t i = 0; i < *count && err == ERR_OK; i++) {
+        if (segments[i].generation == log->generation) {
+            segments[kept++] = segments[i];
+        } else {
+            err = remove_listed(log, &segments[i]);
         }
-        log_segment_name(name, listing->segment[i].first_index);
-        err = log_disk_unlink(&log->disk, name);
     }
-    listing->count = kept;
-    qsort(listing->segment, listing->count, sizeof(*listing->segment), compare);
+    *count = kept;
+    qsort(segments, kept, sizeof(*segments), compare);
     return err;
 }
 
-/* Removes all segments after the first `kept`, newest first, so that a crash leaves no hole. */
-static enum err drop_newest(struct recovery *recovery, struct listing *listing, size_t kept)
+static enum err recover_segments(struct recovery *recovery, struct listed *segments, size_t count)
 {
-    enum err err = ERR_OK;
+    enum err err = drop_old_generations(recovery, segments, &count);
 
-    while (listing->count > kept && err == ERR_OK) {
-        char name[LOG_NAME_BYTES];
-        listing->count--;
-        log_segment_name(name, listing->segment[listing->count].first_index);
-        err = log_disk_unlink(&recovery->log->disk, name);
+    for (size_t i = 0; i < count && err == ERR_OK; i++) {
+        recovery->is_last = i + 1 == count;
+        err = recover_segment(recovery, segments[i].first_index);
+        /* Remove the segments after the damage newest first, so that a crash leaves no hole. */
+        while (err == ERR_OK && recovery->gave_up && count > i + 1) {
+            err = remove_listed(recovery->log, &segments[--count]);
+        }
     }
-    return err;
+    return err == ERR_OK ? renew_tail(recovery) : err;
 }
 
 enum err log_recover(struct log *log, const struct log_options *options, struct log_state *state,
@@ -457,33 +426,19 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
     struct recovery recovery = {.log = log, .error = error, .gives_up = options->give_up_damaged};
     struct listing listing = {0};
     enum err err = log_disk_list(&log->disk, note_segment, &listing);
+    size_t count = listing.segments.len / sizeof(struct listed);
 
     if (err == ERR_OK && listing.no_memory) {
         err = ERR_MEMORY;
-    }
-    if (err != ERR_OK) {
-        goto out;
-    }
-    if (listing.count == 0) {
+    } else if (err == ERR_OK && count > 0) {
+        err = recover_segments(&recovery, (void *)listing.segments.data, count);
+    } else if (err == ERR_OK) {
         do {
             err = log_segment_create(log);
         } while (log_make_room(log, &err));
-        goto out;
-    }
-    err = drop_old_generations(&recovery, &listing);
-    for (size_t i = 0; i < listing.count && err == ERR_OK; i++) {
-        recovery.is_last = i + 1 == listing.count;
-        err = recover_segment(&recovery, listing.segment[i].first_index);
-        if (err == ERR_OK && recovery.gave_up) {
-            err = drop_newest(&recovery, &listing, i + 1);
-        }
-    }
-    if (err == ERR_OK) {
-        err = renew_tail(&recovery);
     }
     state->torn_bytes = recovery.torn_bytes;
     state->gave_up = recovery.gave_up;
-out:
-    free(listing.segment);
+    buffer_done(&listing.segments);
     return err;
 }

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The format of segment files (drawn in log_internal.h) and the sparse index of a segment. This file does no I/O.
+ * The format of the log's files (drawn in log_format.h) and the sparse index of a segment.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "common/check.h"
 #include "common/parse.h"
-#include "server/log/log_internal.h"
-#include "server/log/log_torn.h"
+#include "server/log/log_format.h"
 
 #define SEGMENT_MAGIC   UINT64_C(0x51464c4f47534547) /* "QFLOGSEG" */
 #define SEGMENT_VERSION 1u
@@ -22,25 +22,26 @@
 
 #define NAME_DIGITS 20u /* digits of the largest index */
 
-#define HEADER_CHECKSUM_AT (LOG_SECTOR_BYTES - 8u)
+#define CHECKSUM_AT (LOG_SECTOR_BYTES - 8u) /* in a segment header or a slot */
 
 #define HAS_TRAILER 1u /* the byte after each entry's type */
 
-void log_segment_name(char name[static LOG_NAME_BYTES], uint64_t first_index)
+struct log_name log_segment_name(uint64_t first_index)
 {
-    (void)snprintf(name, LOG_NAME_BYTES, "%020" PRIu64 ".log", first_index);
+    struct log_name name;
+
+    (void)snprintf(name.text, sizeof(name.text), "%020" PRIu64 ".log", first_index);
+    return name;
 }
 
 bool log_segment_parse_name(const char *name, uint64_t *out_first_index)
 {
-    char digits[LOG_NAME_BYTES];
+    char digits[NAME_DIGITS + 1] = "";
 
-    if (strlen(name) != NAME_DIGITS + 4 || strcmp(name + NAME_DIGITS, ".log") != 0 ||
-        strspn(name, "0123456789") != NAME_DIGITS) {
+    if (strlen(name) != NAME_DIGITS + 4 || strcmp(name + NAME_DIGITS, ".log") != 0) {
         return false;
     }
     memcpy(digits, name, NAME_DIGITS);
-    digits[NAME_DIGITS] = '\0';
     return parse_u64(digits, 1, UINT64_MAX, out_first_index) == ERR_OK;
 }
 
@@ -53,16 +54,16 @@ void log_header_encode(uint8_t sector[static LOG_SECTOR_BYTES], struct log_heade
     put_be64(sector + 16, header->before.index + 1);
     put_be64(sector + 24, header->before.term);
     put_be64(sector + 32, (uint64_t)header->before.time_ns);
-    header->checksum = XXH3_64bits(sector, HEADER_CHECKSUM_AT);
-    put_be64(sector + HEADER_CHECKSUM_AT, header->checksum);
+    header->checksum = XXH3_64bits(sector, CHECKSUM_AT);
+    put_be64(sector + CHECKSUM_AT, header->checksum);
 }
 
 bool log_header_decode(const uint8_t sector[static LOG_SECTOR_BYTES], struct log_header *out)
 {
-    uint64_t checksum = get_be64(sector + HEADER_CHECKSUM_AT);
+    uint64_t checksum = get_be64(sector + CHECKSUM_AT);
 
     if (get_be64(sector) != SEGMENT_MAGIC || get_be32(sector + 8) != SEGMENT_VERSION ||
-        get_be64(sector + 16) == 0 || XXH3_64bits(sector, HEADER_CHECKSUM_AT) != checksum) {
+        get_be64(sector + 16) == 0 || XXH3_64bits(sector, CHECKSUM_AT) != checksum) {
         return false;
     }
     *out = (struct log_header){
@@ -75,12 +76,25 @@ bool log_header_decode(const uint8_t sector[static LOG_SECTOR_BYTES], struct log
     return true;
 }
 
-/* ---- groups ---- */
-
-static size_t round_up(size_t bytes)
+void log_slot_encode(uint8_t sector[static LOG_SECTOR_BYTES], uint64_t magic, struct log_slot slot)
 {
-    return (bytes + LOG_SECTOR_BYTES - 1) / LOG_SECTOR_BYTES * LOG_SECTOR_BYTES;
+    memset(sector, 0, LOG_SECTOR_BYTES);
+    put_be64(sector, magic);
+    for (size_t i = 0; i < 3; i++) {
+        put_be64(sector + 8 + 8 * i, slot.word[i]);
+    }
+    put_be64(sector + CHECKSUM_AT, XXH3_64bits(sector, CHECKSUM_AT));
 }
+
+bool log_slot_decode(const uint8_t sector[static LOG_SECTOR_BYTES], uint64_t magic,
+                     struct log_slot *out)
+{
+    *out = (struct log_slot){{get_be64(sector + 8), get_be64(sector + 16), get_be64(sector + 24)}};
+    return get_be64(sector) == magic &&
+           get_be64(sector + CHECKSUM_AT) == XXH3_64bits(sector, CHECKSUM_AT);
+}
+
+/* ---- groups ---- */
 
 size_t log_group_fit(struct raft_entry *const *entries, size_t count)
 {
@@ -117,12 +131,10 @@ static void put_entry_head(uint8_t *to, const struct log_position *at, uint32_t 
 /* Sizes the buffer for the group and writes the group header. */
 static enum err group_begin(struct buffer *out, const struct log_group *group, uint64_t offset)
 {
-    uint8_t *bytes = NULL;
-
     CHECK(offset % LOG_SECTOR_BYTES == 0 && group->bytes % LOG_SECTOR_BYTES == 0);
     CHECK_OP(group->bytes, <=, LOG_GROUP_BYTES_MAX);
     buffer_clear(out);
-    bytes = buffer_reserve(out, group->bytes);
+    uint8_t *bytes = buffer_reserve(out, group->bytes);
     if (bytes == NULL) {
         return ERR_MEMORY;
     }
@@ -153,13 +165,12 @@ enum err log_group_encode(struct buffer *out, struct raft_entry *const *entries,
                               .first_index = entries[0]->index,
                               .chain = chain};
     size_t used = LOG_GROUP_FRAME_BYTES;
-    enum err err = ERR_OK;
 
     for (size_t i = 0; i < count; i++) {
         used += LOG_ENTRY_HEADER_BYTES + entries[i]->len;
     }
-    group.bytes = (uint32_t)round_up(used);
-    err = group_begin(out, &group, offset);
+    group.bytes = (uint32_t)roundup(used, LOG_SECTOR_BYTES);
+    enum err err = group_begin(out, &group, offset);
     if (err != ERR_OK) {
         return err;
     }
@@ -191,11 +202,6 @@ enum err log_group_encode_truncation(struct buffer *out, const struct log_positi
     put_entry_head(out->data + LOG_GROUP_HEADER_BYTES, before, 0, 0);
     group_end(out, LOG_GROUP_HEADER_BYTES + LOG_ENTRY_HEADER_BYTES, offset);
     return ERR_OK;
-}
-
-uint64_t log_group_checksum(const struct buffer *group)
-{
-    return get_be64(group->data);
 }
 
 bool log_group_peek(const uint8_t sector[static LOG_SECTOR_BYTES], uint64_t offset, uint64_t end,
@@ -254,7 +260,8 @@ bool log_entry_next(const uint8_t *bytes, const struct log_group *group, size_t 
 
 /* ---- the index ---- */
 
-enum err log_segment_reserve(struct log_segment *segment)
+/* Makes room for one more mark. */
+static enum err reserve_mark(struct log_segment *segment)
 {
     size_t capacity = segment->mark_capacity == 0 ? 16 : segment->mark_capacity * 2;
     struct log_mark *marks = NULL;
@@ -279,12 +286,15 @@ static void mark(struct log_segment *segment, uint64_t index, uint64_t offset)
     segment->mark_count++;
 }
 
-void log_segment_add(struct log_segment *segment, const struct log_group *group)
+enum err log_segment_add(struct log_segment *segment, const struct log_group *group)
 {
     uint64_t offset = segment->end;
     size_t count = segment->mark_count;
 
     CHECK_OP(group->first_index, >=, segment->first_index);
+    if (reserve_mark(segment) != ERR_OK) {
+        return ERR_MEMORY;
+    }
     segment->end += group->bytes;
     segment->chain = group->checksum;
     if (group->kind == LOG_GROUP_TRUNCATION) {
@@ -296,6 +306,7 @@ void log_segment_add(struct log_segment *segment, const struct log_group *group)
     } else if (count == 0 || offset - segment->marks[count - 1].offset >= MARK_BYTES) {
         mark(segment, group->first_index, offset);
     }
+    return ERR_OK;
 }
 
 void log_segment_find(const struct log_segment *segment, uint64_t index, struct log_extent *out)

@@ -14,66 +14,47 @@
  */
 #include <fcntl.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "common/check.h"
 #include "server/log/log_internal.h"
 
-struct stats {
-    uint64_t free_bytes;
-    uint64_t low_bytes;     /* below this much free, space is low */
-    uint64_t reserve_bytes; /* size of the reserve file */
-};
-
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static enum err get_stats(struct log *log, struct stats *out)
-{
-    uint64_t total = 0;
-    enum err err = log_disk_space(&log->disk, &total, &out->free_bytes);
-
-    out->low_bytes = smaller(LOG_LOW_SPACE_BYTES, total / LOG_SPACE_PART);
-    out->reserve_bytes = smaller(log->segment_bytes / LOG_RESERVE_PART, total / LOG_SPACE_PART);
-    return err;
-}
+#define RESERVE_NAME "reserve"
 
 static void note_reserve(void *arg, const char *name)
 {
     bool *found = arg;
 
-    *found = *found || strcmp(name, LOG_RESERVE_NAME) == 0;
+    *found = *found || strcmp(name, RESERVE_NAME) == 0;
 }
 
 enum err log_space_open(struct log *log)
 {
     bool found = false;
     uint64_t size = 0;
-    int fd = -1;
+    struct log_file file = {0};
     enum err err = log_disk_list(&log->disk, note_reserve, &found);
 
     if (err != ERR_OK || !found) {
         return err;
     }
-    err = log_disk_open(&log->disk, LOG_RESERVE_NAME, O_RDONLY, &fd);
+    err = log_file_open(&log->disk, RESERVE_NAME, O_RDONLY, &file);
     if (err == ERR_OK) {
-        err = log_disk_size(&log->disk, fd, LOG_RESERVE_NAME, &size);
+        err = log_file_size(&file, &size);
     }
-    log_disk_close(&log->disk, &fd);
+    log_file_close(&file);
     log->has_reserve = size > 0;
     return err;
 }
 
 static enum err make_reserve(struct log *log, uint64_t bytes)
 {
-    int fd = -1;
-    enum err err = log_disk_open(&log->disk, LOG_RESERVE_NAME, O_RDWR | O_CREAT | O_TRUNC, &fd);
+    struct log_file file = {0};
+    enum err err = log_file_open(&log->disk, RESERVE_NAME, O_RDWR | O_CREAT | O_TRUNC, &file);
 
     if (err == ERR_OK) {
-        err = log_disk_reserve(&log->disk, fd, LOG_RESERVE_NAME, bytes);
+        err = log_file_reserve(&file, bytes);
     }
-    log_disk_close(&log->disk, &fd);
+    log_file_close(&file);
     log->has_reserve = err == ERR_OK;
     log->no_reserve = err == ERR_UNSUPPORTED;
     return err == ERR_NO_SPACE || err == ERR_UNSUPPORTED ? ERR_OK : err;
@@ -81,24 +62,24 @@ static enum err make_reserve(struct log *log, uint64_t bytes)
 
 enum err log_check_space(struct log *log, bool *out_low)
 {
-    struct stats stats = {0};
-    uint64_t enough = 0;
-    enum err err = get_stats(log, &stats);
+    uint64_t total = 0;
+    uint64_t free_bytes = 0;
+    enum err err = log_disk_space(&log->disk, &total, &free_bytes);
 
     *out_low = log->low_space;
     if (err != ERR_OK) {
         return err;
     }
-    enough = stats.low_bytes;
+    uint64_t reserve_bytes = MIN(log->segment_bytes / LOG_RESERVE_PART, total / LOG_SPACE_PART);
+    uint64_t enough = MIN(LOG_LOW_SPACE_BYTES, total / LOG_SPACE_PART);
     if (log->low_space) {
-        enough += stats.low_bytes / 4; /* hysteresis */
+        enough += enough / 4; /* hysteresis */
     }
-    if (!log->has_reserve && !log->no_reserve && stats.free_bytes >= enough &&
-        stats.free_bytes - enough >= stats.reserve_bytes) {
-        err = make_reserve(log, stats.reserve_bytes);
-        stats.free_bytes -= stats.reserve_bytes;
+    if (!log->has_reserve && !log->no_reserve && free_bytes >= enough + reserve_bytes) {
+        err = make_reserve(log, reserve_bytes);
+        free_bytes -= reserve_bytes;
     }
-    log->low_space = (!log->has_reserve && !log->no_reserve) || stats.free_bytes < enough;
+    log->low_space = (!log->has_reserve && !log->no_reserve) || free_bytes < enough;
     *out_low = log->low_space;
     return err;
 }
@@ -110,7 +91,7 @@ bool log_make_room(struct log *log, enum err *err)
     }
     log->has_reserve = false;
     log->low_space = true;
-    *err = log_disk_unlink(&log->disk, LOG_RESERVE_NAME);
+    *err = log_disk_unlink(&log->disk, RESERVE_NAME);
     if (*err == ERR_NO_SPACE) {
         *err = ERR_IO;
     }

@@ -19,42 +19,39 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
+#include <sys/param.h>
+#include <sys/queue.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "common/check.h"
+#include "common/clock.h"
 #include "common/logging.h"
 #include "server/log/log_internal.h"
 
-/* Intervals: retry on a full disk; check of the free space when idle; minimum between syncs of the file `end`. */
-#define RETRY_MS 200
-#define LOOK_MS  1000
-#define END_MS   1000
+#define RETRY_MS       200  /* between attempts on a full disk */
+#define SPACE_CHECK_MS 1000 /* between checks of the free space while idle */
+#define END_SYNC_MS    1000 /* minimum between syncs of the file `end` */
 
 struct job {
-    struct job *next;
+    STAILQ_ENTRY(job) link;
     struct log_save save;
     size_t bytes;
     struct raft_entry *entries[];
 };
 
-struct job_queue {
-    struct job *first;
-    struct job **end; /* where the next one goes */
-};
+STAILQ_HEAD(job_queue, job);
 
 struct log_thread {
     struct log *log;
     void (*wake)(void *arg);
     void *arg;
     pthread_t thread;
-    struct raft_entry **batch; /* log thread only: the entries of the batch */
-    size_t batch_capacity;
+    struct buffer entries; /* log thread only: pointers to the entries of the batch */
     uint64_t end_synced_us;
 
-    pthread_mutex_t lock; /* guards the following fields */
-    pthread_cond_t news;  /* waiting is not empty, compact_index is set, or stop */
+    pthread_mutex_t lock;    /* guards the following fields */
+    pthread_cond_t has_work; /* waiting is not empty, compact_index is set, or stop */
     struct job_queue waiting;
     struct job_queue done;
     struct job_queue dropped; /* jobs blocked by a full disk at the stop */
@@ -67,47 +64,24 @@ struct log_thread {
 
 static uint64_t now_us(void)
 {
-    struct timespec now;
-
-    CHECK(clock_gettime(CLOCK_MONOTONIC, &now) == 0);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-}
-
-static void queue_init(struct job_queue *queue)
-{
-    *queue = (struct job_queue){.end = &queue->first};
-}
-
-/* Appends all of `from` to `to`. */
-static void queue_move(struct job_queue *to, struct job_queue *from)
-{
-    if (from->first != NULL) {
-        *to->end = from->first;
-        to->end = from->end;
-        queue_init(from);
-    }
-}
-
-static void queue_add(struct job_queue *queue, struct job *job)
-{
-    *queue->end = job;
-    queue->end = &job->next;
+    return clock_monotonic_ns() / 1000;
 }
 
 static void queue_free(struct job_queue *queue)
 {
-    while (queue->first != NULL) {
-        struct job *job = queue->first;
-        queue->first = job->next;
+    while (!STAILQ_EMPTY(queue)) {
+        struct job *job = STAILQ_FIRST(queue);
+        STAILQ_REMOVE_HEAD(queue, link);
         for (size_t i = 0; i < job->save.entry_count; i++) {
             raft_entry_unref(job->entries[i]);
         }
         free(job);
     }
-    queue_init(queue);
 }
 
 /* ---- on the log thread ---- */
+
+static const struct log_save no_save;
 
 /* The jobs of a batch and their merged work. */
 struct batch {
@@ -134,7 +108,7 @@ static _Noreturn void give_up(struct log_thread *thread, const struct log_save *
  * group. A larger job is a batch of its own. */
 static bool fits(const struct batch *batch, size_t batch_bytes, const struct job *job)
 {
-    if (batch->jobs.first == NULL) {
+    if (STAILQ_EMPTY(&batch->jobs)) {
         return true;
     }
     if (job->save.truncate && (batch->save.truncate || batch->save.entry_count > 0)) {
@@ -147,17 +121,13 @@ static bool fits(const struct batch *batch, size_t batch_bytes, const struct job
 static void take_batch(struct log_thread *thread, struct batch *out)
 {
     size_t bytes = LOG_GROUP_FRAME_BYTES;
+    struct job *job = NULL;
 
     *out = (struct batch){.save = {.save_term = false}};
-    queue_init(&out->jobs);
-    while (thread->waiting.first != NULL && fits(out, bytes, thread->waiting.first)) {
-        struct job *job = thread->waiting.first;
-        thread->waiting.first = job->next;
-        if (job->next == NULL) {
-            queue_init(&thread->waiting);
-        }
-        job->next = NULL;
-        queue_add(&out->jobs, job);
+    STAILQ_INIT(&out->jobs);
+    while ((job = STAILQ_FIRST(&thread->waiting)) != NULL && fits(out, bytes, job)) {
+        STAILQ_REMOVE_HEAD(&thread->waiting, link);
+        STAILQ_INSERT_TAIL(&out->jobs, job, link);
         bytes += job->bytes;
         out->save.entry_count += job->save.entry_count;
         if (job->save.save_term) {
@@ -177,29 +147,19 @@ static void take_batch(struct log_thread *thread, struct batch *out)
 }
 
 /* Collects the entries of all jobs in one array. */
-static enum err gather(struct log_thread *thread, struct batch *batch)
+static void gather(struct log_thread *thread, struct batch *batch)
 {
-    size_t count = 0;
+    const size_t pointer_bytes = sizeof(struct raft_entry *);
 
-    if (batch->save.entry_count > thread->batch_capacity) {
-        size_t capacity = batch->save.entry_count * 2;
-        struct raft_entry **more = realloc(thread->batch, capacity * sizeof(struct raft_entry *));
-        if (more == NULL) {
-            return ERR_MEMORY;
-        }
-        thread->batch = more;
-        thread->batch_capacity = capacity;
-    }
-    for (const struct job *job = batch->jobs.first; job != NULL; job = job->next) {
-        if (job->save.entry_count > 0) {
-            memcpy(thread->batch + count, job->entries,
-                   job->save.entry_count * sizeof(struct raft_entry *));
-            count += job->save.entry_count;
+    buffer_clear(&thread->entries);
+    for (struct job *job = STAILQ_FIRST(&batch->jobs); job != NULL; job = STAILQ_NEXT(job, link)) {
+        size_t bytes = job->save.entry_count * pointer_bytes;
+        if (buffer_append(&thread->entries, job->entries, bytes) != ERR_OK) {
+            give_up(thread, &batch->save, "gathering entries", ERR_MEMORY);
         }
     }
-    CHECK_OP(count, ==, batch->save.entry_count);
-    batch->save.entries = thread->batch;
-    return ERR_OK;
+    CHECK_OP(thread->entries.len / pointer_bytes, ==, batch->save.entry_count);
+    batch->save.entries = (void *)thread->entries.data;
 }
 
 /* Waits for work until `until_us`. The caller holds the lock. */
@@ -207,21 +167,19 @@ static void wait_until(struct log_thread *thread, uint64_t until_us)
 {
     struct timespec until = {.tv_sec = (time_t)(until_us / 1000000),
                              .tv_nsec = (long)(until_us % 1000000 * 1000)};
-    int code = pthread_cond_timedwait(&thread->news, &thread->lock, &until);
+    int code = pthread_cond_clockwait(&thread->has_work, &thread->lock, CLOCK_MONOTONIC, &until);
 
     CHECK(code == 0 || code == ETIMEDOUT);
 }
 
 static void report_low_space(struct log_thread *thread, bool low)
 {
-    bool is_news = false;
-
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
-    is_news = thread->stats.low_space != low;
+    bool has_changed = thread->stats.low_space != low;
     thread->stats.low_space = low;
-    thread->has_stats = thread->has_stats || is_news;
+    thread->has_stats = thread->has_stats || has_changed;
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
-    if (is_news) {
+    if (has_changed) {
         logging_write(low ? LOG_LEVEL_WARN : LOG_LEVEL_INFO, "log",
                       low ? "space_is_low" : "space_is_enough", "folder=\"%s\"",
                       thread->log->folder);
@@ -229,14 +187,13 @@ static void report_low_space(struct log_thread *thread, bool low)
     }
 }
 
-static void look_for_space(struct log_thread *thread)
+static void check_space(struct log_thread *thread)
 {
-    static const struct log_save nothing;
     bool low = false;
     enum err err = log_check_space(thread->log, &low);
 
     if (err != ERR_OK) {
-        give_up(thread, &nothing, "checking free space", err);
+        give_up(thread, &no_save, "checking free space", err);
     }
     report_low_space(thread, low);
 }
@@ -247,26 +204,21 @@ static void end_busy_time(struct log_thread *thread)
     uint64_t us = now_us() - thread->busy_since_us;
 
     thread->busy_since_us = 0;
-    if (us > thread->stats.sync_us_max) {
-        thread->stats.sync_us_max = us;
-    }
+    thread->stats.sync_us_max = MAX(thread->stats.sync_us_max, us);
 }
 
 static void sync_end(struct log_thread *thread)
 {
-    static const struct log_save nothing;
-    enum err err = ERR_OK;
-
-    if (now_us() - thread->end_synced_us < END_MS * 1000) {
+    if (now_us() - thread->end_synced_us < END_SYNC_MS * 1000) {
         return;
     }
     /* A disk that stalls here delays the next batch, so the time counts as that of a sync. */
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     thread->busy_since_us = now_us();
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
-    err = log_sync_end(thread->log);
+    enum err err = log_sync_end(thread->log);
     if (err != ERR_OK) {
-        give_up(thread, &nothing, "syncing the end record", err);
+        give_up(thread, &no_save, "syncing the end record", err);
     }
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     end_busy_time(thread);
@@ -274,24 +226,21 @@ static void sync_end(struct log_thread *thread)
     thread->end_synced_us = now_us();
 }
 
-/* Removes old segments, if that was asked for. */
+/* Removes old segments if the loop has asked for it. */
 static void compact(struct log_thread *thread)
 {
-    static const struct log_save nothing;
     struct log *log = thread->log;
-    uint64_t index = 0;
-    enum err err = ERR_OK;
 
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
-    index = thread->compact_index;
+    uint64_t index = thread->compact_index;
     thread->compact_index = 0;
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     if (index <= log->before.index + 1) {
         return;
     }
-    err = log_compact(log, index);
+    enum err err = log_compact(log, index);
     if (err != ERR_OK && err != ERR_NO_SPACE) {
-        give_up(thread, &nothing, "removing old segments", err);
+        give_up(thread, &no_save, "removing old segments", err);
     }
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     thread->stats.compacted = true;
@@ -302,21 +251,20 @@ static void compact(struct log_thread *thread)
     thread->wake(thread->arg);
 }
 
-/* The disk is full: waits a while. False: the thread is to stop. */
+/* Waits RETRY_MS on a full disk. False if the thread must stop. */
 static bool wait_for_space(struct log_thread *thread)
 {
     uint64_t until_us = now_us() + RETRY_MS * 1000;
-    bool go_on = true;
 
     report_low_space(thread, true);
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     while (!thread->stop && thread->compact_index == 0 && now_us() < until_us) {
         wait_until(thread, until_us);
     }
-    go_on = !thread->stop;
+    bool continues = !thread->stop;
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     compact(thread);
-    return go_on;
+    return continues;
 }
 
 static enum err append_rest(struct log *log, const struct log_save *save)
@@ -327,56 +275,51 @@ static enum err append_rest(struct log *log, const struct log_save *save)
     return log_append(log, save->entries + done, save->entry_count - (size_t)done);
 }
 
-/* False if the thread must stop while a full disk blocks the batch. */
-static bool write_batch(struct log_thread *thread, struct batch *batch)
+/* True if a write that ended with `err` should be repeated, after a wait for space. Any error but a full disk ends the
+ * process. */
+static bool must_retry(struct log_thread *thread, const struct log_save *save, const char *doing,
+                       enum err err)
 {
-    const struct log_save *save = &batch->save;
-    enum err err = gather(thread, batch);
-
-    if (err != ERR_OK) {
-        give_up(thread, save, "gathering entries", err);
+    if (err != ERR_OK && err != ERR_NO_SPACE) {
+        give_up(thread, save, doing, err);
     }
+    return err == ERR_NO_SPACE && wait_for_space(thread);
+}
+
+/* False if the thread must stop while a full disk blocks the batch. */
+static bool write_batch(struct log_thread *thread, const struct log_save *save)
+{
+    enum err err = ERR_OK;
+
     if (save->save_term) {
         do {
             err = log_save_term(thread->log, save->term, save->vote);
-        } while (err == ERR_NO_SPACE && wait_for_space(thread));
-        if (err != ERR_OK && err != ERR_NO_SPACE) {
-            give_up(thread, save, "saving term and vote", err);
-        }
+        } while (must_retry(thread, save, "saving term and vote", err));
     }
     if (err == ERR_OK && save->lost_index != 0) {
         do {
             err = log_save_end(thread->log, save->lost_index, save->lost_term);
-        } while (err == ERR_NO_SPACE && wait_for_space(thread));
-        if (err != ERR_OK && err != ERR_NO_SPACE) {
-            give_up(thread, save, "recording lost entries", err);
-        }
+        } while (must_retry(thread, save, "recording lost entries", err));
     }
     if (err == ERR_OK && save->truncate) {
         do {
             err = log_truncate(thread->log, save->truncate_index);
-        } while (err == ERR_NO_SPACE && wait_for_space(thread));
-        if (err != ERR_OK && err != ERR_NO_SPACE) {
-            give_up(thread, save, "truncating", err);
-        }
+        } while (must_retry(thread, save, "truncating", err));
     }
     if (err == ERR_OK && save->entry_count > 0) {
         do {
             err = append_rest(thread->log, save);
-        } while (err == ERR_NO_SPACE && wait_for_space(thread));
-        if (err != ERR_OK && err != ERR_NO_SPACE) {
-            give_up(thread, save, "appending", err);
-        }
+        } while (must_retry(thread, save, "appending", err));
     }
     return err == ERR_OK;
 }
 
-/* Sleeps until there is something to do, at most LOOK_MS. The caller holds the lock. */
+/* Sleeps until there is something to do, at most SPACE_CHECK_MS. The caller holds the lock. */
 static void wait_for_work(struct log_thread *thread)
 {
-    uint64_t until_us = now_us() + LOOK_MS * 1000;
+    uint64_t until_us = now_us() + SPACE_CHECK_MS * 1000;
 
-    while (thread->waiting.first == NULL && !thread->stop && thread->compact_index == 0 &&
+    while (STAILQ_EMPTY(&thread->waiting) && !thread->stop && thread->compact_index == 0 &&
            now_us() < until_us) {
         wait_until(thread, until_us);
     }
@@ -385,11 +328,13 @@ static void wait_for_work(struct log_thread *thread)
 /* Writes and reports one batch. False if the thread must stop while a full disk blocks the batch. */
 static bool do_batch(struct log_thread *thread, struct batch *batch)
 {
-    bool is_done = write_batch(thread, batch);
+    gather(thread, batch);
+    bool is_done = write_batch(thread, &batch->save);
 
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     end_busy_time(thread);
-    queue_move(is_done ? &thread->done : &thread->dropped, &batch->jobs);
+    struct job_queue *queue = is_done ? &thread->done : &thread->dropped;
+    STAILQ_CONCAT(queue, &batch->jobs);
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     if (is_done) {
         thread->wake(thread->arg);
@@ -400,22 +345,21 @@ static bool do_batch(struct log_thread *thread, struct batch *batch)
 static void *run(void *arg)
 {
     struct log_thread *thread = arg;
-    bool go_on = true;
+    bool continues = true;
 
-    while (go_on) {
+    while (continues) {
         struct batch batch;
-        bool has_batch = false;
 
-        look_for_space(thread);
+        check_space(thread);
         CHECK(pthread_mutex_lock(&thread->lock) == 0);
         wait_for_work(thread);
         take_batch(thread, &batch);
-        has_batch = batch.jobs.first != NULL;
+        bool has_batch = !STAILQ_EMPTY(&batch.jobs);
         thread->busy_since_us = has_batch ? now_us() : 0;
-        go_on = has_batch || !thread->stop;
+        continues = has_batch || !thread->stop;
         CHECK(pthread_mutex_unlock(&thread->lock) == 0);
         if (has_batch) {
-            go_on = do_batch(thread, &batch);
+            continues = do_batch(thread, &batch);
         }
         compact(thread);
         sync_end(thread);
@@ -430,32 +374,30 @@ static void thread_free(struct log_thread *thread)
     queue_free(&thread->waiting);
     queue_free(&thread->done);
     queue_free(&thread->dropped);
-    CHECK(pthread_cond_destroy(&thread->news) == 0);
+    CHECK(pthread_cond_destroy(&thread->has_work) == 0);
     CHECK(pthread_mutex_destroy(&thread->lock) == 0);
-    free(thread->batch);
+    buffer_done(&thread->entries);
     free(thread);
 }
 
 enum err log_thread_start(struct log *log, void (*wake)(void *arg), void *arg,
                           struct log_thread **out)
 {
-    struct log_thread *thread = calloc(1, sizeof(*thread));
-    pthread_condattr_t attributes;
+    struct log_thread *thread = malloc(sizeof(*thread));
 
     if (thread == NULL) {
         return ERR_MEMORY;
     }
-    thread->log = log;
-    thread->wake = wake;
-    thread->arg = arg;
-    queue_init(&thread->waiting);
-    queue_init(&thread->done);
-    queue_init(&thread->dropped);
-    CHECK(pthread_mutex_init(&thread->lock, /* attributes */ NULL) == 0);
-    CHECK(pthread_condattr_init(&attributes) == 0);
-    CHECK(pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC) == 0);
-    CHECK(pthread_cond_init(&thread->news, &attributes) == 0);
-    CHECK(pthread_condattr_destroy(&attributes) == 0);
+    *thread = (struct log_thread){
+        .log = log,
+        .wake = wake,
+        .arg = arg,
+        .lock = PTHREAD_MUTEX_INITIALIZER,
+        .has_work = PTHREAD_COND_INITIALIZER,
+        .waiting = STAILQ_HEAD_INITIALIZER(thread->waiting),
+        .done = STAILQ_HEAD_INITIALIZER(thread->done),
+        .dropped = STAILQ_HEAD_INITIALIZER(thread->dropped),
+    };
     if (pthread_create(&thread->thread, /* attributes */ NULL, run, thread) != 0) {
         thread_free(thread);
         return ERR_MEMORY;
@@ -480,8 +422,8 @@ enum err log_thread_submit(struct log_thread *thread, const struct log_save *sav
     job->save.entries = job->entries;
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     CHECK(!thread->stop);
-    queue_add(&thread->waiting, job);
-    CHECK(pthread_cond_signal(&thread->news) == 0);
+    STAILQ_INSERT_TAIL(&thread->waiting, job, link);
+    CHECK(pthread_cond_signal(&thread->has_work) == 0);
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     return ERR_OK;
 }
@@ -489,30 +431,26 @@ enum err log_thread_submit(struct log_thread *thread, const struct log_save *sav
 void log_thread_compact(struct log_thread *thread, uint64_t index)
 {
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
-    if (index > thread->compact_index) {
-        thread->compact_index = index;
-    }
-    CHECK(pthread_cond_signal(&thread->news) == 0);
+    thread->compact_index = MAX(thread->compact_index, index);
+    CHECK(pthread_cond_signal(&thread->has_work) == 0);
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
 }
 
 bool log_thread_poll(struct log_thread *thread, struct log_saved *out)
 {
-    struct job_queue done;
-    bool is_news = false;
+    struct job_queue done = STAILQ_HEAD_INITIALIZER(done);
 
-    queue_init(&done);
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
-    queue_move(&done, &thread->done);
+    STAILQ_CONCAT(&done, &thread->done);
     *out = thread->stats;
-    is_news = thread->has_stats;
+    bool has_changed = thread->has_stats;
     if (thread->busy_since_us != 0 && now_us() - thread->busy_since_us > out->sync_us_max) {
         out->sync_us_max = now_us() - thread->busy_since_us;
     }
     thread->stats = (struct log_saved){.low_space = out->low_space};
     thread->has_stats = false;
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
-    for (const struct job *job = done.first; job != NULL; job = job->next) {
+    for (struct job *job = STAILQ_FIRST(&done); job != NULL; job = STAILQ_NEXT(job, link)) {
         if (job->save.save_term) {
             out->term_saved = true;
             out->term = job->save.term;
@@ -524,14 +462,14 @@ bool log_thread_poll(struct log_thread *thread, struct log_saved *out)
         }
     }
     queue_free(&done);
-    return is_news || out->term_saved || out->log_saved;
+    return has_changed || out->term_saved || out->log_saved;
 }
 
 void log_thread_stop(struct log_thread *thread)
 {
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     thread->stop = true;
-    CHECK(pthread_cond_signal(&thread->news) == 0);
+    CHECK(pthread_cond_signal(&thread->has_work) == 0);
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
     CHECK(pthread_join(thread->thread, /* result */ NULL) == 0);
     thread_free(thread);

@@ -10,7 +10,7 @@
  *
  * This file does no I/O.
  */
-#include "server/log/log_torn.h"
+#include "server/log/log_format.h"
 
 #include <string.h>
 #include <xxhash.h>
@@ -43,19 +43,19 @@ void log_trailer_put(struct buffer *group, uint64_t offset)
 
 void log_rest_add(struct log_rest *rest, const uint8_t *bytes, size_t len)
 {
-    rest->looked_at += len;
+    rest->added_bytes += len;
     if (is_zero(bytes, len)) {
-        rest->zeros_behind++;
+        rest->trailing_zeros++;
         return;
     }
-    rest->bytes = rest->looked_at;
-    rest->zeros += rest->zeros_behind;
-    rest->zeros_behind = 0;
+    rest->bytes = rest->added_bytes;
+    rest->zeros += rest->trailing_zeros;
+    rest->trailing_zeros = 0;
     if (len < LOG_SECTOR_BYTES) {
         rest->is_cut = true;
         return;
     }
-    if (rest->looked_at == LOG_SECTOR_BYTES) {
+    if (rest->added_bytes == LOG_SECTOR_BYTES) {
         memcpy(rest->first, bytes, LOG_SECTOR_BYTES);
     }
     memcpy(rest->trailer, bytes + LOG_SECTOR_BYTES - LOG_TRAILER_BYTES, LOG_TRAILER_BYTES);

@@ -16,17 +16,15 @@
  */
 #include <fcntl.h>
 #include <string.h>
-#include <xxhash.h>
 
 #include "common/check.h"
 #include "common/plant.h"
-#include "server/log/log_records.h"
+#include "server/log/log_internal.h"
 
 #define VOTE_NAME     "vote"
 #define VOTE_TMP_NAME "vote.tmp"
 #define VOTE_MAGIC    UINT64_C(0x51464c4f47564f54) /* "QFLOGVOT" */
 #define SLOTS         2u
-#define CHECKSUM_AT   (LOG_SECTOR_BYTES - 8u)
 
 struct record {
     uint64_t counter;
@@ -34,63 +32,28 @@ struct record {
     uint64_t vote;
 };
 
-void log_slot_encode(uint8_t sector[static LOG_SECTOR_BYTES], const struct log_slot *slot)
+/* Encodes the record with `counter`. */
+static void encode(uint8_t sector[static LOG_SECTOR_BYTES], const struct record *record,
+                   uint64_t counter)
 {
-    memset(sector, 0, LOG_SECTOR_BYTES);
-    put_be64(sector, slot->magic);
-    for (size_t i = 0; i < 3; i++) {
-        put_be64(sector + 8 + 8 * i, slot->word[i]);
-    }
-    put_be64(sector + CHECKSUM_AT, XXH3_64bits(sector, CHECKSUM_AT));
-}
-
-bool log_slot_decode(const uint8_t sector[static LOG_SECTOR_BYTES], struct log_slot *slot)
-{
-    if (get_be64(sector) != slot->magic ||
-        get_be64(sector + CHECKSUM_AT) != XXH3_64bits(sector, CHECKSUM_AT)) {
-        return false;
-    }
-    for (size_t i = 0; i < 3; i++) {
-        slot->word[i] = get_be64(sector + 8 + 8 * i);
-    }
-    return true;
-}
-
-static void encode(uint8_t slot[static LOG_SECTOR_BYTES], const struct record *record)
-{
-    log_slot_encode(slot,
-                    &(struct log_slot){.magic = VOTE_MAGIC,
-                                       .word = {record->counter, record->term, record->vote}});
-}
-
-static bool decode(const uint8_t bytes[static LOG_SECTOR_BYTES], struct record *out)
-{
-    struct log_slot slot = {.magic = VOTE_MAGIC};
-    bool is_whole = log_slot_decode(bytes, &slot);
-
-    *out = (struct record){slot.word[0], slot.word[1], slot.word[2]};
-    return is_whole;
+    log_slot_encode(sector, VOTE_MAGIC, (struct log_slot){{counter, record->term, record->vote}});
 }
 
 /* Reads the newer intact slot. *out_whole is true if there is one. */
-static enum err read_record(struct log *log, struct record *out, bool *out_whole)
+static enum err read_record(struct log_file *file, struct record *out, bool *out_whole)
 {
     uint64_t size = 0;
-    enum err err = log_disk_size(&log->disk, log->vote_fd, VOTE_NAME, &size);
+    enum err err = log_file_size(file, &size);
 
-    for (size_t i = 0; i < SLOTS && err == ERR_OK; i++) {
-        uint8_t slot[LOG_SECTOR_BYTES];
-        struct record record = {0};
-        if ((i + 1) * LOG_SECTOR_BYTES > size) {
-            break;
-        }
-        err = log_disk_read(&log->disk, log->vote_fd, VOTE_NAME, slot, LOG_SECTOR_BYTES,
-                            i * LOG_SECTOR_BYTES);
+    for (size_t i = 0; i < SLOTS && i < size / LOG_SECTOR_BYTES && err == ERR_OK; i++) {
+        uint8_t sector[LOG_SECTOR_BYTES];
+        struct log_slot slot;
+        err = log_file_read(file, sector, sizeof(sector), i * LOG_SECTOR_BYTES);
         if (err == ERR_IO) {
             err = ERR_OK; /* a sector that cannot be read is a damaged one */
-        } else if (err == ERR_OK && decode(slot, &record) &&
-                   (!*out_whole || record.counter > out->counter)) {
-            *out = record;
+        } else if (err == ERR_OK && log_slot_decode(sector, VOTE_MAGIC, &slot) &&
+                   (!*out_whole || slot.word[0] > out->counter)) {
+            *out = (struct record){slot.word[0], slot.word[1], slot.word[2]};
             *out_whole = true;
         }
     }
@@ -105,13 +68,13 @@ static enum err write_slots(struct log *log, const struct record *record)
     size_t count = PLANT(VOTE_ONE_SLOT, 1, SLOTS);
 
     for (size_t i = 0; i < count && err == ERR_OK; i++) {
-        struct record next = {record->counter + i, record->term, record->vote};
+        uint64_t counter = record->counter + i;
         uint8_t slot[LOG_SECTOR_BYTES];
-        encode(slot, &next);
-        err = log_disk_write(&log->disk, log->vote_fd, VOTE_NAME, slot, sizeof(slot),
-                             next.counter % SLOTS * LOG_SECTOR_BYTES);
+        encode(slot, record, counter);
+        err =
+            log_file_write(&log->vote_file, slot, sizeof(slot), counter % SLOTS * LOG_SECTOR_BYTES);
         if (err == ERR_OK) {
-            err = log_disk_sync(&log->disk, log->vote_fd, VOTE_NAME);
+            err = log_file_sync(&log->vote_file);
         }
     }
     if (err == ERR_OK) {
@@ -124,39 +87,23 @@ static enum err write_slots(struct log *log, const struct record *record)
 static enum err rewrite_file(struct log *log, const struct record *record)
 {
     uint8_t slots[SLOTS][LOG_SECTOR_BYTES];
-    struct record next = *record;
     enum err err =
-        log_disk_open(&log->disk, VOTE_TMP_NAME, O_RDWR | O_CREAT | O_TRUNC, &log->vote_fd);
+        log_file_open(&log->disk, VOTE_TMP_NAME, O_RDWR | O_CREAT | O_TRUNC, &log->vote_file);
 
     CHECK_OP(record->counter % SLOTS, ==, 0);
-    encode(slots[0], &next);
-    next.counter++;
-    encode(slots[1], &next);
+    encode(slots[0], record, record->counter);
+    encode(slots[1], record, record->counter + 1);
     if (err == ERR_OK) {
-        err = log_disk_write(&log->disk, log->vote_fd, VOTE_TMP_NAME, slots, sizeof(slots), 0);
+        err = log_file_write(&log->vote_file, slots, sizeof(slots), 0);
     }
     if (err == ERR_OK) {
-        err = log_disk_sync(&log->disk, log->vote_fd, VOTE_TMP_NAME);
-    }
-    if (err == ERR_OK) {
-        err = log_disk_rename(&log->disk, VOTE_TMP_NAME, VOTE_NAME);
+        err = log_file_publish(&log->vote_file, VOTE_NAME);
     }
     if (err != ERR_OK) {
-        log_disk_close(&log->disk, &log->vote_fd);
+        log_file_close(&log->vote_file);
     }
-    log->vote_counter = next.counter;
+    log->vote_counter = record->counter + 1;
     return err;
-}
-
-/* The fallback when there is no space for a new file. */
-static enum err write_in_place(struct log *log, const struct record *record)
-{
-    enum err err = log_disk_open(&log->disk, VOTE_NAME, O_RDWR, &log->vote_fd);
-
-    if (err != ERR_OK) {
-        return err;
-    }
-    return write_slots(log, record);
 }
 
 struct found {
@@ -183,8 +130,13 @@ static enum err renew(struct log *log, const struct record *record, bool has_fil
     do {
         err = rewrite_file(log, &next);
     } while (log_make_room(log, &err));
+    if (err != ERR_NO_SPACE || !has_file) {
+        return err;
+    }
+    /* There is no space for a new file: write in place. */
     next.counter = record->counter + 1;
-    return err == ERR_NO_SPACE && has_file ? write_in_place(log, &next) : err;
+    err = log_file_open(&log->disk, VOTE_NAME, O_RDWR, &log->vote_file);
+    return err == ERR_OK ? write_slots(log, &next) : err;
 }
 
 enum err log_vote_open(struct log *log, struct log_state *state)
@@ -195,11 +147,11 @@ enum err log_vote_open(struct log *log, struct log_state *state)
     enum err err = log_disk_list(&log->disk, note_name, &found);
 
     if (err == ERR_OK && found.vote) {
-        err = log_disk_open(&log->disk, VOTE_NAME, O_RDONLY, &log->vote_fd);
+        err = log_file_open(&log->disk, VOTE_NAME, O_RDONLY, &log->vote_file);
         if (err == ERR_OK) {
-            err = read_record(log, &record, &is_whole);
+            err = read_record(&log->vote_file, &record, &is_whole);
         }
-        log_disk_close(&log->disk, &log->vote_fd);
+        log_file_close(&log->vote_file);
     }
     state->term = record.term;
     state->vote = record.vote;
@@ -216,8 +168,8 @@ enum err log_save_term(struct log *log, uint64_t term, uint64_t vote)
         return ERR_IO;
     }
     do {
-        err = log->vote_fd >= 0 ? write_slots(log, &record)
-                                : rewrite_file(log, &(struct record){0, term, vote});
+        err = log->vote_file.disk != NULL ? write_slots(log, &record)
+                                          : rewrite_file(log, &(struct record){0, term, vote});
     } while (log_make_room(log, &err));
     log->failed = err != ERR_OK && err != ERR_NO_SPACE;
     return err;

@@ -83,7 +83,7 @@ static int try_fdatasync(void *context, int fd)
         return -1;
     }
     assert_int_equal(pthread_mutex_lock(&fixture->lock), 0);
-    while (fixture->sync_is_held && fd != fixture->log->end_fd) {
+    while (fixture->sync_is_held && fd != fixture->log->end_file.fd) {
         fixture->sync_waits = true;
         (void)pthread_cond_broadcast(&fixture->changed);
         assert_int_equal(pthread_cond_wait(&fixture->changed, &fixture->lock), 0);
