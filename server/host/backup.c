@@ -133,7 +133,7 @@ static void on_wake(void *arg)
 static enum err write_rows(struct writing *writing)
 {
     struct store_options options = {
-        .folder = writing->work->store, .only_looks = true, .wake = on_wake};
+        .folder = writing->work->store, .read_only = true, .wake = on_wake};
     struct store *store = NULL;
     struct buffer error = {0};
     enum err err = store_open(&options, &store, &error);

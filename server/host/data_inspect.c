@@ -86,7 +86,7 @@ static enum err try_store(const struct config *config, const struct replica_iden
 {
     char folder[PATH_BYTES];
     char waiting[PATH_BYTES];
-    struct store_options options = {.folder = folder, .only_looks = true, .wake = on_wake};
+    struct store_options options = {.folder = folder, .read_only = true, .wake = on_wake};
     struct store *store = NULL;
     struct tree *tree = NULL;
     struct kv rows;

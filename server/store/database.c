@@ -30,7 +30,7 @@
 #define LONG_SCAN_ROWS       200u
 #define LONG_SCAN_READ_BYTES (256u * KIB)
 
-#define PAGE_ROWS 400u /* a mount lists 64 KiB at a time, and counts 160 bytes beside each name */
+#define PAGE_ROWS 400u /* a mount lists 64 KiB at a time, and a name takes at least 160 bytes */
 
 /* A batch up to this size is reused: allocating its memory takes longer than filling it. */
 #define BATCH_BYTES_KEPT (4u * MIB)
@@ -58,12 +58,17 @@ enum err database_error(const char *text)
     return strstr(text, strerror(ENOSPC)) != NULL ? ERR_NO_SPACE : ERR_IO;
 }
 
+bool database_file_is(const char *name, const char *extension)
+{
+    const char *dot = strrchr(name, '.');
+
+    return dot != NULL && strcmp(dot, extension) == 0;
+}
+
 /* Copies the value, if there is one, and frees the slice. */
 static bool take_slice(rocksdb_pinnableslice_t *slice, char *error, struct buffer *out)
 {
     size_t len = 0;
-    const char *value = NULL;
-    enum err err = ERR_OK;
 
     if (error != NULL) {
         store_die("read_failed", error);
@@ -71,8 +76,8 @@ static bool take_slice(rocksdb_pinnableslice_t *slice, char *error, struct buffe
     if (slice == NULL) {
         return false;
     }
-    value = rocksdb_pinnableslice_value(slice, &len);
-    err = buffer_append(out, value, len);
+    const char *value = rocksdb_pinnableslice_value(slice, &len);
+    enum err err = buffer_append(out, value, len);
     rocksdb_pinnableslice_destroy(slice);
     if (err != ERR_OK) {
         store_die("read_failed", err_text(err));
@@ -152,7 +157,6 @@ static void renew_batch(struct database *database)
 enum err database_write(struct database *database, const struct omap *map)
 {
     char *error = NULL;
-    int count = 0;
     rocksdb_writebatch_t *batch = database->batch;
 
     for (const struct omap_entry *entry = omap_seek(map, NULL, 0); entry != NULL;
@@ -164,10 +168,8 @@ enum err database_write(struct database *database, const struct omap *map)
             rocksdb_writebatch_put(batch, key, entry->key_len, (const char *)entry->value,
                                    entry->value_len);
         }
-        count++;
     }
-    CHECK_OP((size_t)count, ==, omap_count(map));
-    CHECK_OP(rocksdb_writebatch_count(batch), ==, count);
+    CHECK_OP((size_t)rocksdb_writebatch_count(batch), ==, omap_count(map));
     rocksdb_write(database->db, database->write_options, batch, &error);
     renew_batch(database);
     return classify_error("write_failed", error);
@@ -189,13 +191,12 @@ static bool has_unflushed(const struct database *database)
 enum err database_flush(struct database *database, bool wait)
 {
     char *error = NULL;
-    enum err err = ERR_OK;
     rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
 
     rocksdb_flushoptions_set_wait(options, wait);
     rocksdb_flush(database->db, options, &error);
     rocksdb_flushoptions_destroy(options);
-    err = classify_error("flush_failed", error);
+    enum err err = classify_error("flush_failed", error);
     /* RocksDB reports success for a flush that finds the disk full during the recovery from an earlier failure
      * (facebook/rocksdb#8046). */
     return err == ERR_OK && wait && has_unflushed(database) ? ERR_NO_SPACE : err;
@@ -222,7 +223,6 @@ struct database_cursor *database_cursor_open(const struct database *database, co
                                              size_t from_len, const void *last, size_t last_len)
 {
     struct database_cursor *cursor = malloc(sizeof(*cursor));
-    size_t bound_len = 0;
 
     if (cursor == NULL) {
         store_die("read_failed", err_text(ERR_MEMORY));
@@ -234,7 +234,7 @@ struct database_cursor *database_cursor_open(const struct database *database, co
      * skips rows. */
     rocksdb_readoptions_set_ignore_range_deletions(cursor->options, 1);
     /* With the bound RocksDB does not walk over deleted rows after the last one that we want. */
-    bound_len = bound_of_prefix(last, last_len, cursor->bound);
+    size_t bound_len = bound_of_prefix(last, last_len, cursor->bound);
     if (bound_len != 0) {
         rocksdb_readoptions_set_iterate_upper_bound(cursor->options, cursor->bound, bound_len);
     }
@@ -269,7 +269,7 @@ bool database_cursor_get(const struct database_cursor *cursor, struct omap_entry
 
 /* Continues from the same row with an iterator for long scans. Rows written since the first iterator was made are
  * also in the overlay, which takes precedence. */
-static void become_long(struct database_cursor *cursor)
+static void switch_to_long_scan(struct database_cursor *cursor)
 {
     rocksdb_iterator_t *before = cursor->iterator;
     size_t key_len = 0;
@@ -287,27 +287,27 @@ void database_cursor_next(struct database_cursor *cursor)
     rocksdb_iter_next(cursor->iterator);
     cursor->rows++;
     if (cursor->rows == LONG_SCAN_ROWS && rocksdb_iter_valid(cursor->iterator)) {
-        become_long(cursor);
+        switch_to_long_scan(cursor);
     }
 }
 
 bool database_read_page(const struct database *database, const void *from, size_t from_len,
-                        size_t prefix_len, bool only_looks)
+                        size_t prefix_len, bool only_checks)
 {
-    struct database_cursor *cursor = NULL;
     char *error = NULL;
 
-    if (only_looks) {
+    if (only_checks) {
         no_wait_begin();
     }
-    cursor = database_cursor_open(database, from, from_len, from, prefix_len);
+    struct database_cursor *cursor =
+        database_cursor_open(database, from, from_len, from, prefix_len);
     while (cursor->rows < PAGE_ROWS && rocksdb_iter_valid(cursor->iterator)) {
         database_cursor_next(cursor);
     }
     rocksdb_iter_get_error(cursor->iterator, &error); /* the real read will hit the error again */
     rocksdb_free(error);
     database_cursor_close(cursor);
-    return !only_looks || !no_wait_end();
+    return !only_checks || !no_wait_end();
 }
 
 void database_close(struct database *database)
@@ -318,18 +318,10 @@ void database_close(struct database *database)
     if (database->db != NULL) {
         rocksdb_close(database->db);
     }
-    if (database->batch != NULL) {
-        rocksdb_writebatch_destroy(database->batch);
-    }
-    if (database->read_options != NULL) {
-        rocksdb_readoptions_destroy(database->read_options);
-    }
-    if (database->persisted_options != NULL) {
-        rocksdb_readoptions_destroy(database->persisted_options);
-    }
-    if (database->write_options != NULL) {
-        rocksdb_writeoptions_destroy(database->write_options);
-    }
+    rocksdb_writebatch_destroy(database->batch);
+    rocksdb_readoptions_destroy(database->read_options);
+    rocksdb_readoptions_destroy(database->persisted_options);
+    rocksdb_writeoptions_destroy(database->write_options);
     free(database->folder);
     free(database);
 }

@@ -35,10 +35,10 @@ bool database_get(const struct database *database, const void *key, size_t key_l
 bool database_get_cached(const struct database *database, const void *key, size_t key_len,
                          struct buffer *out, bool *out_found);
 
-/* Any thread. Loads the first rows with a prefix into memory, as many as one page of a listing has. With only_looks
+/* Any thread. Loads the first rows with a prefix into memory, as many as one page of a listing has. With only_checks
  * it only checks that they are in memory, and returns false if they are not. */
 bool database_read_page(const struct database *database, const void *from, size_t from_len,
-                        size_t prefix_len, bool only_looks);
+                        size_t prefix_len, bool only_checks);
 
 /* Any thread. Like database_get, but reads the durable state as of the last flush. */
 bool database_get_persisted(const struct database *database, const void *key, size_t key_len,
@@ -58,7 +58,8 @@ enum err database_flush(struct database *database, bool wait);
  * the folder and its parent. ERR_NO_SPACE and ERR_IO leave no folder. ERR_EXISTS leaves the existing one. */
 enum err database_checkpoint(struct database *database, const char *folder);
 
-/* Rows with a key >= from, up to those that begin with `last`. `from` must stay until the cursor is closed. */
+/* Opens a cursor over the rows from `from` through those that begin with `last`. `from` must stay valid
+ * until the cursor is closed. */
 struct database_cursor *database_cursor_open(const struct database *database, const void *from,
                                              size_t from_len, const void *last, size_t last_len);
 void database_cursor_close(struct database_cursor *cursor);

@@ -8,10 +8,9 @@
  * which only grows, so the copy names only complete files; link all files. When RocksDB opens the checkpoint, it
  * removes the files that the copy does not name.
  *
- * The folder gets its name last, when all files and the folder are synced, so that a checkpoint that
- * was reported survives power loss whole.
+ * The folder is renamed last, after all files and the folder are synced. So a reported checkpoint survives a power
+ * loss.
  */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -25,163 +24,83 @@
 #include "common/logging.h"
 #include "server/store/database_internal.h"
 
-/* Calls each() for every file in the folder, which is open, until one fails. to_fd is handed on. */
-static enum err for_each_file(int folder_fd, int to_fd,
-                              enum err (*each)(int folder_fd, int to_fd, const char *name))
+static int sync_file(void *arg, int folder_fd, const char *name)
 {
-    int fd = openat(folder_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *folder = fd >= 0 ? fdopendir(fd) : NULL;
-    const struct dirent *file = NULL;
-    enum err err = ERR_OK;
-
-    if (folder == NULL) {
-        err = err_from_errno(errno);
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        return err;
-    }
-    while (err == ERR_OK && (errno = 0, file = readdir(folder)) != NULL) {
-        if (file->d_name[0] != '.') {
-            err = each(folder_fd, to_fd, file->d_name);
-        }
-    }
-    if (err == ERR_OK && errno != 0) {
-        err = err_from_errno(errno);
-    }
-    (void)closedir(folder);
-    return err;
-}
-
-static enum err sync_file(int folder_fd, int to_fd, const char *name)
-{
-    (void)to_fd;
     int fd = openat(folder_fd, name, O_RDONLY | O_CLOEXEC);
-    enum err err = ERR_OK;
 
-    if (fd < 0 || fsync(fd) != 0) {
-        err = err_from_errno(errno);
-    }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return err;
-}
-
-static enum err sync_folder_and_files(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    enum err err = fd >= 0 ? ERR_OK : err_from_errno(errno);
-
-    if (err == ERR_OK) {
-        err = for_each_file(fd, -1, sync_file);
-    }
-    if (err == ERR_OK) {
-        err = sync_file(fd, -1, ".");
-    }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return err;
+    (void)arg;
+    return fd < 0 ? -1 : disk_close(fd, fsync(fd));
 }
 
 /* Converts and frees an error of RocksDB. Logs the text, because the caller gets only the code. */
-static enum err take_error(char *error, const char *what, const char *folder)
+static enum err take_error(char *error, const char *step, const char *folder)
 {
-    enum err err = ERR_OK;
-
-    if (error != NULL) {
-        log_warn("store", "checkpoint_failed", "folder=\"%s\" step=%s error=\"%s\"", folder, what,
-                 error);
-        err = database_error(error);
-        rocksdb_free(error);
+    if (error == NULL) {
+        return ERR_OK;
     }
+    log_warn("store", "checkpoint_failed", "folder=\"%s\" step=%s error=\"%s\"", folder, step,
+             error);
+    enum err err = database_error(error);
+    rocksdb_free(error);
     return err;
 }
 
-/* Copies the current content of a file. */
-static enum err copy_file(int from_folder, int to_folder, const char *name)
+/* Copies the current content of a file. Like the functions that follow, returns 0, or -1 with errno. */
+static int copy_file(int from_folder, int to_folder, const char *name)
 {
     uint8_t bytes[64 * KIB];
     int from = openat(from_folder, name, O_RDONLY | O_CLOEXEC);
     int to = openat(to_folder, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    enum err err = from >= 0 && to >= 0 ? ERR_OK : err_from_errno(errno);
-    ssize_t len = 1;
+    int result = from >= 0 && to >= 0 ? 0 : -1;
 
-    while (err == ERR_OK && len > 0) {
+    for (ssize_t len = 1; result == 0 && len > 0;) {
         len = read(from, bytes, sizeof(bytes));
-        err = len < 0 ? err_from_errno(errno) : disk_err(disk_write_all(to, bytes, (size_t)len));
+        result = len < 0 ? -1 : disk_write_all(to, bytes, (size_t)len);
     }
-    if (from >= 0) {
-        (void)close(from);
-    }
-    if (to >= 0 && close(to) != 0 && err == ERR_OK) {
-        err = err_from_errno(errno);
-    }
-    return err;
+    return disk_close(from, result == 0 ? close(to) : disk_close(to, result));
 }
 
-/* CURRENT, and the MANIFEST that it names. */
-static enum err copy_manifest(int from, int to)
+/* Copies CURRENT, and the MANIFEST that it names. */
+static int copy_manifest(int from, int to)
 {
-    char name[NAME_MAX + 2];
-    int fd = -1;
-    ssize_t len = 0;
-    enum err err = copy_file(from, to, "CURRENT");
+    char name[NAME_MAX + 2] = "";
 
-    if (err != ERR_OK) {
-        return err;
+    if (copy_file(from, to, "CURRENT") != 0) {
+        return -1;
     }
     /* Read the copy: the original may name another MANIFEST by now. */
-    fd = openat(to, "CURRENT", O_RDONLY | O_CLOEXEC);
-    len = fd >= 0 ? read(fd, name, sizeof(name) - 1) : -1;
-    err = len >= 0 ? ERR_OK : err_from_errno(errno);
-    if (fd >= 0) {
-        (void)close(fd);
+    int fd = openat(to, "CURRENT", O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || read(fd, name, sizeof(name) - 1) < 0) {
+        return disk_close(fd, -1);
     }
-    if (err != ERR_OK) {
-        return err;
-    }
-    name[len] = '\0';
+    (void)close(fd);
     name[strcspn(name, "\n")] = '\0';
     return copy_file(from, to, name);
 }
 
-static bool is_table(const char *name)
-{
-    const char *dot = strrchr(name, '.');
-
-    return dot != NULL && (strcmp(dot, ".sst") == 0 || strcmp(dot, ".blob") == 0);
-}
-
 /* A missing file was already being deleted when deletions were disabled; the copied MANIFEST does not name it. */
-static enum err link_table(int folder_fd, int to_fd, const char *name)
+static int link_table(void *arg, int folder_fd, const char *name)
 {
-    bool is_done =
-        !is_table(name) || linkat(folder_fd, name, to_fd, name, 0) == 0 || errno == ENOENT;
+    const int *to_fd = arg;
+    bool is_table = database_file_is(name, ".sst") || database_file_is(name, ".blob");
 
-    return is_done ? ERR_OK : err_from_errno(errno);
+    return !is_table || linkat(folder_fd, name, *to_fd, name, 0) == 0 || errno == ENOENT ? 0 : -1;
 }
 
 /* Creates the checkpoint's files. File deletions must be disabled. */
-static enum err fill(const struct database *database, const char *folder)
+static int fill(const struct database *database, const char *folder)
 {
     int from = open(database->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int to = from >= 0 && mkdir(folder, 0700) == 0
-                 ? open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-                 : -1;
-    enum err err = to >= 0 ? copy_manifest(from, to) : err_from_errno(errno);
 
-    if (err == ERR_OK) {
-        err = for_each_file(from, to, link_table);
+    if (from < 0 || mkdir(folder, 0700) != 0) {
+        return disk_close(from, -1);
     }
-    if (from >= 0) {
-        (void)close(from);
+    int to = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int result = to < 0 ? -1 : copy_manifest(from, to);
+    if (result == 0) {
+        result = disk_for_each(database->folder, link_table, &to);
     }
-    if (to >= 0) {
-        (void)close(to);
-    }
-    return err;
+    return disk_close(from, disk_close(to, result));
 }
 
 /* RocksDB 9 dropped an argument of rocksdb_enable_file_deletions(): `force`, which was 0 here. Its C
@@ -207,7 +126,6 @@ static enum err create(struct database *database, const char *folder)
 {
     char *error = NULL;
     enum err err = database_flush(database, true /* wait */);
-    enum err enabled = ERR_OK;
 
     if (err != ERR_OK) {
         return err;
@@ -217,21 +135,17 @@ static enum err create(struct database *database, const char *folder)
     if (err != ERR_OK) {
         return err;
     }
-    err = fill(database, folder);
+    err = disk_err(fill(database, folder));
     error = NULL;
     ALLOW_DELETIONS(database->db, &error);
-    enabled = take_error(error, "release", folder);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return enabled;
+    enum err enabled = take_error(error, "release", folder);
+    return err != ERR_OK ? err : enabled;
 }
 
 enum err database_checkpoint(struct database *database, const char *folder)
 {
     char unfinished[PATH_MAX];
     int len = snprintf(unfinished, sizeof(unfinished), "%s.tmp", folder);
-    enum err err = ERR_OK;
 
     if (len < 0 || (size_t)len >= sizeof(unfinished)) {
         return ERR_NAME_TOO_LONG;
@@ -240,15 +154,11 @@ enum err database_checkpoint(struct database *database, const char *folder)
         return ERR_EXISTS;
     }
     (void)disk_remove_folder(unfinished); /* left by an interrupted process */
-    err = create(database, unfinished);
-    if (err == ERR_OK) {
-        err = sync_folder_and_files(unfinished);
-    }
-    if (err == ERR_OK && rename(unfinished, folder) != 0) {
+    enum err err = create(database, unfinished);
+    if (err == ERR_OK &&
+        (disk_for_each(unfinished, sync_file, NULL) != 0 || disk_sync(unfinished) != 0 ||
+         rename(unfinished, folder) != 0 || disk_sync_parent(folder) != 0)) {
         err = err_from_errno(errno);
-    }
-    if (err == ERR_OK) {
-        err = disk_err(disk_sync_parent(folder));
     }
     if (err != ERR_OK) {
         log_warn("store", "checkpoint_failed", "folder=\"%s\" error=\"%s\"", folder, err_text(err));

@@ -19,3 +19,6 @@ struct database {
 
 /* Maps an error text of RocksDB, whose C API has no error codes, to ERR_NO_SPACE or ERR_IO. */
 enum err database_error(const char *text);
+
+/* True if the file name ends with this extension, such as ".sst". */
+bool database_file_is(const char *name, const char *extension);

@@ -2,14 +2,20 @@
  *
  * Opens RocksDB: prepares the folder, sets the options and explains errors.
  *
- * The options keep an idle replica small (64 MiB in all) and the start independent of the size of
- * the tree: few threads, bounded caches, no file opened or measured before it is needed.
+ * The options keep an idle replica small (64 MiB in all) and make the start time independent of the size of the tree:
+ * few threads, bounded caches, no file opened or measured before it is needed.
+ *
+ * The file `reserve` in the store's folder holds space for a start on a full disk (docs/consensus.md, "Disk space").
+ * RocksDB writes a new MANIFEST and some small files each time it is opened, and then removes those of earlier starts.
+ * So the same space serves any number of starts. The reserve of the log cannot do this job: entries use it up.
  */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -17,7 +23,6 @@
 #include "common/disk.h"
 #include "common/limits.h"
 #include "server/store/database_internal.h"
-#include "server/store/start_room.h"
 
 #define BLOCK_CACHE_BYTES_DEFAULT (16u * MIB)
 /* Large enough that the log usually triggers a flush first (STORE_FLUSH_LOG_BYTES): each flush adds a file to
@@ -40,6 +45,11 @@
 #define INFO_LOG_FILES_MAX         2
 
 #define READ_TIER_PERSISTED 2 /* kPersistedTier: not the memtables */
+
+#define RESERVE_BYTES      (2u * MIB) /* a MANIFEST of some thousand table files */
+#define RESERVE_STEP_BYTES (64u * KIB)
+/* RocksDB is not opened with less free space: it aborts the process if its first log lines find the disk full. */
+#define NEEDED_BYTES (128u * KIB)
 
 static void set_table_options(rocksdb_options_t *options, size_t cache_bytes)
 {
@@ -66,23 +76,18 @@ static void set_table_options(rocksdb_options_t *options, size_t cache_bytes)
 
 static void set_memory_options(rocksdb_options_t *options, size_t buffer_bytes)
 {
-    size_t arena_bytes = buffer_bytes / 8;
-
-    if (arena_bytes > ARENA_BLOCK_BYTES_MAX) {
-        arena_bytes = ARENA_BLOCK_BYTES_MAX;
-    }
     rocksdb_options_set_write_buffer_size(options, buffer_bytes);
-    /* Every create looks for a name that is not there. */
+    /* A filter speeds up lookups of missing names, and every create makes one. */
     rocksdb_options_set_memtable_whole_key_filtering(options, 1);
     rocksdb_options_set_memtable_prefix_bloom_size_ratio(options, MEMTABLE_BLOOM_PART);
     rocksdb_options_set_max_write_buffer_number(options, WRITE_BUFFERS_MAX);
-    rocksdb_options_set_arena_block_size(options, arena_bytes);
+    rocksdb_options_set_arena_block_size(options, MIN(buffer_bytes / 8, ARENA_BLOCK_BYTES_MAX));
     rocksdb_options_set_allow_concurrent_memtable_write(options, 0); /* one thread writes */
     rocksdb_options_set_enable_write_thread_adaptive_yield(options, 0);
     rocksdb_options_set_max_open_files(options, OPEN_FILES_MAX);
     rocksdb_options_set_max_background_jobs(options, BACKGROUND_JOBS_MAX);
     rocksdb_options_set_level0_file_num_compaction_trigger(options, 8);
-    rocksdb_options_set_stats_dump_period_sec(options, 0); /* else one thread more */
+    rocksdb_options_set_stats_dump_period_sec(options, 0); /* saves a thread */
     rocksdb_options_set_stats_persist_period_sec(options, 0);
 }
 
@@ -91,11 +96,10 @@ static void set_memory_options(rocksdb_options_t *options, size_t buffer_bytes)
 static void set_blob_cache(rocksdb_options_t *options)
 {
     rocksdb_lru_cache_options_t *lru = rocksdb_lru_cache_options_create();
-    rocksdb_cache_t *cache = NULL;
 
     rocksdb_lru_cache_options_set_capacity(lru, BLOB_CACHE_BYTES);
     rocksdb_lru_cache_options_set_num_shard_bits(lru, 0);
-    cache = rocksdb_cache_create_lru_opts(lru);
+    rocksdb_cache_t *cache = rocksdb_cache_create_lru_opts(lru);
     rocksdb_options_set_blob_cache(options, cache);
     rocksdb_cache_destroy(cache); /* the options keep a reference */
     rocksdb_lru_cache_options_destroy(lru);
@@ -124,7 +128,7 @@ static void set_file_options(rocksdb_options_t *options)
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES_MAX);
 }
 
-/* Adds the options that C can set as text only. */
+/* Adds the options that the C API accepts only as text. */
 static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
 {
     static const char text[] =
@@ -147,57 +151,39 @@ static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
 static rocksdb_options_t *make_options(const struct store_options *from)
 {
     rocksdb_options_t *options = rocksdb_options_create();
-    size_t cache_bytes = from->block_cache_bytes;
-    size_t buffer_bytes = from->write_buffer_bytes;
+    size_t cache_bytes =
+        from->block_cache_bytes != 0 ? from->block_cache_bytes : BLOCK_CACHE_BYTES_DEFAULT;
+    size_t buffer_bytes =
+        from->write_buffer_bytes != 0 ? from->write_buffer_bytes : WRITE_BUFFER_BYTES_DEFAULT;
 
-    if (cache_bytes == 0) {
-        cache_bytes = BLOCK_CACHE_BYTES_DEFAULT;
-    }
-    if (buffer_bytes == 0) {
-        buffer_bytes = WRITE_BUFFER_BYTES_DEFAULT;
-    }
-    if (buffer_bytes < WRITE_BUFFER_BYTES_MIN) {
-        buffer_bytes = WRITE_BUFFER_BYTES_MIN;
-    }
     rocksdb_options_set_create_if_missing(options, 1);
     set_table_options(options, cache_bytes);
-    set_memory_options(options, buffer_bytes);
+    set_memory_options(options, MAX(buffer_bytes, WRITE_BUFFER_BYTES_MIN));
     set_file_options(options);
     return with_text_options(options);
 }
 
-/* True if the folder has table files but no CURRENT. RocksDB would treat it as new, create an empty database and
- * delete the tables. */
-static bool has_lost_current(int folder_fd)
+static int find_table(void *arg, int folder_fd, const char *name)
 {
-    bool has_tables = false;
-    const struct dirent *file = NULL;
-    int fd = -1;
-    DIR *folder = NULL;
-
-    if (faccessat(folder_fd, "CURRENT", F_OK, 0) == 0) {
-        return false;
-    }
-    fd = openat(folder_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    folder = fd >= 0 ? fdopendir(fd) : NULL;
-    if (folder == NULL) {
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        return false;
-    }
-    while (!has_tables && (file = readdir(folder)) != NULL) {
-        const char *dot = strrchr(file->d_name, '.');
-        has_tables = dot != NULL && strcmp(dot, ".sst") == 0;
-    }
-    (void)closedir(folder);
-    return has_tables;
+    (void)arg;
+    (void)folder_fd;
+    return database_file_is(name, ".sst") ? 1 : 0;
 }
 
-/* Returns only errors that store_open documents; the message names the exact errno. */
+/* Returns only errors that store_open documents. */
 static enum err folder_error(int code)
 {
-    return code == ENOSPC || code == EDQUOT ? ERR_NO_SPACE : code == ENOMEM ? ERR_MEMORY : ERR_IO;
+    enum err err = err_from_errno(code);
+
+    return err == ERR_NO_SPACE || err == ERR_MEMORY ? err : ERR_IO;
+}
+
+static enum err describe_errno(const char *verb, const char *path, struct buffer *error)
+{
+    int code = errno;
+
+    (void)buffer_printf(error, "cannot %s the data folder %s: %s", verb, path, strerror(code));
+    return folder_error(code);
 }
 
 /* Creates the folder if it is missing, and checks that it is usable. */
@@ -205,39 +191,31 @@ static enum err prepare_folder(const char *path, struct buffer *error)
 {
     enum err err = ERR_OK;
     bool is_new = mkdir(path, 0700) == 0;
-    int fd = -1;
 
     if (!is_new && errno != EEXIST) {
-        err = folder_error(errno);
-        (void)buffer_printf(error, "cannot make the data folder %s: %s", path, strerror(errno));
-        goto out;
+        return describe_errno("make", path, error);
     }
-    fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
-        err = folder_error(errno);
-        (void)buffer_printf(error, "cannot open the data folder %s: %s", path, strerror(errno));
-        goto out;
+        return describe_errno("open", path, error);
     }
     if (faccessat(fd, ".", R_OK | W_OK | X_OK, AT_EACCESS) != 0) {
         err = ERR_IO;
-        (void)buffer_printf(error, "cannot write to the data folder %s: %s", path, strerror(errno));
-        goto out;
-    }
-    if (is_new && disk_sync_parent(path) != 0) {
+        (void)describe_errno("write to", path, error);
+    } else if (is_new && disk_sync_parent(path) != 0) {
         err = folder_error(errno);
         (void)buffer_printf(error, "cannot sync the folder above %s: %s", path, err_text(err));
-    } else if (!is_new && has_lost_current(fd)) {
+    } else if (!is_new && faccessat(fd, "CURRENT", F_OK, 0) != 0 &&
+               disk_for_each(path, find_table, NULL) == 1) {
+        /* RocksDB would treat the folder as new, create an empty database and delete the tables. */
         err = ERR_CORRUPT;
         (void)buffer_printf(error, "data folder %s is damaged: it has tables but no CURRENT", path);
     }
-out:
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    (void)close(fd);
     return err;
 }
 
-/* RocksDB has no error numbers in C, only texts of its Status. */
+/* Classifies and describes a failed open. RocksDB's C API gives only the text of an error. */
 static enum err explain(const char *folder, const char *text, struct buffer *error)
 {
     bool is_lock = strstr(text, "/LOCK: ") != NULL;
@@ -248,31 +226,67 @@ static enum err explain(const char *folder, const char *text, struct buffer *err
         return ERR_BUSY;
     }
     (void)buffer_printf(error, "cannot open the data folder %s: %s", folder, text);
-    if (strstr(text, strerror(ENOSPC)) != NULL) {
-        return ERR_NO_SPACE;
+    enum err err = database_error(text);
+    return err == ERR_IO && strncmp(text, "Corruption", strlen("Corruption")) == 0 ? ERR_CORRUPT
+                                                                                   : err;
+}
+
+/* Allocates `bytes` for the file, or all free space. False if the disk is full. Other failures are left to RocksDB,
+ * which hits them too and reports them. */
+static bool take_space(const char *path, size_t bytes)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    int result = fd >= 0 ? 0 : -1;
+
+    /* Allocate in steps, because some file systems allocate all or nothing. */
+    for (size_t at = 0; at < bytes && result == 0; at += RESERVE_STEP_BYTES) {
+        result = fallocate(fd, 0, (off_t)at, RESERVE_STEP_BYTES);
     }
-    return strncmp(text, "Corruption", strlen("Corruption")) == 0 ? ERR_CORRUPT : ERR_IO;
+    return disk_err(disk_close(fd, result)) != ERR_NO_SPACE;
+}
+
+/* Opens RocksDB for writing in the space of the reserve. Then reserves space for the next start, even after a failure.
+ * *out_text gets RocksDB's error. */
+static enum err open_with_reserve(struct database *database, const rocksdb_options_t *options,
+                                  char **out_text, struct buffer *error)
+{
+    char path[PATH_MAX];
+    enum err err = ERR_OK;
+
+    if (snprintf(path, sizeof(path), "%s/reserve", database->folder) >= PATH_MAX) {
+        path[0] = '\0'; /* no file has this name */
+    }
+    if (take_space(path, NEEDED_BYTES)) {
+        (void)unlink(path);
+        database->db = rocksdb_open(options, database->folder, out_text);
+    } else {
+        err = ERR_NO_SPACE;
+        (void)buffer_printf(error,
+                            "cannot open the data folder %s: its disk is full; free %u MiB there "
+                            "and start again",
+                            database->folder, (unsigned)(RESERVE_BYTES / MIB));
+    }
+    (void)take_space(path, RESERVE_BYTES);
+    return err;
 }
 
 enum err database_open(const struct store_options *options, struct database **out,
                        struct buffer *error)
 {
-    struct database *database = NULL;
-    rocksdb_options_t *db_options = NULL;
     char *text = NULL;
     enum err err = prepare_folder(options->folder, error);
 
     *out = NULL;
     if (err != ERR_OK) {
-        goto out;
+        return err;
     }
-    database = calloc(1, sizeof(*database));
+    struct database *database = calloc(1, sizeof(*database));
     if (database == NULL || (database->folder = strdup(options->folder)) == NULL) {
-        err = ERR_MEMORY;
-        (void)buffer_printf(error, "cannot open the store: %s", err_text(err));
-        goto out;
+        free(database);
+        (void)buffer_printf(error, "cannot open the store: %s", err_text(ERR_MEMORY));
+        return ERR_MEMORY;
     }
-    db_options = make_options(options);
+    rocksdb_options_t *db_options = make_options(options);
     database->read_options = rocksdb_readoptions_create();
     database->persisted_options = rocksdb_readoptions_create();
     rocksdb_readoptions_set_read_tier(database->persisted_options, READ_TIER_PERSISTED);
@@ -280,28 +294,22 @@ enum err database_open(const struct store_options *options, struct database **ou
     database->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(database->write_options, 1);
     rocksdb_writeoptions_set_no_slowdown(database->write_options, 1); /* database.c, invariant 3 */
-    if (options->only_looks) {
+    if (options->read_only) {
         database->db = rocksdb_open_for_read_only(db_options, options->folder,
                                                   /* error_if_wal_file_exists */ 0, &text);
     } else {
-        err = start_room_release(options->folder, error);
-        database->db = err == ERR_OK ? rocksdb_open(db_options, options->folder, &text) : NULL;
-        start_room_keep(options->folder);
+        err = open_with_reserve(database, db_options, &text, error);
     }
+    rocksdb_options_destroy(db_options);
     if (text != NULL) {
         CHECK(database->db == NULL);
         err = explain(options->folder, text, error);
+        rocksdb_free(text);
     }
     if (err != ERR_OK) {
-        goto out;
+        database_close(database);
+        return err;
     }
     *out = database;
-    database = NULL;
-out:
-    database_close(database);
-    rocksdb_free(text);
-    if (db_options != NULL) {
-        rocksdb_options_destroy(db_options);
-    }
-    return err;
+    return ERR_OK;
 }

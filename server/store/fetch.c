@@ -27,7 +27,7 @@ enum state {
     READ,
 };
 
-struct wanted {
+struct request {
     enum state state;
     uint64_t number; /* the order of the requests */
     size_t key_len;
@@ -44,18 +44,18 @@ struct fetch {
 
     pthread_mutex_t lock; /* guards the following fields */
     pthread_cond_t changed;
-    struct wanted rows[ROWS_FETCHED_MAX];
+    struct request rows[ROWS_FETCHED_MAX];
     uint64_t last_number;
     bool ending;
 };
 
 /* Returns the oldest request in this state. */
-static struct wanted *find_state(struct fetch *fetch, enum state state)
+static struct request *find_state(struct fetch *fetch, enum state state)
 {
-    struct wanted *first = NULL;
+    struct request *first = NULL;
 
     for (size_t i = 0; i < ROWS_FETCHED_MAX; i++) {
-        struct wanted *row = &fetch->rows[i];
+        struct request *row = &fetch->rows[i];
         if (row->state == state && (first == NULL || row->number < first->number)) {
             first = row;
         }
@@ -71,7 +71,7 @@ static void *run(void *arg)
     (void)pthread_setname_np(pthread_self(), "fetch");
     CHECK_OP(pthread_mutex_lock(&fetch->lock), ==, 0);
     while (!fetch->ending) {
-        struct wanted *row = find_state(fetch, WANTED);
+        struct request *row = find_state(fetch, WANTED);
         if (row == NULL) {
             CHECK_OP(pthread_cond_wait(&fetch->changed, &fetch->lock), ==, 0);
             continue;
@@ -81,7 +81,7 @@ static void *run(void *arg)
         buffer_clear(&value);
         if (row->prefix_len != 0) {
             (void)database_read_page(fetch->database, row->key, row->key_len, row->prefix_len,
-                                     /* only_looks */ false);
+                                     /* only_checks */ false);
         } else {
             (void)database_get(fetch->database, row->key, row->key_len, &value);
         }
@@ -98,14 +98,14 @@ static void *run(void *arg)
 
 struct fetch *fetch_new(const struct database *database, void (*wake)(void *arg), void *wake_arg)
 {
-    struct fetch *fetch = calloc(1, sizeof(*fetch));
+    struct fetch *fetch = malloc(sizeof(*fetch));
 
     if (fetch != NULL) {
-        fetch->database = database;
-        fetch->wake = wake;
-        fetch->wake_arg = wake_arg;
-        CHECK_OP(pthread_mutex_init(&fetch->lock, NULL), ==, 0);
-        CHECK_OP(pthread_cond_init(&fetch->changed, NULL), ==, 0);
+        *fetch = (struct fetch){.database = database,
+                                .wake = wake,
+                                .wake_arg = wake_arg,
+                                .lock = PTHREAD_MUTEX_INITIALIZER,
+                                .changed = PTHREAD_COND_INITIALIZER};
     }
     return fetch;
 }
@@ -139,10 +139,8 @@ static bool has_threads(struct fetch *fetch)
 /* The caller holds the lock. */
 static bool fetch_locked(struct fetch *fetch, const void *key, size_t key_len, size_t prefix_len)
 {
-    struct wanted *place = NULL;
-
     for (size_t i = 0; i < ROWS_FETCHED_MAX; i++) {
-        struct wanted *row = &fetch->rows[i];
+        struct request *row = &fetch->rows[i];
         if (row->state != FREE && row->key_len == key_len && row->prefix_len == prefix_len &&
             memcmp(row->key, key, key_len) == 0) {
             bool is_read = row->state == READ;
@@ -150,15 +148,15 @@ static bool fetch_locked(struct fetch *fetch, const void *key, size_t key_len, s
             return is_read;
         }
     }
-    place = find_state(fetch, FREE);
+    struct request *slot = find_state(fetch, FREE);
     /* Reuse a finished slot, whose row may no longer be wanted. If it is, it will be requested again. */
-    place = place != NULL ? place : find_state(fetch, READ);
-    if (place != NULL) {
-        place->state = WANTED;
-        place->number = ++fetch->last_number;
-        place->key_len = key_len;
-        place->prefix_len = prefix_len;
-        memcpy(place->key, key, key_len);
+    slot = slot != NULL ? slot : find_state(fetch, READ);
+    if (slot != NULL) {
+        slot->state = WANTED;
+        slot->number = ++fetch->last_number;
+        slot->key_len = key_len;
+        slot->prefix_len = prefix_len;
+        memcpy(slot->key, key, key_len);
         CHECK_OP(pthread_cond_signal(&fetch->changed), ==, 0);
     }
     return false;
@@ -166,12 +164,12 @@ static bool fetch_locked(struct fetch *fetch, const void *key, size_t key_len, s
 
 bool fetch_row(struct fetch *fetch, const void *key, size_t key_len, size_t prefix_len)
 {
-    bool may_go_on = true;
+    bool is_ready = true;
 
     if (key_len <= KEY_BYTES && has_threads(fetch)) {
         CHECK_OP(pthread_mutex_lock(&fetch->lock), ==, 0);
-        may_go_on = fetch_locked(fetch, key, key_len, prefix_len);
+        is_ready = fetch_locked(fetch, key, key_len, prefix_len);
         CHECK_OP(pthread_mutex_unlock(&fetch->lock), ==, 0);
     }
-    return may_go_on;
+    return is_ready;
 }

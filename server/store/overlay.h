@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The results of entries that are not yet in RocksDB: an active map that takes writes and up to two
- * frozen ones that are on their way to disk. Only the loop changes it; while a map is frozen the
+ * frozen ones that wait to be written. Only the loop changes the overlay; while a map is frozen the
  * store thread reads it too.
  */
 #pragma once
@@ -37,7 +37,7 @@ enum err overlay_init(struct overlay *overlay);
 /* Frees all maps. Fine for a zeroed struct. */
 void overlay_done(struct overlay *overlay);
 
-/* The newest entry of this key, perhaps a tombstone, or NULL: then ask the layer below. */
+/* The newest entry of this key, perhaps a tombstone, or NULL if the overlay does not have the key. */
 const struct omap_entry *overlay_get(const struct overlay *overlay, const void *key,
                                      size_t key_len);
 
@@ -50,7 +50,7 @@ struct omap *overlay_take_frozen(struct overlay *overlay);
 
 bool overlay_is_empty(const struct overlay *overlay);
 
-/* Keys, values and bookkeeping of all maps. */
+/* The memory of all maps: keys, values and bookkeeping. */
 size_t overlay_bytes(const struct overlay *overlay);
 
 /* Seeks to the first key >= `key`. The cursor is valid until the next write. */

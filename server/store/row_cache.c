@@ -18,10 +18,10 @@
 #include "common/check.h"
 #include "common/limits.h"
 
-#define PAGE_BYTES      8192u
-#define CACHE_BYTES_MIN (1u * MIB)
-#define PLACES_OF_PAGE  8u
-#define AT_MASK         0x7fffu
+#define PAGE_BYTES         8192u
+#define CACHE_BYTES_MIN    (1u * MIB)
+#define DIRECTORY_PER_PAGE 8u /* directory entries per page */
+#define AT_MASK            0x7fffu
 
 struct slot {
     uint16_t tag; /* hash bits: lets a search skip most slots without comparing keys */
@@ -108,7 +108,7 @@ static void drop(struct page *page, size_t i)
 }
 
 /* Evicts a row that has not been read since the clock hand last passed it. */
-static void drop_one(struct page *page)
+static void evict(struct page *page)
 {
     CHECK_OP(page->count, >, 0);
     for (;; page->hand++) {
@@ -146,7 +146,7 @@ static struct page *page_at(const struct row_cache *cache, size_t i)
 
 static struct page *page_of(const struct row_cache *cache, uint64_t hash)
 {
-    return page_at(cache, cache->places[hash & (((uint64_t)1 << cache->depth) - 1)]);
+    return page_at(cache, cache->directory[hash & (((uint64_t)1 << cache->depth) - 1)]);
 }
 
 static void move_rows(const struct row_cache *cache, struct page *from, struct page *to)
@@ -169,24 +169,24 @@ static void move_rows(const struct row_cache *cache, struct page *from, struct p
 /* Moves half of the page's hash range to a new page. False if the page cannot be split. */
 static bool split(struct row_cache *cache, struct page *page, uint64_t hash)
 {
-    size_t places = (size_t)1 << cache->depth;
+    size_t len = (size_t)1 << cache->depth;
     size_t bit = (size_t)1 << page->depth;
 
     /* Rows with many equal hash bits would make the directory grow without limit. */
-    if (cache->pages_used == cache->pages_max || bit == cache->places_max ||
-        bit > PLACES_OF_PAGE * cache->pages_used) {
+    if (cache->pages_used == cache->pages_max || bit == cache->directory_len_max ||
+        bit > DIRECTORY_PER_PAGE * cache->pages_used) {
         return false;
     }
-    if (bit == places) {
-        memcpy(cache->places + places, cache->places, places * sizeof(*cache->places));
+    if (bit == len) {
+        memcpy(cache->directory + len, cache->directory, len * sizeof(*cache->directory));
         cache->depth++;
-        places *= 2;
+        len *= 2;
     }
     struct page *fresh = page_at(cache, cache->pages_used);
     page->depth++;
     fresh->depth = page->depth;
-    for (size_t i = (hash & (bit - 1)) + bit; i < places; i += 2 * bit) {
-        cache->places[i] = (uint32_t)cache->pages_used;
+    for (size_t i = (hash & (bit - 1)) + bit; i < len; i += 2 * bit) {
+        cache->directory[i] = (uint32_t)cache->pages_used;
     }
     cache->pages_used++;
     move_rows(cache, page, fresh);
@@ -194,19 +194,19 @@ static bool split(struct row_cache *cache, struct page *page, uint64_t hash)
 }
 
 /* The directory size. It is generous, because pages fill and split at different times. */
-static size_t places_for(size_t pages_max)
+static size_t directory_len_for(size_t pages_max)
 {
-    size_t places = PLACES_OF_PAGE;
+    size_t len = DIRECTORY_PER_PAGE;
 
-    while (places < PLACES_OF_PAGE * pages_max) {
-        places *= 2;
+    while (len < DIRECTORY_PER_PAGE * pages_max) {
+        len *= 2;
     }
-    return places;
+    return len;
 }
 
 static size_t bytes_for(size_t pages_max)
 {
-    return pages_max * PAGE_BYTES + places_for(pages_max) * sizeof(uint32_t);
+    return pages_max * PAGE_BYTES + directory_len_for(pages_max) * sizeof(uint32_t);
 }
 
 enum err row_cache_init(struct row_cache *cache, size_t bytes_max)
@@ -226,8 +226,8 @@ enum err row_cache_init(struct row_cache *cache, size_t bytes_max)
     *cache = (struct row_cache){.pages = pages,
                                 .pages_used = 1,
                                 .pages_max = pages_max,
-                                .places_max = places_for(pages_max)};
-    cache->places = (uint32_t *)(void *)(cache->pages + pages_max * PAGE_BYTES);
+                                .directory_len_max = directory_len_for(pages_max)};
+    cache->directory = (uint32_t *)(void *)(cache->pages + pages_max * PAGE_BYTES);
     return ERR_OK;
 }
 
@@ -272,7 +272,7 @@ void row_cache_put(struct row_cache *cache, const void *key, size_t key_len, con
         if (split(cache, page, hash)) {
             page = page_of(cache, hash);
         } else {
-            drop_one(page);
+            evict(page);
         }
     }
     struct row *row = add(page, hash, key_len, value_len);

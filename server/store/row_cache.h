@@ -22,8 +22,8 @@ struct row_cache {
     uint8_t *pages;    /* owned; address space for all pages, of which only used ones take memory */
     size_t pages_used; /* at least one */
     size_t pages_max;
-    uint32_t *places; /* the directory: maps the lowest `depth` bits of a hash to a page */
-    size_t places_max;
+    uint32_t *directory; /* maps the lowest `depth` bits of a hash to a page */
+    size_t directory_len_max;
     unsigned depth;
 };
 
@@ -33,7 +33,7 @@ enum err row_cache_init(struct row_cache *cache, size_t bytes_max);
 /* Fine for a zeroed struct. */
 void row_cache_done(struct row_cache *cache);
 
-/* The value, which is valid until the next call with this cache; NULL: not here. */
+/* The value, which is valid until the next call with this cache; NULL if the key is not cached. */
 const uint8_t *row_cache_get(struct row_cache *cache, const void *key, size_t key_len,
                              size_t *out_len);
 

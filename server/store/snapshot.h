@@ -3,13 +3,13 @@
  * Snapshots as files in the data folder: listing a checkpoint, receiving a snapshot from another replica, and
  * replacing the store with it (docs/consensus.md, "Snapshots").
  *
- *     DATA/checkpoint/         a checkpoint of the own store that others read; gone after a start
- *     DATA/incoming/           files of a snapshot that is on its way
- *     DATA/incoming.complete   exists: all of them are there and synced
+ *     DATA/checkpoint/         a checkpoint of this store that other replicas read; removed at start
+ *     DATA/incoming/           files of a snapshot that is being received
+ *     DATA/incoming.complete   exists once all these files are complete and synced
  *     DATA/store.old/          the store before an install
  *
  * A snapshot is installed only at start, so one code path handles every interruption:
- *     1. incoming.complete is durable             (before: the old store counts)
+ *     1. incoming.complete is durable             (until then the old store stays in use)
  *     2. store -> store.old, incoming -> store    (each a rename; done again after a crash)
  *     3. the log is reset to begin after the snapshot, if it does not hold the snapshot's last entry
  *     4. incoming.complete and store.old are removed
@@ -42,7 +42,7 @@ struct snapshot {
 
 void snapshot_done(struct snapshot *snapshot);
 
-/* The files of a checkpoint; id, index and term are left as they are. ERR_IO, ERR_LIMIT,
+/* Lists the files of a checkpoint; id, index and term are left as they are. ERR_IO, ERR_LIMIT,
  * ERR_MEMORY. */
 enum err snapshot_list(const char *folder, struct snapshot *out);
 

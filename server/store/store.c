@@ -20,6 +20,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "common/clock.h"
@@ -49,10 +50,10 @@ struct store {
     struct store_thread *thread; /* owned */
     struct store_warm *warm;     /* owned; may be NULL */
     struct fetch *fetch;         /* owned */
-    struct buffer cached_row;    /* memory for a row */
+    struct buffer cached_row;    /* scratch buffer of row_is_cached */
     bool has_cold_rows;          /* a cold row was seen recently */
     uint64_t cold_ms;            /* when the last cold row was seen */
-    bool only_looks;
+    bool read_only;
     uint64_t now_ms;   /* time of the last store_poll */
     uint64_t since_ms; /* when store_poll first saw rows in the active overlay */
     bool has_since;
@@ -99,11 +100,10 @@ static bool row_get_below(struct store *store, const void *key, size_t key_len, 
         note_cold_row(store);
         is_found = database_get(store->database, key, key_len, out);
     }
-    if (!is_found) {
-        return false;
+    if (is_found) {
+        row_cache_put(&store->cache, key, key_len, out->data, out->len);
     }
-    row_cache_put(&store->cache, key, key_len, out->data, out->len);
-    return true;
+    return is_found;
 }
 
 static bool row_get(void *context, const void *key, size_t key_len, struct buffer *out)
@@ -122,16 +122,6 @@ static bool row_get(void *context, const void *key, size_t key_len, struct buffe
     return true;
 }
 
-static bool page_is_cached(struct store *store, const void *from, size_t from_len,
-                           size_t prefix_len)
-{
-    if (database_read_page(store->database, from, from_len, prefix_len, /* only_looks */ true)) {
-        return true;
-    }
-    note_cold_row(store);
-    return fetch_row(store->fetch, from, from_len, prefix_len);
-}
-
 static bool row_is_cached(void *context, const void *key, size_t key_len, size_t prefix_len)
 {
     struct store *store = context;
@@ -139,7 +129,11 @@ static bool row_is_cached(void *context, const void *key, size_t key_len, size_t
     bool is_found = false;
 
     if (prefix_len != 0) {
-        return page_is_cached(store, key, key_len, prefix_len);
+        if (database_read_page(store->database, key, key_len, prefix_len, /* only_checks */ true)) {
+            return true;
+        }
+        note_cold_row(store);
+        return fetch_row(store->fetch, key, key_len, prefix_len);
     }
     if (overlay_get(&store->overlay, key, key_len) != NULL ||
         row_cache_get(&store->cache, key, key_len, &len) != NULL) {
@@ -156,28 +150,27 @@ static bool row_is_cached(void *context, const void *key, size_t key_len, size_t
     return true;
 }
 
-static void row_put(void *context, const void *key, size_t key_len, const void *value,
-                    size_t value_len)
+/* A NULL value stores a tombstone. */
+static void put_or_die(struct store *store, const void *key, size_t key_len, const void *value,
+                       size_t value_len)
 {
-    struct store *store = context;
+    enum err err = omap_put(store->overlay.active, key, key_len, value, value_len);
 
-    /* In the map, a NULL value is a tombstone; for the tree it is an empty value. */
-    enum err err =
-        omap_put(store->overlay.active, key, key_len, value != NULL ? value : "", value_len);
     if (err != ERR_OK) {
         /* The entry is half applied; the log has it whole. */
         store_die("apply_failed", err_text(err));
     }
 }
 
+static void row_put(void *context, const void *key, size_t key_len, const void *value,
+                    size_t value_len)
+{
+    put_or_die(context, key, key_len, value != NULL ? value : "", value_len);
+}
+
 static void row_remove(void *context, const void *key, size_t key_len)
 {
-    struct store *store = context;
-
-    enum err err = omap_put(store->overlay.active, key, key_len, NULL, 0);
-    if (err != ERR_OK) {
-        store_die("apply_failed", err_text(err));
-    }
+    put_or_die(context, key, key_len, NULL, 0);
 }
 
 static void row_take(void *context, struct omap *rows)
@@ -187,7 +180,7 @@ static void row_take(void *context, struct omap *rows)
     omap_take(store->overlay.active, rows);
 }
 
-/* The merge of overlay and RocksDB at one step. */
+/* A position in the merged rows of the overlay and RocksDB. */
 struct merge {
     struct overlay_cursor upper;
     struct database_cursor *lower;
@@ -239,8 +232,7 @@ static void scan_range(const struct store *store, const void *from, size_t from_
     merge.lower = database_cursor_open(store->database, from, from_len, last, last_len);
     while (merge_peek(&merge)) {
         const struct omap_entry *row = &merge.row;
-        if (omap_compare(row->key, row->key_len < last_len ? row->key_len : last_len, last,
-                         last_len) > 0) {
+        if (omap_compare(row->key, MIN(row->key_len, last_len), last, last_len) > 0) {
             break;
         }
         if (!row->deleted && !each(arg, row->key, row->key_len, row->value, row->value_len)) {
@@ -287,11 +279,6 @@ struct kv store_kv(struct store *store)
 }
 
 /* ---- Freezing ---- */
-
-static bool is_half_full(const struct store *store)
-{
-    return omap_bytes(store->overlay.active) >= OVERLAY_HALF_BYTES;
-}
 
 /* Freezes the active overlay if it has rows. */
 static void freeze(struct store *store)
@@ -364,7 +351,7 @@ static bool take_back(struct store *store)
 }
 
 /* Collects a finished job and starts a checkpoint that waited for it. */
-static void go_on(struct store *store)
+static void advance(struct store *store)
 {
     update_cache(store);
     if (store->to_update == NULL) {
@@ -381,7 +368,7 @@ void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes)
 {
     bool is_empty = omap_count(store->overlay.active) == 0;
 
-    go_on(store);
+    advance(store);
     store->now_ms = now_ms;
     store->has_cold_rows = store->has_cold_rows && now_ms < store->cold_ms + COLD_MS;
     if (!is_empty && !store->has_since) {
@@ -411,7 +398,8 @@ void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes)
 bool store_is_full(const struct store *store)
 {
     return store->overlay.frozen[0] != NULL &&
-           (is_half_full(store) || overlay_bytes(&store->overlay) >= OVERLAY_BYTES_MAX);
+           (omap_bytes(store->overlay.active) >= OVERLAY_HALF_BYTES ||
+            overlay_bytes(&store->overlay) >= OVERLAY_BYTES_MAX);
 }
 
 bool store_get_persisted(const struct store *store, const void *key, size_t key_len,
@@ -431,7 +419,7 @@ enum err store_checkpoint_start(struct store *store, const char *folder)
     if (store->checkpoint_folder == NULL) {
         return ERR_MEMORY;
     }
-    go_on(store);
+    advance(store);
     /* Freeze now, so that the checkpoint has no later entry. Another map may still be in flight. */
     freeze(store);
     store->checkpoint = CHECKPOINT_WAITS;
@@ -443,7 +431,7 @@ enum err store_checkpoint_start(struct store *store, const char *folder)
 
 bool store_checkpoint_poll(struct store *store, enum err *out_err)
 {
-    go_on(store);
+    advance(store);
     if (store->checkpoint != CHECKPOINT_ENDED) {
         return false;
     }
@@ -454,7 +442,7 @@ bool store_checkpoint_poll(struct store *store, enum err *out_err)
     return true;
 }
 
-/* ---- Figures ---- */
+/* ---- Queries ---- */
 
 uint64_t store_deadline_ms(const struct store *store)
 {
@@ -462,7 +450,7 @@ uint64_t store_deadline_ms(const struct store *store)
         return UINT64_MAX; /* nothing to write, or `wake` will come */
     }
     if (!store->has_log_bytes) {
-        return UINT64_MAX; /* consensus has not started: until then nobody calls store_poll */
+        return UINT64_MAX; /* store_poll is not called before consensus has started */
     }
     /* Rows that store_poll has not seen yet are no older than its last call. */
     return (store->has_since ? store->since_ms : store->now_ms) + OVERLAY_FREEZE_MS;
@@ -475,50 +463,62 @@ void store_disk_space(const struct store *store, uint64_t *out_total, uint64_t *
 
 /* ---- Open and close ---- */
 
-enum err store_open(const struct store_options *options, struct store **out, struct buffer *error)
+static void store_free(struct store *store)
 {
-    struct store *store = calloc(1, sizeof(*store));
-    sigset_t all;
-    sigset_t before;
-    enum err err = ERR_OK;
+    database_close(store->database);
+    overlay_done(&store->overlay);
+    row_cache_done(&store->cache);
+    buffer_done(&store->cached_row);
+    free(store->checkpoint_folder);
+    free(store);
+}
 
-    *out = NULL;
-    /* The threads made here inherit the mask: signals belong to the main thread. */
-    (void)sigfillset(&all);
-    CHECK_OP(pthread_sigmask(SIG_SETMASK, &all, &before), ==, 0);
-    if (store == NULL || overlay_init(&store->overlay) != ERR_OK ||
-        row_cache_init(&store->cache, options->row_cache_bytes) != ERR_OK) {
-        err = ERR_MEMORY;
-        (void)buffer_printf(error, "cannot open the store: %s", err_text(err));
-        goto out;
-    }
-    store->only_looks = options->only_looks;
-    store->wake = options->wake;
-    store->wake_arg = options->wake_arg;
-    err = database_open(options, &store->database, error);
+/* Opens the database and starts the threads. */
+static enum err start(struct store *store, const struct store_options *options,
+                      struct buffer *error)
+{
+    enum err err = database_open(options, &store->database, error);
+
     if (err != ERR_OK) {
-        goto out;
+        return err;
     }
     err = store_thread_open(options, store->database, &store->thread);
     if (err != ERR_OK) {
         (void)buffer_printf(error, "cannot start the store thread: %s", err_text(err));
-        goto out;
+        return err;
     }
     if (options->wake != NULL) {
         store->fetch = fetch_new(store->database, options->wake, options->wake_arg);
     }
     note_cold_row(store); /* rows are cold after a reboot */
-    store->warm = options->only_looks ? NULL : store_warm_begin(options->folder);
-    *out = store;
-    store = NULL;
-out:
-    if (store != NULL) {
-        database_close(store->database);
-        overlay_done(&store->overlay);
-        row_cache_done(&store->cache);
-        free(store);
+    store->warm = options->read_only ? NULL : store_warm_begin(options->folder);
+    return ERR_OK;
+}
+
+enum err store_open(const struct store_options *options, struct store **out, struct buffer *error)
+{
+    struct store *store = calloc(1, sizeof(*store));
+    sigset_t all;
+    sigset_t before;
+    enum err err = ERR_MEMORY;
+
+    if (store == NULL || overlay_init(&store->overlay) != ERR_OK ||
+        row_cache_init(&store->cache, options->row_cache_bytes) != ERR_OK) {
+        (void)buffer_printf(error, "cannot open the store: %s", err_text(err));
+    } else {
+        store->read_only = options->read_only;
+        store->wake = options->wake;
+        store->wake_arg = options->wake_arg;
+        /* The threads inherit the mask: signals belong to the main thread. */
+        (void)sigfillset(&all);
+        CHECK_OP(pthread_sigmask(SIG_SETMASK, &all, &before), ==, 0);
+        err = start(store, options, error);
+        CHECK_OP(pthread_sigmask(SIG_SETMASK, &before, NULL), ==, 0);
     }
-    CHECK_OP(pthread_sigmask(SIG_SETMASK, &before, NULL), ==, 0);
+    if (err != ERR_OK && store != NULL) {
+        store_free(store);
+    }
+    *out = err == ERR_OK ? store : NULL;
     return err;
 }
 
@@ -527,13 +527,12 @@ void store_close(struct store *store)
     if (store == NULL) {
         return;
     }
-    bool is_written = false;
     store_warm_end(store->warm);
     fetch_free(store->fetch);
     store_thread_begin_close(store->thread);
     store_thread_wait(store->thread);
-    is_written = take_back(store);
-    while (is_written && !store->only_looks && !overlay_is_empty(&store->overlay)) {
+    bool is_written = take_back(store);
+    while (is_written && !store->read_only && !overlay_is_empty(&store->overlay)) {
         if (store->overlay.frozen[0] == NULL) {
             freeze(store);
         }
@@ -542,16 +541,11 @@ void store_close(struct store *store)
         is_written = take_back(store);
     }
     store_thread_close(store->thread);
-    /* Nobody else writes now. */
-    if (!store->only_looks &&
+    /* No other thread writes now. */
+    if (!store->read_only &&
         (!is_written || database_flush(store->database, /* wait */ true) != ERR_OK)) {
         log_warn("store", "closed_on_full_disk",
                  "action=\"the next start applies the missing entries from the log\"");
     }
-    database_close(store->database);
-    overlay_done(&store->overlay);
-    row_cache_done(&store->cache);
-    buffer_done(&store->cached_row);
-    free(store->checkpoint_folder);
-    free(store);
+    store_free(store);
 }

@@ -22,7 +22,7 @@ struct store;
 
 struct store_options {
     const char *folder;        /* made if missing */
-    bool only_looks;           /* read-only: the folder must exist, and writes are discarded */
+    bool read_only;            /* the folder must exist, and writes are discarded */
     size_t block_cache_bytes;  /* 0: 16 MiB */
     size_t row_cache_bytes;    /* 0: 1 MiB */
     size_t write_buffer_bytes; /* 0: 32 MiB */

@@ -29,13 +29,13 @@
 #include <stdlib.h>
 #include <sys/statfs.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "common/check.h"
+#include "common/disk.h"
 #include "common/limits.h"
 #include "common/logging.h"
 
-/* Interval for renewing the disk figures. Otherwise a replica that refuses writes for lack of space would never see
+/* Interval for renewing the disk statistics. Otherwise a replica that refuses writes for lack of space would never see
  * space again. */
 #define DISK_SPACE_RENEW_S 1
 
@@ -60,7 +60,7 @@ struct store_thread {
     struct database *database; /* not owned */
     void (*wake)(void *arg);
     void *wake_arg;
-    int folder_fd; /* for the figures of its file system */
+    int folder_fd; /* for the statistics of its file system */
     _Atomic uint64_t disk_total;
     _Atomic uint64_t disk_free;
     bool busy;
@@ -74,21 +74,26 @@ struct store_thread {
     enum job_state state;
     struct store_job job;
     struct store_result result;
-    struct omap *waste; /* owned; to be freed */
-    bool closing;       /* no wakes, no waiting for space */
-    bool ending;        /* the thread is to end */
+    struct omap *garbage; /* owned; to be freed */
+    bool closing;         /* no wakes, no waiting for space */
+    bool ending;          /* the thread is to end */
 };
 
 static void lock(struct store_thread *thread)
 {
-    int code = pthread_mutex_lock(&thread->lock);
-    CHECK_OP(code, ==, 0);
+    CHECK_OP(pthread_mutex_lock(&thread->lock), ==, 0);
 }
 
 static void unlock(struct store_thread *thread)
 {
-    int code = pthread_mutex_unlock(&thread->lock);
-    CHECK_OP(code, ==, 0);
+    CHECK_OP(pthread_mutex_unlock(&thread->lock), ==, 0);
+}
+
+/* Wakes the other side after a change, and unlocks. */
+static void signal_and_unlock(struct store_thread *thread)
+{
+    (void)pthread_cond_broadcast(&thread->changed);
+    unlock(thread);
 }
 
 /* Returns the monotonic time `ms` milliseconds from now. */
@@ -107,21 +112,21 @@ static void renew_disk_space(struct store_thread *thread)
     struct statfs stats;
 
     if (fstatfs(thread->folder_fd, &stats) != 0) {
-        return; /* the old figures are better than none */
+        return; /* the old statistics are better than none */
     }
     atomic_store(&thread->disk_total, (uint64_t)stats.f_blocks * (uint64_t)stats.f_bsize);
     atomic_store(&thread->disk_free, (uint64_t)stats.f_bavail * (uint64_t)stats.f_bsize);
 }
 
-/* Sleeps until there is work or the disk figures are stale. The caller holds the lock. */
+/* Sleeps until there is work or the disk statistics are stale. The caller holds the lock. */
 static void wait_for_work(struct store_thread *thread)
 {
     struct timespec until = time_after(DISK_SPACE_RENEW_S * 1000);
 
-    if (thread->state == JOB_GIVEN || thread->waste != NULL || thread->ending) {
+    if (thread->state == JOB_GIVEN || thread->garbage != NULL || thread->ending) {
         return;
     }
-    int code = pthread_cond_timedwait(&thread->changed, &thread->lock, &until);
+    int code = pthread_cond_clockwait(&thread->changed, &thread->lock, CLOCK_MONOTONIC, &until);
     CHECK(code == 0 || code == ETIMEDOUT);
 }
 
@@ -131,9 +136,7 @@ static bool has_space(const struct store_thread *thread)
     int fd = openat(thread->folder_fd, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     bool is_full = fd >= 0 && fallocate(fd, 0, 0, ENOUGH_SPACE_BYTES) != 0 && errno != EOPNOTSUPP;
 
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    (void)disk_close(fd, 0);
     return !is_full;
 }
 
@@ -166,12 +169,12 @@ static bool try_again(struct store_thread *thread, enum err err)
     }
     lock(thread);
     while (!thread->closing && code == 0) {
-        code = pthread_cond_timedwait(&thread->changed, &thread->lock, &until);
+        code = pthread_cond_clockwait(&thread->changed, &thread->lock, CLOCK_MONOTONIC, &until);
     }
     CHECK(code == 0 || code == ETIMEDOUT);
-    bool go_on = !thread->closing;
+    bool retries = !thread->closing;
     unlock(thread);
-    return go_on;
+    return retries;
 }
 
 /* Writes the map as soon as RocksDB takes it. ERR_NO_SPACE; ERR_BUSY only after a close began. */
@@ -225,42 +228,17 @@ static struct store_result do_job(struct store_thread *thread, const struct stor
 }
 
 /* Reports the job as done. */
-static void end_job(struct store_thread *thread, const struct store_result *result)
+static void end_job(struct store_thread *thread, struct store_result result)
 {
     lock(thread);
     CHECK_OP(thread->state, ==, JOB_GIVEN);
     thread->state = JOB_DONE;
-    thread->result = *result;
-    (void)pthread_cond_broadcast(&thread->changed);
+    thread->result = result;
     bool wake = thread->wake != NULL && !thread->closing;
-    unlock(thread);
+    signal_and_unlock(thread);
     if (wake) {
         thread->wake(thread->wake_arg);
     }
-}
-
-/* One turn. False: the thread ends. */
-static bool run_once(struct store_thread *thread)
-{
-    lock(thread);
-    wait_for_work(thread);
-    bool has_job = thread->state == JOB_GIVEN;
-    bool go_on = has_job || !thread->ending;
-    struct store_job job = thread->job;
-    struct omap *waste = thread->waste;
-    thread->waste = NULL;
-    unlock(thread);
-
-    struct store_result result = {.is_written = false};
-    if (has_job) {
-        result = do_job(thread, &job);
-    }
-    renew_disk_space(thread);
-    if (has_job) {
-        end_job(thread, &result);
-    }
-    omap_free(waste);
-    return go_on;
 }
 
 static void *run(void *arg)
@@ -268,97 +246,82 @@ static void *run(void *arg)
     struct store_thread *thread = arg;
 
     (void)pthread_setname_np(pthread_self(), "store");
-    while (run_once(thread)) {
+    for (bool continues = true; continues;) {
+        lock(thread);
+        wait_for_work(thread);
+        bool has_job = thread->state == JOB_GIVEN;
+        struct store_job job = thread->job;
+        struct omap *garbage = thread->garbage;
+        thread->garbage = NULL;
+        continues = has_job || !thread->ending;
+        unlock(thread);
+
+        if (has_job) {
+            struct store_result result = do_job(thread, &job);
+            renew_disk_space(thread);
+            end_job(thread, result);
+        } else {
+            renew_disk_space(thread);
+        }
+        omap_free(garbage);
     }
     return NULL;
 }
 
-/* A mutex and a condition that waits by the monotonic clock. */
-static enum err init_locks(struct store_thread *thread)
+static void thread_free(struct store_thread *thread)
 {
-    pthread_condattr_t attributes;
-
-    if (pthread_condattr_init(&attributes) != 0) {
-        return ERR_MEMORY;
-    }
-    CHECK_OP(pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC), ==, 0);
-    int code = pthread_cond_init(&thread->changed, &attributes);
-    (void)pthread_condattr_destroy(&attributes);
-    if (code != 0) {
-        return ERR_MEMORY;
-    }
-    if (pthread_mutex_init(&thread->lock, NULL) != 0) {
-        (void)pthread_cond_destroy(&thread->changed);
-        return ERR_MEMORY;
-    }
-    return ERR_OK;
+    (void)pthread_cond_destroy(&thread->changed);
+    (void)pthread_mutex_destroy(&thread->lock);
+    (void)disk_close(thread->folder_fd, 0);
+    omap_free(thread->garbage);
+    free(thread);
 }
 
 enum err store_thread_open(const struct store_options *options, struct database *database,
                            struct store_thread **out)
 {
-    struct store_thread *thread = calloc(1, sizeof(*thread));
-    bool has_locks = false;
-    enum err err = thread != NULL ? ERR_OK : ERR_MEMORY;
+    struct store_thread *thread = malloc(sizeof(*thread));
 
     *out = NULL;
-    if (err != ERR_OK) {
-        goto out;
+    if (thread == NULL) {
+        return ERR_MEMORY;
     }
-    thread->database = database;
-    thread->wake = options->wake;
-    thread->wake_arg = options->wake_arg;
-    thread->folder_fd = open(options->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    *thread = (struct store_thread){
+        .database = database,
+        .wake = options->wake,
+        .wake_arg = options->wake_arg,
+        .folder_fd = open(options->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+        .lock = PTHREAD_MUTEX_INITIALIZER,
+        .changed = PTHREAD_COND_INITIALIZER,
+    };
     if (thread->folder_fd < 0) {
-        err = ERR_IO;
-        goto out;
+        thread_free(thread);
+        return ERR_IO;
     }
     renew_disk_space(thread);
-    err = init_locks(thread);
-    has_locks = err == ERR_OK;
-    if (err == ERR_OK && pthread_create(&thread->thread, NULL, run, thread) != 0) {
-        err = ERR_MEMORY;
+    if (pthread_create(&thread->thread, NULL, run, thread) != 0) {
+        thread_free(thread);
+        return ERR_MEMORY;
     }
-out:
-    if (err == ERR_OK) {
-        *out = thread;
-    } else if (thread != NULL) {
-        if (has_locks) {
-            (void)pthread_cond_destroy(&thread->changed);
-            (void)pthread_mutex_destroy(&thread->lock);
-        }
-        if (thread->folder_fd >= 0) {
-            (void)close(thread->folder_fd);
-        }
-        free(thread);
-    }
-    return err;
+    *out = thread;
+    return ERR_OK;
 }
 
 void store_thread_begin_close(struct store_thread *thread)
 {
     lock(thread);
     thread->closing = true;
-    (void)pthread_cond_broadcast(&thread->changed);
-    unlock(thread);
+    signal_and_unlock(thread);
 }
 
 void store_thread_close(struct store_thread *thread)
 {
-    if (thread == NULL) {
-        return;
-    }
     lock(thread);
-    thread->closing = true;
+    CHECK(thread->closing);
     thread->ending = true;
-    (void)pthread_cond_broadcast(&thread->changed);
-    unlock(thread);
+    signal_and_unlock(thread);
     CHECK_OP(pthread_join(thread->thread, NULL), ==, 0);
-    (void)pthread_cond_destroy(&thread->changed);
-    (void)pthread_mutex_destroy(&thread->lock);
-    (void)close(thread->folder_fd);
-    omap_free(thread->waste);
-    free(thread);
+    thread_free(thread);
 }
 
 void store_thread_give(struct store_thread *thread, const struct store_job *job)
@@ -369,8 +332,7 @@ void store_thread_give(struct store_thread *thread, const struct store_job *job)
     CHECK_OP(thread->state, ==, JOB_IDLE);
     thread->state = JOB_GIVEN;
     thread->job = *job;
-    (void)pthread_cond_broadcast(&thread->changed);
-    unlock(thread);
+    signal_and_unlock(thread);
 }
 
 bool store_thread_is_busy(const struct store_thread *thread)
@@ -380,13 +342,11 @@ bool store_thread_is_busy(const struct store_thread *thread)
 
 bool store_thread_take_back(struct store_thread *thread, struct store_result *out)
 {
-    bool done = false;
-
     if (!thread->busy) {
         return false;
     }
     lock(thread);
-    done = thread->state == JOB_DONE;
+    bool done = thread->state == JOB_DONE;
     if (done) {
         thread->state = JOB_IDLE;
         thread->job = (struct store_job){.map = NULL};
@@ -408,17 +368,11 @@ void store_thread_wait(struct store_thread *thread)
 
 void store_thread_dispose(struct store_thread *thread, struct omap *map)
 {
-    struct omap *left_over = NULL;
-
-    if (map == NULL) {
-        return;
-    }
     lock(thread);
     /* Not NULL only if the thread has not freed the previous map yet. */
-    left_over = thread->waste;
-    thread->waste = map;
-    (void)pthread_cond_broadcast(&thread->changed);
-    unlock(thread);
+    struct omap *left_over = thread->garbage;
+    thread->garbage = map;
+    signal_and_unlock(thread);
     omap_free(left_over);
 }
 

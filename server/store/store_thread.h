@@ -34,7 +34,7 @@ enum err store_thread_open(const struct store_options *options, struct database 
 /* From now on the thread neither calls `wake` nor waits for disk space. */
 void store_thread_begin_close(struct store_thread *thread);
 
-/* Ends the thread after the job that it has. Includes store_thread_begin_close. NULL is fine. */
+/* Ends the thread after its current job. Call store_thread_begin_close first. */
 void store_thread_close(struct store_thread *thread);
 
 /* Submits a job. No other job may be outstanding. */
@@ -52,6 +52,6 @@ void store_thread_wait(struct store_thread *thread);
 /* Frees the map on the store thread: freeing many small rows takes milliseconds. */
 void store_thread_dispose(struct store_thread *thread, struct omap *map);
 
-/* Any thread: the newest figures of the file system. */
+/* Any thread: the latest total and free bytes of the file system. */
 void store_thread_disk_space(const struct store_thread *thread, uint64_t *out_total,
                              uint64_t *out_free);
