@@ -6,6 +6,7 @@
 
 #include <stddef.h>
 
+#include "fs/mount/base/timer.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/unfinished.h"
@@ -13,7 +14,6 @@
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/release.h"
-#include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/removed.h"
@@ -26,9 +26,9 @@
 enum err modules_new(struct mount *mount)
 {
     static enum err (*const news[])(struct mount * mount) = {
-        order_new,      names_new,      contents_new,   removals_new,     publishes_new,
-        tasks_new,      locks_new,      lifetimes_new,  statfs_cache_new, lease_new,
-        prefetches_new, unfinished_new, view_nodes_new,
+        order_new, names_new,      removals_new,   publishes_new,
+        tasks_new, locks_new,      lifetimes_new,  statfs_cache_new,
+        lease_new, prefetches_new, unfinished_new, view_nodes_new,
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof news / sizeof news[0] && err == ERR_OK; i++) {
@@ -64,10 +64,9 @@ void modules_free(struct mount *mount)
     locks_free(mount->locks);
     tasks_free(mount->tasks);
     publishes_free(mount->publishes);
-    unfinished_free(mount);
-    prefetches_free(mount->prefetches);
-    removals_free(mount->removals);
-    contents_free(mount->contents);
+    timer_free(mount->finish_timer);
+    timer_free(mount->prefetch_timer);
+    timer_free(mount->removed_timer);
     names_free(mount->names);
     order_free(mount->order);
 }

@@ -192,12 +192,12 @@ static void the_cache_is_bounded_and_keeps_open_files(void **state)
     assert_non_null(handle);
     content_set(&fixture.mount, file, content_new(data, bytes, 3));
     content_set(&fixture.mount, second, content_new(data, bytes, 3));
-    assert_int_equal(fixture.mount.contents->bytes, 2 * bytes);
+    assert_int_equal(fixture.mount.cached_bytes, 2 * bytes);
     content_set(&fixture.mount, third, content_new(data, bytes, 3));
     assert_non_null(file->content);
     assert_null(second->content);
     assert_non_null(third->content);
-    assert_true(fixture.mount.contents->bytes <= CONTENT_CACHE_BYTES_MAX);
+    assert_true(fixture.mount.cached_bytes <= CONTENT_CACHE_BYTES_MAX);
     handle_close(&fixture.mount, handle);
     free(data);
 }

@@ -77,7 +77,7 @@ static void expect_view(const char *text)
     assert_non_null(content);
     assert_int_equal(content->len, strlen(text));
     assert_memory_equal(content->data, text, strlen(text));
-    assert_int_equal(publish_length(file), strlen(text));
+    assert_int_equal(publish_length(file, NULL), strlen(text));
     content_unref(content);
 }
 
@@ -318,16 +318,13 @@ static void an_append_sends_only_its_bytes(void **state)
 static void times_set_after_the_last_write_win(void **state)
 {
     (void)state;
-    struct publish_view view = {0};
     struct waiting waiting;
     write_text(0, "x");
     assert_true(publish_is_pending(file));
     publish_set_mtime(file, 1234);
-    publish_view(file, &view);
-    assert_int_equal(view.mtime_ns, 1234);
+    assert_int_equal(publish_view(file).mtime_ns, 1234);
     write_text(1, "y");
-    publish_view(file, &view);
-    assert_int_not_equal(view.mtime_ns, 1234);
+    assert_int_not_equal(publish_view(file).mtime_ns, 1234);
     assert_true(publish(&waiting));
     assert_true(publish_is_in_flight(file));
     commit(0, 5, 1, 3);
@@ -582,12 +579,12 @@ static void changes_on_a_condition_are_seen_by_their_writer_alone_until_committe
     assert_int_equal(begin(handle, gettid()), ERR_OK);
     rewrite_through(handle, "longer");
     expect_view("old");
-    assert_int_equal(publish_length_for(file, handle), 6);
+    assert_int_equal(publish_length(file, handle), 6);
     assert_false(publish(&waiting)); /* another program cannot know if the content is complete */
     publish_is_whole(handle);
     assert_true(publish(&waiting));
     expect_view("old");
-    assert_int_equal(publish_length_for(file, handle), 6);
+    assert_int_equal(publish_length(file, handle), 6);
     commit(0, 5, 8, 6);
     expect_view("longer");
     handle_close(&fixture.mount, handle);

@@ -160,7 +160,7 @@ static void a_failure_leaves_the_old_rights_and_no_content(void **state)
     fixture_answer(&fixture, 0, ERR_QUOTA, NULL);
     assert_int_equal(waiting.err, ERR_QUOTA);
     expect_shown(0600, 0, 0);
-    assert_int_equal(publish_length(file), 0);
+    assert_int_equal(publish_length(file, NULL), 0);
     assert_false(rights_are_waiting(file));
 }
 
@@ -297,7 +297,7 @@ static void a_file_that_is_removed_meanwhile_still_gets_its_rights(void **state)
     fixture_answer(&fixture, 0, ERR_NO_NODE, NULL);
     assert_int_equal(waiting.err, ERR_OK);
     expect_shown(0644, 1000, 1000);
-    assert_int_equal(publish_length(file), 4);
+    assert_int_equal(publish_length(file, NULL), 4);
 }
 
 static void an_acl_that_says_no_more_than_a_mode_is_a_mode(void **state)

@@ -22,7 +22,6 @@
 #define NODEID_SLOT_BITS (0xffffu * NODEID_SLOT_ONE)
 
 struct condition;
-struct contents;
 struct device;
 struct statfs_cache;
 struct handle;
@@ -35,9 +34,7 @@ struct listing;
 struct locks;
 struct names;
 struct order;
-struct prefetches;
 struct publishes;
-struct removals;
 struct renumbered;
 struct replay;
 struct retry;
@@ -59,9 +56,6 @@ struct mount {
     struct inval *inval;
     struct order *order;
     struct names *names;
-    struct prefetches *prefetches;
-    struct removals *removals;
-    struct contents *contents;
     struct publishes *publishes;
     struct timer *finish_timer; /* unfinished.c */
     struct tasks *tasks;
@@ -85,6 +79,19 @@ struct mount {
     uint64_t root_ino;
     bool names_callers;  /* replicas check the caller's rights (caller.h) */
     uint64_t grant_seen; /* newest grant on this connection */
+
+    /* content.c */
+    struct inode *cached;  /* inodes that hold a content, the least recently loaded first */
+    uint64_t cached_bytes; /* size of these contents */
+
+    /* prefetch.c */
+    struct prefetch *prefetches; /* the oldest first */
+    size_t prefetched_children;
+    struct timer *prefetch_timer;
+
+    /* removed.c */
+    struct removed *removed; /* removed files whose data may have to be copied */
+    struct timer *removed_timer;
 
     /* changes.c */
     uint64_t change_count; /* changes seen; a logical clock for delayed answers */

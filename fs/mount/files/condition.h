@@ -13,11 +13,8 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
 #include <sys/types.h>
 
-#include "common/err.h"
 #include "fs/mount/nodes/inode.h"
 
 enum condition_found {

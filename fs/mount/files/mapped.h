@@ -5,11 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include "common/err.h"
 #include "fs/mount/nodes/inode.h"
 
 /* Call at the open and the close of a handle that can be mapped for writing. */

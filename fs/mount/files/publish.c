@@ -56,7 +56,7 @@ uint64_t publish_bytes_given_back(const struct mount *mount, const struct inode 
     DL_FOREACH2(mount->publishes->first, publish, next)
     {
         uint64_t before = publish->inode->attr.data_bytes;
-        uint64_t after = publish_length(publish->inode);
+        uint64_t after = publish_length(publish->inode, NULL);
         if (publish->inode != inode && after < before) {
             bytes += before - after;
         }
@@ -109,7 +109,7 @@ static void count_pending_bytes(struct publish *publish)
 static enum err end_change(struct publish *publish, uint64_t length, enum err err)
 {
     struct inode *inode = publish->inode;
-    if ((length > 0) != (publish_length(inode) > 0)) {
+    if ((length > 0) != (publish_length(inode, NULL) > 0)) {
         stale_data_name(publish->mount, inode);
     }
     count_pending_bytes(publish);
@@ -145,7 +145,7 @@ enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t b
     if (publish == NULL) {
         return ERR_MEMORY;
     }
-    uint64_t length = publish_length(inode);
+    uint64_t length = publish_length(inode, NULL);
     enum err err = patch_truncate(&publish->pending.patch, place_of(mount, inode), bytes);
     if (err == ERR_OK) {
         refused_note_truncate(&publish->pending.refused, bytes);
@@ -183,7 +183,7 @@ enum err publish_write(struct mount *mount, struct inode *inode, uint64_t offset
     if (publish == NULL) {
         return ERR_MEMORY;
     }
-    uint64_t length = publish_length(inode);
+    uint64_t length = publish_length(inode, NULL);
     struct patch_place place = place_of(mount, inode);
     enum err err = patch_write(&publish->pending.patch, place, offset, bytes, len);
     if (err == ERR_LIMIT && can_collapse(publish)) { /* The patch has too many ranges. */
@@ -204,7 +204,7 @@ enum err publish_append(struct mount *mount, struct inode *inode, const void *by
     if (publish == NULL) {
         return ERR_MEMORY;
     }
-    uint64_t length = publish_length(inode);
+    uint64_t length = publish_length(inode, NULL);
     enum err err = patch_append(&publish->pending.patch, place_of(mount, inode), bytes, len);
     if (err == ERR_OK) {
         refused_note_write(&publish->pending.refused, length, len);
@@ -224,7 +224,7 @@ enum err publish_touch(struct mount *mount, struct inode *inode)
         return ERR_MEMORY;
     }
     publish_set_mtime(inode, clock_realtime_ns());
-    return end_change(publish, publish_length(inode), ERR_OK);
+    return end_change(publish, publish_length(inode, NULL), ERR_OK);
 }
 
 void publish_kill_suid_sgid(struct inode *inode)

@@ -9,11 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include "common/err.h"
 #include "fs/mount/base/caller.h"
 #include "fs/mount/files/patch.h"
 #include "fs/mount/nodes/content.h"
@@ -27,7 +22,7 @@ struct publish_waiter {
     bool ignores_error; /* waits only for completion and reports no error to a program */
 };
 
-/* The attributes that local changes override in stat(2). Left untouched if there are no changes. */
+/* The attributes of a file that local changes can override. */
 struct publish_view {
     uint64_t bytes;
     int64_t atime_ns;
@@ -36,11 +31,10 @@ struct publish_view {
     bool kills_suid_sgid; /* the publish clears these bits */
 };
 
-/* These describe the file as the open file `viewer` sees it; NULL: as seen by path. Uncommitted conditional changes are
- * visible only to their writer. */
-void publish_view_for(const struct inode *inode, const struct handle *viewer,
-                      struct publish_view *view);
-uint64_t publish_length_for(const struct inode *inode, const struct handle *viewer);
+/* The functions without a `viewer` describe the file as it is seen by path, like those with a NULL viewer. An open file
+ * also sees its own conditional changes. */
+struct publish_view publish_view(const struct inode *inode);
+uint64_t publish_length(const struct inode *inode, const struct handle *viewer);
 
 /* These add a change to the next publish. ERR_FILE_TOO_BIG, ERR_LIMIT, ERR_MEMORY. */
 enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t bytes);
@@ -110,14 +104,13 @@ void publish_set_mtime_now(struct inode *inode);
 void publish_set_atime(struct inode *inode, int64_t atime_ns);
 
 /* True if the view needs the committed data (call content_fetch first). */
-bool publish_needs_base_for(const struct inode *inode, const struct handle *viewer);
+bool publish_needs_base(const struct inode *inode, const struct handle *viewer);
 
-/* Returns the file's data as `viewer` sees it, with one reference. Requires inode->content if publish_needs_base_for.
- * NULL: no memory. */
-struct content *publish_content_for(struct inode *inode, const struct handle *viewer);
+/* Returns the file's data with one reference. Requires inode->content if publish_needs_base. NULL: no memory. */
+struct content *publish_content(struct inode *inode);
 
 /* Reads part of the view into *out (replaced); short at the end of the file. Requires inode->publish, and
- * inode->content if publish_needs_base_for. ERR_MEMORY. */
+ * inode->content if publish_needs_base. ERR_MEMORY. */
 enum err publish_read(const struct inode *inode, const struct handle *viewer, uint64_t offset,
                       size_t size, struct buffer *out);
 
@@ -133,27 +126,6 @@ struct content *publish_replaced_content(struct inode *inode);
 
 /* The handle with uncommitted conditional changes, or NULL. No other handle sees these changes. */
 const struct handle *publish_conditional_writer(const struct inode *inode);
-
-/* Shorthands for viewer NULL. */
-static inline void publish_view(const struct inode *inode, struct publish_view *view)
-{
-    publish_view_for(inode, NULL, view);
-}
-
-static inline uint64_t publish_length(const struct inode *inode)
-{
-    return publish_length_for(inode, NULL);
-}
-
-static inline bool publish_needs_base(const struct inode *inode)
-{
-    return publish_needs_base_for(inode, NULL);
-}
-
-static inline struct content *publish_content(struct inode *inode)
-{
-    return publish_content_for(inode, NULL);
-}
 
 /* Loop time of the last progress of the publish in flight; 0: there is none. */
 uint64_t publish_progress_ms(const struct inode *inode);

@@ -101,32 +101,33 @@ uint64_t publish_length_below(const struct inode *inode)
     return publish != NULL ? patch_length(&publish->sent.patch, bytes) : bytes;
 }
 
-uint64_t publish_length_for(const struct inode *inode, const struct handle *viewer)
+uint64_t publish_length(const struct inode *inode, const struct handle *viewer)
 {
     uint64_t bytes = inode->attr.data_bytes;
     return inode->publish != NULL ? length_of(layers_of(inode, viewer), bytes) : bytes;
 }
 
-void publish_view_for(const struct inode *inode, const struct handle *viewer,
-                      struct publish_view *view)
+struct publish_view publish_view(const struct inode *inode)
 {
-    const struct publish *publish = inode->publish;
-    if (publish == NULL) {
-        return;
-    }
-    struct layers layers = layers_of(inode, viewer);
+    const Wire__Attr *attr = &inode->attr;
+    struct layers layers = layers_of(inode, NULL);
     const struct patch *newest = patch_is_empty(layers.pending) ? layers.in_flight : layers.pending;
-    if (patch_is_empty(newest)) {
-        return;
+    if (inode->publish == NULL || patch_is_empty(newest)) {
+        return (struct publish_view){.bytes = attr->data_bytes,
+                                     .atime_ns = attr->atime_ns,
+                                     .mtime_ns = attr->mtime_ns,
+                                     .ctime_ns = attr->ctime_ns};
     }
-    view->bytes = publish_length_for(inode, viewer);
-    view->mtime_ns = newest->set_mtime ? newest->mtime_ns : publish->changed_ns;
-    view->atime_ns = newest->set_atime ? newest->atime_ns : view->atime_ns;
-    view->ctime_ns = publish->changed_ns;
-    view->kills_suid_sgid = layers.pending->kill_suid_sgid || layers.in_flight->kill_suid_sgid;
+    return (struct publish_view){
+        .bytes = length_of(layers, attr->data_bytes),
+        .atime_ns = newest->set_atime ? newest->atime_ns : attr->atime_ns,
+        .mtime_ns = newest->set_mtime ? newest->mtime_ns : inode->publish->changed_ns,
+        .ctime_ns = inode->publish->changed_ns,
+        .kills_suid_sgid = layers.pending->kill_suid_sgid || layers.in_flight->kill_suid_sgid,
+    };
 }
 
-bool publish_needs_base_for(const struct inode *inode, const struct handle *viewer)
+bool publish_needs_base(const struct inode *inode, const struct handle *viewer)
 {
     return needs_base(layers_of(inode, viewer));
 }
@@ -137,21 +138,17 @@ struct content *publish_content_below(const struct publish *publish)
                                                         .pending = &empty_patch});
 }
 
-struct content *publish_content_for(struct inode *inode, const struct handle *viewer)
+struct content *publish_content(struct inode *inode)
 {
     struct publish *publish = inode->publish;
     if (publish == NULL) {
         return content_ref(inode->content);
     }
-    struct layers layers = layers_of(inode, viewer);
-    if (publish->sent.precondition.is_set || publish->pending.precondition.is_set) {
-        return make_content(inode, layers); /* Not cached: the content depends on the viewer. */
-    }
     if (publish->view_of != inode->content_number) {
         publish_view_drop(publish);
     }
     if (publish->view == NULL) {
-        publish->view = make_content(inode, layers);
+        publish->view = make_content(inode, layers_of(inode, NULL));
         publish->view_of = inode->content_number;
     }
     return publish->view != NULL ? content_ref(publish->view) : NULL;

@@ -42,11 +42,7 @@ void shown_stat(const struct mount *mount, const struct inode *inode, enum face 
                 struct stat *out)
 {
     const Wire__Attr *attr = &inode->attr;
-    struct publish_view view = {.bytes = attr->data_bytes,
-                                .atime_ns = attr->atime_ns,
-                                .mtime_ns = attr->mtime_ns,
-                                .ctime_ns = attr->ctime_ns};
-    publish_view(inode, &view);
+    const struct publish_view view = publish_view(inode);
     const struct rights rights = rights_of(inode);
     const struct mount_options *options = mount->options;
     *out = (struct stat){

@@ -112,8 +112,3 @@ enum err unfinished_new(struct mount *mount)
 {
     return timer_new(mount->loop, on_timer, mount, &mount->finish_timer);
 }
-
-void unfinished_free(struct mount *mount)
-{
-    timer_free(mount->finish_timer);
-}

@@ -8,8 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "fs/mount/files/handle.h"
 
 /* Call when the open of this handle has created the file. */
@@ -21,5 +19,5 @@ void unfinished_closed(struct mount *mount, struct handle *handle);
 /* True if another host is about to publish the first content of the file. */
 bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode);
 
-enum err unfinished_new(struct mount *mount); /* ERR_MEMORY */
-void unfinished_free(struct mount *mount);
+/* Creates mount->finish_timer. ERR_MEMORY. */
+enum err unfinished_new(struct mount *mount);

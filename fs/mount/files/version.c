@@ -27,16 +27,13 @@
 static void set_content(struct mount *mount, const struct inode *inode, struct kinode *kinode,
                         struct content *content, bool is_newest)
 {
-    struct publish_view view = {.mtime_ns = inode->attr.mtime_ns, .ctime_ns = inode->attr.ctime_ns};
-    if (is_newest) {
-        publish_view(inode, &view);
-    }
+    const struct publish_view view = publish_view(inode);
     content_unref(kinode->version.content);
     kinode->version.content = content;
     kinode->contents++;
     kinode->version.state = is_newest ? VERSION_CURRENT : VERSION_OLD;
-    kinode->version.mtime_ns = view.mtime_ns;
-    kinode->version.ctime_ns = view.ctime_ns;
+    kinode->version.mtime_ns = is_newest ? view.mtime_ns : inode->attr.mtime_ns;
+    kinode->version.ctime_ns = is_newest ? view.ctime_ns : inode->attr.ctime_ns;
     *handover_version_of(mount->handover, kinode->record) = (struct handover_version){
         .bytes = content->len, .hash = content_hash(content, content->len)};
 }
@@ -186,8 +183,8 @@ bool version_may_grow(const struct inode *inode, const struct kinode *kinode)
     if (version->state != VERSION_UNCHECKED || publish_is_being_replaced(inode)) {
         return false;
     }
-    return version->content == NULL ? publish_length(inode) >= version->bytes
-                                    : publish_length(inode) > version->content->len;
+    return version->content == NULL ? publish_length(inode, NULL) >= version->bytes
+                                    : publish_length(inode, NULL) > version->content->len;
 }
 
 static bool extends_version(const struct mount *mount, const struct kinode *kinode,

@@ -11,9 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/kinode.h"
 

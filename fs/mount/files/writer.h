@@ -12,7 +12,6 @@
 
 #include <sys/types.h>
 
-#include "common/err.h"
 #include "fs/mount/files/handle.h"
 
 /* Call directly before a change by this thread through `handle` (NULL: by path, published at once). An error refuses

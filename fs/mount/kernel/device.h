@@ -5,12 +5,9 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
 #include <sys/types.h>
 
 #include "common/buffer.h"
-#include "common/err.h"
 #include "fs/mount/base/mount.h"
 
 struct fuse_lowlevel_ops;

@@ -29,6 +29,7 @@
 #include "common/limits.h"
 #include "common/logging.h"
 #include "common/table.h"
+#include "fs/mount/base/timer.h"
 
 /* Limit of queued names. Above it, the whole name cache is invalidated at once. */
 #define NAMES_WAITING_MAX 4096u
@@ -84,7 +85,7 @@ struct inval {
     struct queue inodes;
     struct queue names;
     uv_async_t async;
-    uv_timer_t timer; /* runs while there are inodes to be invalidated */
+    struct timer *timer; /* runs while there are inodes to be invalidated */
     void (*progress)(void *arg);
     void *arg;
     void (*closed)(void *arg);
@@ -317,11 +318,11 @@ static void on_async(uv_async_t *async)
     inval->progress(inval->arg);
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_timer(void *arg)
 {
-    struct inval *inval = timer->data;
+    struct inval *inval = arg;
     if (inval_inodes_done(inval) == inval->inodes.last_number) {
-        CHECK(uv_timer_stop(timer) == 0);
+        timer_stop(inval->timer);
     }
     inval->progress(inval->arg);
 }
@@ -330,23 +331,22 @@ enum err inval_new(uv_loop_t *loop, struct fuse_session *session, void (*progres
                    void *arg, struct inval **out)
 {
     struct inval *inval = calloc(1, sizeof *inval);
-    if (inval == NULL) {
+    if (inval == NULL || timer_new(loop, on_timer, inval, &inval->timer) != ERR_OK) {
+        free(inval);
         return ERR_MEMORY;
     }
     inval->session = session;
     inval->progress = progress;
     inval->arg = arg;
     inval->async.data = inval;
-    inval->timer.data = inval;
     CHECK(uv_async_init(loop, &inval->async, on_async) == 0);
-    CHECK(uv_timer_init(loop, &inval->timer) == 0);
     queue_open(&inval->inodes, inval);
     queue_open(&inval->names, inval);
     *out = inval;
     return ERR_OK;
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_closed(uv_handle_t *handle)
 {
     struct inval *inval = handle->data;
     void (*closed)(void *arg) = inval->closed;
@@ -355,26 +355,19 @@ static void on_timer_closed(uv_handle_t *handle)
     closed(arg);
 }
 
-static void on_async_closed(uv_handle_t *handle)
-{
-    struct inval *inval = handle->data;
-    uv_close((uv_handle_t *)&inval->timer, on_timer_closed);
-}
-
 void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg)
 {
     queue_close(&inval->inodes);
     queue_close(&inval->names);
+    timer_free(inval->timer);
     inval->closed = closed;
     inval->closed_arg = arg;
-    uv_close((uv_handle_t *)&inval->async, on_async_closed);
+    uv_close((uv_handle_t *)&inval->async, on_closed);
 }
 
 static enum err put_inode(struct inval *inval, const struct item *like)
 {
-    if (!uv_is_active((uv_handle_t *)&inval->timer)) {
-        CHECK(uv_timer_start(&inval->timer, on_timer, PROGRESS_MS, PROGRESS_MS) == 0);
-    }
+    timer_start(inval->timer, PROGRESS_MS);
     return queue_put(&inval->inodes, like, 0 /* bounded by the nodes that the kernel references */);
 }
 

@@ -233,8 +233,8 @@ static int track(struct opened *opened, const struct fuse_in_header *header,
     const struct fuse_lk_in *lock = (const void *)(header + 1);
     const struct fuse_flush_in *flush = (const void *)(header + 1);
     bool is_lock = header->opcode == FUSE_SETLK || header->opcode == FUSE_SETLKW;
-    if (header->opcode ==
-        FUSE_RELEASE) { /* The kernel does not retry: without memory the file stays open here. */
+    if (header->opcode == FUSE_RELEASE) {
+        /* The kernel does not retry: without memory the file stays open here. */
         return request_add(
             opened, (struct request){.unique = header->unique, .file = file, .is_release = true});
     }
@@ -243,11 +243,11 @@ static int track(struct opened *opened, const struct fuse_in_header *header,
             opened,
             (struct request){.unique = header->unique, .locks = file, .lock_owner = lock->owner});
     }
-    if (is_lock && lock->lk.start == 0 &&
-        lock->lk.end >= INT64_MAX) { /* A partial unlock may leave locks. */
+    if (is_lock && lock->lk.start == 0 && lock->lk.end >= INT64_MAX) {
+        /* A partial unlock may leave locks. */
         locks_freed(opened, header->nodeid, lock->owner);
-    } else if (header->opcode ==
-               FUSE_FLUSH) { /* Closing a file releases the process's locks on it. */
+    } else if (header->opcode == FUSE_FLUSH) {
+        /* Closing a file releases the process's locks on it. */
         locks_freed(opened, header->nodeid, flush->lock_owner);
     }
     return OPENED_PASS;

@@ -40,7 +40,6 @@
  */
 #pragma once
 
-#include "common/err.h"
 #include "fs/mount/base/mount.h"
 
 enum err order_new(struct mount *mount); /* ERR_MEMORY */

@@ -2,7 +2,7 @@
  *
  * Caches file contents and fetches them from the replica.
  *
- * Invariant: mount->contents->bytes is the sum of the lengths of all inode->content. The contents of files that are not
+ * Invariant: mount->cached_bytes is the sum of the lengths of all inode->content. The contents of files that are not
  * in use total at most options->cache_bytes.
  */
 #include "fs/mount/nodes/content.h"
@@ -77,9 +77,9 @@ void content_drop(struct mount *mount, struct inode *inode)
     if (inode->content == NULL) {
         return;
     }
-    CHECK_OP(mount->contents->bytes, >=, inode->content->len);
-    mount->contents->bytes -= inode->content->len;
-    DL_DELETE2(mount->contents->oldest, inode, content_previous, content_next);
+    CHECK_OP(mount->cached_bytes, >=, inode->content->len);
+    mount->cached_bytes -= inode->content->len;
+    DL_DELETE2(mount->cached, inode, content_previous, content_next);
     content_unref(inode->content);
     inode->content = NULL;
     inode->content_number++;
@@ -91,9 +91,9 @@ static void drop_oldest(struct mount *mount)
 {
     struct inode *inode = NULL;
     struct inode *next = NULL;
-    DL_FOREACH_SAFE2(mount->contents->oldest, inode, next, content_next)
+    DL_FOREACH_SAFE2(mount->cached, inode, next, content_next)
     {
-        if (mount->contents->bytes <= mount->options->cache_bytes) {
+        if (mount->cached_bytes <= mount->options->cache_bytes) {
             return;
         }
         if (inode->refs == 0 && !inode->gone) {
@@ -107,8 +107,8 @@ void content_set(struct mount *mount, struct inode *inode, struct content *conte
     content_drop(mount, inode);
     inode->content_number++;
     inode->content = content;
-    mount->contents->bytes += content->len;
-    DL_APPEND2(mount->contents->oldest, inode, content_previous, content_next);
+    mount->cached_bytes += content->len;
+    DL_APPEND2(mount->cached, inode, content_previous, content_next);
     drop_oldest(mount);
 }
 
@@ -276,15 +276,4 @@ void content_fetch_cancel(struct fetch_waiter *waiter)
         LL_DELETE(waiter->fetch->waiters, waiter);
         waiter->fetch = NULL;
     }
-}
-
-enum err contents_new(struct mount *mount)
-{
-    mount->contents = calloc(1, sizeof *mount->contents);
-    return mount->contents != NULL ? ERR_OK : ERR_MEMORY;
-}
-
-void contents_free(struct contents *contents)
-{
-    free(contents);
 }

@@ -7,11 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include "common/err.h"
 #include "fs/mount/base/caller.h"
 #include "fs/mount/nodes/inode.h"
 
@@ -22,14 +17,6 @@ struct content {
     size_t len;
     uint8_t data[];
 };
-
-/* mount->contents: the LRU list of inodes that hold a content. */
-struct contents {
-    struct inode *oldest; /* the least recently used */
-    uint64_t bytes;
-};
-enum err contents_new(struct mount *mount); /* ERR_MEMORY */
-void contents_free(struct contents *contents);
 
 /* Returns a content with one reference, or NULL without memory. If `data` is NULL, the caller fills it. */
 struct content *content_new(const void *data, size_t len, uint64_t mzxid);

@@ -8,11 +8,10 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
 #include <sys/stat.h>
 
 #include "common/buffer.h"
+#include "common/limits.h"
 #include "common/table.h"
 #include "common/wire.h"
 #include "fs/mount/nodes/kinode.h"
@@ -101,6 +100,10 @@ uint64_t inode_nodeid(const struct mount *mount, uint64_t ino, enum face face);
 /* NULL: not known. */
 struct inode *inode_find(struct mount *mount, uint64_t ino);
 struct inode *inode_of_nodeid(struct mount *mount, uint64_t nodeid, enum face *out_face);
+
+/* Bounds a walk to the root. Cached parents can form a cycle while the mount has seen only some directory renames. */
+#define INODE_DEPTH_MAX (PATH_BYTES_MAX / 2u)
+
 /* The directory in which the node was last seen; NULL for the root, or if unknown. */
 struct inode *inode_parent(struct mount *mount, const struct inode *inode);
 

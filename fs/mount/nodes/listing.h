@@ -9,11 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include "common/err.h"
 #include "common/wire.h"
 #include "fs/mount/nodes/inode.h"
 

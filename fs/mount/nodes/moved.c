@@ -5,17 +5,12 @@
  */
 #include "fs/mount/nodes/moved.h"
 
-#include "common/limits.h"
-
 /* Time for the kernel to look up a path and to learn of a changed name. Both are quick unless the machine is busy. */
 #define LATELY_MS 1000u
 
 /* A rename committed before an open is known here within this time. After a later rename, a lock on the file still
  * excludes programs that open it by its new name. */
 #define EVENT_DELAY_MS 10000u
-
-/* Bounds the walk to the root. Cached parents can form a cycle while the mount has seen only some directory renames. */
-#define STEPS_MAX (PATH_BYTES_MAX / 2u)
 
 void moved_note(const struct mount *mount, struct inode *inode)
 {
@@ -32,7 +27,7 @@ bool moved_itself_lately(const struct mount *mount, const struct inode *inode)
 
 bool moved_lately(struct mount *mount, struct inode *inode)
 {
-    for (unsigned steps = 0; inode != NULL && steps < STEPS_MAX; steps++) {
+    for (unsigned steps = 0; inode != NULL && steps < INODE_DEPTH_MAX; steps++) {
         if (moved_itself_lately(mount, inode)) {
             return true;
         }
@@ -43,7 +38,7 @@ bool moved_lately(struct mount *mount, struct inode *inode)
 
 bool moved_often_above(struct mount *mount, struct inode *inode)
 {
-    for (unsigned steps = 0; inode != NULL && steps < STEPS_MAX; steps++) {
+    for (unsigned steps = 0; inode != NULL && steps < INODE_DEPTH_MAX; steps++) {
         inode = inode_parent(mount, inode);
         if (inode != NULL && inode->moves_often && moved_itself_lately(mount, inode)) {
             return true;
@@ -55,7 +50,7 @@ bool moved_often_above(struct mount *mount, struct inode *inode)
 bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened_mark,
                        uint64_t opened_ms)
 {
-    for (unsigned steps = 0; inode != NULL && steps < STEPS_MAX; steps++) {
+    for (unsigned steps = 0; inode != NULL && steps < INODE_DEPTH_MAX; steps++) {
         if (inode->moved_mark > opened_mark &&
             (inode->gone || inode->moved_ms - opened_ms < EVENT_DELAY_MS)) {
             return true;

@@ -8,10 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "fs/mount/nodes/inode.h"
 
 /* Stands for the ino of a name that does not exist. */

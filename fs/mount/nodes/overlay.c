@@ -6,12 +6,8 @@
 
 #include <inttypes.h>
 
-#include "common/limits.h"
 #include "common/logging.h"
 #include "fs/mount/kernel/order.h"
-
-/* Bounds the walk to the root. Cached parents can form a cycle while the mount has seen only some directory renames. */
-#define STEPS_MAX (PATH_BYTES_MAX / 2u)
 
 void overlay_add_layer(struct mount *mount, struct inode *dir)
 {
@@ -28,7 +24,7 @@ bool overlay_has(struct mount *mount, const struct inode *inode)
     if (mount->handover->head->has_layers == 0) {
         return false;
     }
-    for (unsigned steps = 0; inode != NULL && steps < STEPS_MAX; steps++) {
+    for (unsigned steps = 0; inode != NULL && steps < INODE_DEPTH_MAX; steps++) {
         if (inode->record->is_layer != 0) {
             return true;
         }

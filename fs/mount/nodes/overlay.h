@@ -8,8 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "fs/mount/nodes/inode.h"
 
 /* Call when an overlay is being mounted with this directory as a layer. */

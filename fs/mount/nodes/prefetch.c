@@ -39,19 +39,13 @@ struct prefetch {
     uint64_t until_ms; /* 0: a page is in flight */
 };
 
-struct prefetches {
-    struct prefetch *first;
-    size_t children;
-    struct timer *timer;
-};
-
 static void prefetch_free(struct prefetch *prefetch)
 {
     struct mount *mount = prefetch->mount;
     struct inode **children = (struct inode **)(void *)prefetch->children.data;
     size_t count = prefetch->children.len / sizeof(struct inode *);
-    DL_DELETE(mount->prefetches->first, prefetch);
-    mount->prefetches->children -= count;
+    DL_DELETE(mount->prefetches, prefetch);
+    mount->prefetched_children -= count;
     for (size_t i = 0; i < count; i++) {
         inode_unref(mount, children[i]);
     }
@@ -74,7 +68,7 @@ static void keep_child(struct prefetch *prefetch, const Wire__Entry *entry, uint
         inode_unref(mount, child);
         return;
     }
-    mount->prefetches->children++;
+    mount->prefetched_children++;
     names_learn(mount, prefetch->dir, entry->name.data, entry->name.len, child->ino);
 }
 
@@ -95,7 +89,7 @@ static void on_page(void *arg, enum err err, const Wire__Answer *answer)
             prefetch->cookie = entry->cookie;
         }
     }
-    if (!answer->end && answer->n_entries > 0 && mount->prefetches->children < CHILDREN_MAX) {
+    if (!answer->end && answer->n_entries > 0 && mount->prefetched_children < CHILDREN_MAX) {
         request_page(prefetch);
     }
 }
@@ -114,13 +108,13 @@ static void request_page(struct prefetch *prefetch)
 }
 
 /* Frees the oldest completed prefetches until `children` more fit. */
-static void make_room(struct prefetches *prefetches, uint64_t children)
+static void make_room(struct mount *mount, uint64_t children)
 {
     struct prefetch *prefetch = NULL;
     struct prefetch *next = NULL;
-    DL_FOREACH_SAFE(prefetches->first, prefetch, next)
+    DL_FOREACH_SAFE(mount->prefetches, prefetch, next)
     {
-        if (prefetches->children + children > CHILDREN_MAX && prefetch->until_ms != 0) {
+        if (mount->prefetched_children + children > CHILDREN_MAX && prefetch->until_ms != 0) {
             prefetch_free(prefetch);
         }
     }
@@ -139,12 +133,12 @@ void prefetch_note_miss(struct mount *mount, struct inode *dir)
     if (prefetch == NULL) {
         return;
     }
-    make_room(mount->prefetches, dir->attr.children);
+    make_room(mount, dir->attr.children);
     *prefetch = (struct prefetch){.mount = mount, .dir = dir};
     inode_ref(dir);
     dir->is_prefetched = true;
-    DL_APPEND(mount->prefetches->first, prefetch);
-    timer_start(mount->prefetches->timer, TICK_MS);
+    DL_APPEND(mount->prefetches, prefetch);
+    timer_start(mount->prefetch_timer, TICK_MS);
     request_page(prefetch);
 }
 
@@ -153,35 +147,25 @@ static void on_timer(void *arg)
     struct mount *mount = arg;
     struct prefetch *prefetch = NULL;
     struct prefetch *next = NULL;
-    DL_FOREACH_SAFE(mount->prefetches->first, prefetch, next)
+    DL_FOREACH_SAFE(mount->prefetches, prefetch, next)
     {
         if (prefetch->until_ms != 0 && prefetch->until_ms <= uv_now(mount->loop)) {
             prefetch_free(prefetch);
         }
     }
-    if (mount->prefetches->first == NULL) {
-        timer_stop(mount->prefetches->timer);
+    if (mount->prefetches == NULL) {
+        timer_stop(mount->prefetch_timer);
     }
 }
 
 enum err prefetches_new(struct mount *mount)
 {
-    mount->prefetches = calloc(1, sizeof *mount->prefetches);
-    if (mount->prefetches == NULL) {
-        return ERR_MEMORY;
-    }
-    return timer_new(mount->loop, on_timer, mount, &mount->prefetches->timer);
+    return timer_new(mount->loop, on_timer, mount, &mount->prefetch_timer);
 }
 
 void prefetches_end(struct mount *mount)
 {
-    while (mount->prefetches->first != NULL) {
-        prefetch_free(mount->prefetches->first);
+    while (mount->prefetches != NULL) {
+        prefetch_free(mount->prefetches);
     }
-}
-
-void prefetches_free(struct prefetches *prefetches)
-{
-    timer_free(prefetches->timer);
-    free(prefetches);
 }

@@ -11,7 +11,7 @@
 /* Call when a lookup in this directory had to ask the replica and found the name. */
 void prefetch_note_miss(struct mount *mount, struct inode *dir);
 
-enum err prefetches_new(struct mount *mount); /* ERR_MEMORY */
+/* Creates mount->prefetch_timer. ERR_MEMORY. */
+enum err prefetches_new(struct mount *mount);
 /* Call after all calls to the replica have ended. */
 void prefetches_end(struct mount *mount);
-void prefetches_free(struct prefetches *prefetches);

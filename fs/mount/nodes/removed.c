@@ -29,16 +29,11 @@ struct removed {
     struct fetch_waiter waiter;
 };
 
-struct removals {
-    struct removed *first;
-    struct timer *timer;
-};
-
 static void removed_end(struct removed *removed)
 {
     struct mount *mount = removed->mount;
     struct inode *inode = removed->inode;
-    DL_DELETE2(mount->removals->first, removed, previous, next);
+    DL_DELETE2(mount->removed, removed, previous, next);
     free(removed);
     inode->is_removed = false;
     inode_unref(mount, inode);
@@ -67,7 +62,7 @@ static void on_timer(void *arg)
     uint64_t now_ms = uv_now(mount->loop);
     struct removed *removed = NULL;
     struct removed *next = NULL;
-    DL_FOREACH_SAFE2(mount->removals->first, removed, next, next)
+    DL_FOREACH_SAFE2(mount->removed, removed, next, next)
     {
         if (removed->due_ms > now_ms || removed->waiter.fetch != NULL) {
             continue;
@@ -79,8 +74,8 @@ static void on_timer(void *arg)
             (void)content_fetch(mount, removed->inode, &removed->waiter);
         }
     }
-    if (mount->removals->first == NULL) {
-        timer_stop(mount->removals->timer);
+    if (mount->removed == NULL) {
+        timer_stop(mount->removed_timer);
     }
 }
 
@@ -120,28 +115,19 @@ void removed_note(struct mount *mount, struct inode *inode)
                                 .waiter.done = copied};
     inode->is_removed = true;
     inode_ref(inode);
-    DL_APPEND2(mount->removals->first, removed, previous, next);
-    timer_start(mount->removals->timer, PAUSE_MS);
+    DL_APPEND2(mount->removed, removed, previous, next);
+    timer_start(mount->removed_timer, PAUSE_MS);
 }
 
 void removed_done(struct mount *mount)
 {
-    while (mount->removals->first != NULL) {
-        content_fetch_cancel(&mount->removals->first->waiter);
-        removed_end(mount->removals->first);
+    while (mount->removed != NULL) {
+        content_fetch_cancel(&mount->removed->waiter);
+        removed_end(mount->removed);
     }
 }
 
 enum err removals_new(struct mount *mount)
 {
-    mount->removals = calloc(1, sizeof *mount->removals);
-    return mount->removals != NULL
-               ? timer_new(mount->loop, on_timer, mount, &mount->removals->timer)
-               : ERR_MEMORY;
-}
-
-void removals_free(struct removals *removals)
-{
-    timer_free(removals->timer);
-    free(removals);
+    return timer_new(mount->loop, on_timer, mount, &mount->removed_timer);
 }

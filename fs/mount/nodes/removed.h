@@ -17,5 +17,5 @@ void removed_note(struct mount *mount, struct inode *inode);
 /* Call after all calls to the replica have ended. */
 void removed_done(struct mount *mount);
 
-enum err removals_new(struct mount *mount); /* ERR_MEMORY */
-void removals_free(struct removals *removals);
+/* Creates mount->removed_timer. ERR_MEMORY. */
+enum err removals_new(struct mount *mount);

@@ -41,7 +41,7 @@ static void show_length(const struct inode *inode, pid_t tid, struct stat *stat)
 {
     const struct handle *handle = publish_conditional_writer(inode);
     if (handle != NULL && S_ISREG(stat->st_mode) && handle->opener.tgid == process_tgid(tid)) {
-        stat->st_size = (off_t)publish_length_for(inode, handle);
+        stat->st_size = (off_t)publish_length(inode, handle);
     }
 }
 

@@ -111,7 +111,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     bool sent = handle_is_writer(handle) && publish_is_in_flight_for(inode, handle) &&
                 !(has_lock && publish_is_pending(inode));
     if (!publishes && !sent && !has_lock) {
-        (void)fuse_reply_err(req, task_errno(err));
+        (void)fuse_reply_err(req, err_errno(err));
         return;
     }
     struct task *task = task_new_for_file(req, fi, sizeof *task);
@@ -152,7 +152,7 @@ void ops_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file
     enum err err = take_error(task_handle(fi), fuse_req_ctx(req)->pid);
     writer_publishes(task_mount(req), task_handle(fi), fuse_req_ctx(req)->pid);
     if (err != ERR_OK) {
-        (void)fuse_reply_err(req, task_errno(err));
+        (void)fuse_reply_err(req, err_errno(err));
         return;
     }
     struct task *task = task_new_for_file(req, fi, sizeof *task);

@@ -70,7 +70,7 @@ static void data_start(fuse_req_t req, fuse_ino_t parent, const struct fuse_file
 
 static bool has_data(const struct named_task *named)
 {
-    return publish_length(named->task.inode) > 0;
+    return publish_length(named->task.inode, NULL) > 0;
 }
 
 /* ---- operations ---- */
@@ -101,7 +101,7 @@ static void create_known(struct named_task *named)
 void ops_data_create(fuse_req_t req, fuse_ino_t parent, struct fuse_file_info *fi)
 {
     if (mount_is_without_leader(task_mount(req))) {
-        (void)fuse_reply_err(req, task_errno(ERR_NO_LEADER));
+        (void)fuse_reply_err(req, err_errno(ERR_NO_LEADER));
         return;
     }
     data_start(req, parent, fi, create_known);

@@ -251,7 +251,7 @@ static void fill_own(struct fill *fill)
         entry.attr.st_ino = inode_nodeid(mount, parent, FACE_DIR);
         fill_add(fill, "..", &entry, COOKIE_PARENT);
     }
-    if (list->offset < COOKIE_DATA && publish_length(inode) > 0) {
+    if (list->offset < COOKIE_DATA && publish_length(inode, NULL) > 0) {
         entry.attr.st_mode = S_IFREG;
         entry.attr.st_ino = inode_nodeid(mount, inode->ino, FACE_FILE);
         fill_add(fill, DATA_NAME, &entry, COOKIE_DATA);

@@ -122,11 +122,11 @@ static void pages_written_back(struct task *task)
 static bool needs_content(const struct inode *inode, int flags)
 {
     if (!handle_may_change(flags)) {
-        return publish_needs_base(inode) || publish_replaces_since_ns(inode) != 0;
+        return publish_needs_base(inode, NULL) || publish_replaces_since_ns(inode) != 0;
     }
     /* Only this host knows the data that is appended to a removed file, so an appender needs the content. */
     bool appends = (flags & O_APPEND) != 0 && (flags & O_ACCMODE) == O_WRONLY && !inode->gone;
-    return (flags & O_TRUNC) == 0 && !appends && publish_needs_base(inode);
+    return (flags & O_TRUNC) == 0 && !appends && publish_needs_base(inode, NULL);
 }
 
 static void fetch_content(struct task *task)

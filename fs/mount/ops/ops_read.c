@@ -41,7 +41,7 @@ static void reply_attr(struct task *task)
 
 static void fetch(struct task *task, void (*done)(struct task *task, enum err err))
 {
-    if (publish_needs_base(task->inode) && content_current(task->inode) == NULL) {
+    if (publish_needs_base(task->inode, NULL) && content_current(task->inode) == NULL) {
         task_fetch(task, done);
     } else {
         done(task, ERR_OK);
@@ -255,8 +255,7 @@ void ops_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
         read_version(req, version, (uint64_t)offset, size);
         return;
     }
-    if (!is_of_version &&
-        (!publish_needs_base_for(inode, handle) || content_current(inode) != NULL)) {
+    if (!is_of_version && (!publish_needs_base(inode, handle) || content_current(inode) != NULL)) {
         read_newest(req, fi, (uint64_t)offset, size);
         return;
     }

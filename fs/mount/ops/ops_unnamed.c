@@ -199,7 +199,7 @@ static void unnamed_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name
     } else {
         err = unnamed_set_xattr(inode, name, value, size);
     }
-    (void)fuse_reply_err(req, task_errno(err));
+    (void)fuse_reply_err(req, err_errno(err));
 }
 
 static void unnamed_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
@@ -208,7 +208,7 @@ static void unnamed_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *n
     enum err err = unnamed_set_xattr(inode, name, NULL, 0);
     /* Removing a missing ACL succeeds, as on a local disk. */
     bool is_fine = err == ERR_XATTR_NONE && strcmp(name, ACL_OF_USERS) == 0;
-    (void)fuse_reply_err(req, is_fine ? 0 : task_errno(err));
+    (void)fuse_reply_err(req, is_fine ? 0 : err_errno(err));
 }
 
 /* A file without a name need not survive this host, so there is nothing to sync. */

@@ -122,7 +122,7 @@ static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bo
 static bool may_exceed_quota(struct mount *mount, const struct inode *inode, size_t size,
                              uint64_t offset, const struct fuse_file_info *fi)
 {
-    uint64_t end = (is_append(fi) ? publish_length_for(inode, task_handle(fi)) : offset) + size;
+    uint64_t end = (is_append(fi) ? publish_length(inode, task_handle(fi)) : offset) + size;
     return !fi->writepage && !is_synchronous(mount, fi) && quota_may_be_full(mount, inode, end);
 }
 
@@ -189,7 +189,7 @@ static void write_check_quota(struct task *task)
 static void note_refused(struct handle *handle, size_t size, uint64_t offset,
                          const struct fuse_file_info *fi, enum err err)
 {
-    uint64_t at = is_append(fi) ? publish_length_for(handle->inode, handle) : offset;
+    uint64_t at = is_append(fi) ? publish_length(handle->inode, handle) : offset;
     publish_refuse_write(handle, at, size, err);
 }
 
@@ -274,7 +274,7 @@ void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size
     }
     if (err != ERR_OK) {
         note_refused(handle, size, (uint64_t)offset, fi, err);
-        (void)fuse_reply_err(req, task_errno(err));
+        (void)fuse_reply_err(req, err_errno(err));
         return;
     }
     note_write(req, handle, fi->writepage, device_kills_privilege(mount->device));
@@ -321,7 +321,7 @@ static enum err write_zeros(const struct allocate_task *allocate, uint64_t lengt
 static enum err allocate_in_patch(const struct allocate_task *allocate)
 {
     const struct task *task = &allocate->task;
-    uint64_t length = publish_length_for(task->inode, task->handle);
+    uint64_t length = publish_length(task->inode, task->handle);
     enum err err = writer_begin(task->mount, task->inode, task->handle, ops_tid(task));
     if (err == ERR_OK) {
         err = publish_touch(task->mount, task->inode);

@@ -258,7 +258,7 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t si
     enum err err = strlen(name) <= XATTR_NAME_BYTES_MAX ? check_name(name) : ERR_UNSUPPORTED;
     bool is_virtual = virtual_is_name(name);
     if (err != ERR_OK || (is_virtual && !virtual_is_known(name))) {
-        (void)fuse_reply_err(req, err != ERR_OK ? task_errno(err) : ENODATA);
+        (void)fuse_reply_err(req, err != ERR_OK ? err_errno(err) : ENODATA);
         return;
     }
     struct task *task = xattr_task(req, nodeid, name, size);

@@ -58,7 +58,7 @@ static void write_ended(struct task *task)
     if (ctl->executing) {
         ctl_lines_clear(ctl);
     }
-    const char *name = strerrorname_np(task_errno(err));
+    const char *name = strerrorname_np(err_errno(err));
     const char *text = ctl->reason != NULL ? ctl->reason : err_text(err);
     /* If memory runs out, only the errno of the write reports the error. */
     if (ctl->failed_part != 0) {

@@ -57,7 +57,7 @@ static enum err put_numbers(const struct mount *mount, const char *label, struct
          mount->publishes->lost_closes},
         {"mount_unpublished_files", "gauge", "files with content that is not saved yet",
          status_unpublished(mount)},
-        {"mount_cache_bytes", "gauge", "bytes of file content in memory", mount->contents->bytes},
+        {"mount_cache_bytes", "gauge", "bytes of file content in memory", mount->cached_bytes},
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0] && err == ERR_OK; i++) {

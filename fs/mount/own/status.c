@@ -65,7 +65,7 @@ static enum err write_status(const struct mount *mount, struct buffer *out)
         {"kept_by", watched_count(mount)},
         {"unpublished", status_unpublished(mount)},
         {"nodes", HASH_COUNT(mount->inodes)},
-        {"content_bytes", mount->contents->bytes},
+        {"content_bytes", mount->cached_bytes},
         {"file_bytes_max", mount_file_bytes_max(mount)},
         {"replayed", replay.done},
         {"replay_waiting", replay.waiting},

@@ -302,7 +302,7 @@ static void stream_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t of
         return;
     }
     if (stream->err != ERR_OK) {
-        (void)fuse_reply_err(req, task_errno(stream->err));
+        (void)fuse_reply_err(req, err_errno(stream->err));
         return;
     }
     if ((fi->flags & O_NONBLOCK) != 0 || stream->reader != NULL) {

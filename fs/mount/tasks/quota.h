@@ -8,9 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/tasks/task.h"
 

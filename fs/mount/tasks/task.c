@@ -124,15 +124,10 @@ void task_end(struct task *task)
     free(task);
 }
 
-int task_errno(enum err err)
-{
-    return err_errno(err);
-}
-
 static void reply_err(struct task *task)
 {
     if (task->req != NULL) {
-        (void)fuse_reply_err(task->req, task_errno(task->err));
+        (void)fuse_reply_err(task->req, err_errno(task->err));
     }
     task_end(task);
 }
@@ -171,7 +166,7 @@ static void lost_call_done(struct task *task, enum err err, const Wire__Answer *
 /* Answers with EIO. Afterwards the task has neither a request nor an open file. */
 static void answer_lost(struct task *task)
 {
-    (void)fuse_reply_err(task->req, task_errno(ERR_SESSION_EXPIRED));
+    (void)fuse_reply_err(task->req, err_errno(ERR_SESSION_EXPIRED));
     task->req = NULL;
     task->handle = NULL;
     task->gave_up = true;

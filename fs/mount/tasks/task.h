@@ -13,9 +13,6 @@
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 
 #include "common/limits.h"
 #include "fs/mount/files/handle.h"
@@ -158,9 +155,6 @@ void task_await_publish(struct task *task, void (*done)(struct task *task, enum 
 
 /* Sets a deadline for a task that waits for something other than a call. The deadline is the same as for a write. */
 void task_limit_wait(struct task *task);
-
-/* Converts an error to the errno for a reply to the kernel. */
-int task_errno(enum err err);
 
 /* Updates known inodes from all attributes in an answer. With `make`, creates the inode of the main node if needed.
  * Returns that inode, or NULL. The main node of a transaction is the node of its last part. */

@@ -96,15 +96,14 @@ void view_past_look_up(struct view_task *view)
 
 /* ---- listing ---- */
 
-static void list_child(struct view_list *list, const char *name, const Wire__Attr *attr,
+static void list_child(struct view_task *view, const char *name, const Wire__Attr *attr,
                        enum face face, uint64_t cookie)
 {
-    struct view_task *view = list->view;
     struct fuse_entry_param entry;
-    if (view->plus && view_list_has_room(list, name) && fill_child(view, name, attr, &entry)) {
-        view_list_add(list, name, &entry, cookie);
+    if (view->plus && view_list_has_room(view, name) && fill_child(view, name, attr, &entry)) {
+        view_list_add(view, name, &entry, cookie);
     } else {
-        view_list_add_name(list, name, view_node_st_ino(view->node, attr->ino, face),
+        view_list_add_name(view, name, view_node_st_ino(view->node, attr->ino, face),
                            inode_type(attr, face), cookie);
     }
 }
@@ -114,42 +113,31 @@ static bool lists_data(const struct view_task *view, const Wire__Answer *answer)
     return view->offset < COOKIE_DATA && answer->attr->data_bytes > 0;
 }
 
-static bool is_empty(const struct view_task *view, const Wire__Answer *answer)
-{
-    return view->offset >= VIEW_COOKIE_PARENT && !lists_data(view, answer) &&
-           answer->n_entries == 0;
-}
-
-static void list_page(struct view_list *list, const Wire__Answer *answer)
-{
-    if (lists_data(list->view, answer)) {
-        list_child(list, DATA_NAME, answer->attr, FACE_FILE, COOKIE_DATA);
-    }
-    for (size_t i = 0; i < answer->n_entries && !list->is_full; i++) {
-        const Wire__Entry *entry = answer->entries[i];
-        char name[NAME_BYTES_SHOWN + 1];
-        memcpy(name, entry->name.data, entry->name.len);
-        name[entry->name.len] = '\0';
-        list_child(list, name, entry->attr, inode_face(entry->attr), entry->cookie);
-    }
-}
-
 static void page_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct view_task *view = view_of(task);
-    struct view_list list;
     if (!view_task_accept(task, err, answer)) {
         return;
     }
     if (!listing_is_well_formed(answer)) {
         task_fail(task, ERR_MALFORMED);
-    } else if (!answer->end && is_empty(view, answer)) {
+    } else if (!answer->end && answer->n_entries == 0 && view->offset >= VIEW_COOKIE_PARENT &&
+               !lists_data(view, answer)) {
         /* No name in this page existed at that past moment. An empty reply would end the listing. */
         view->offset = answer->next_cookie;
         view_past_list(view);
-    } else if (view_list_begin(view, &list)) {
-        list_page(&list, answer);
-        view_list_end(&list);
+    } else if (view_list_begin(view)) {
+        if (lists_data(view, answer)) {
+            list_child(view, DATA_NAME, answer->attr, FACE_FILE, COOKIE_DATA);
+        }
+        for (size_t i = 0; i < answer->n_entries && !view->is_full; i++) {
+            const Wire__Entry *entry = answer->entries[i];
+            char name[NAME_BYTES_SHOWN + 1];
+            memcpy(name, entry->name.data, entry->name.len);
+            name[entry->name.len] = '\0';
+            list_child(view, name, entry->attr, inode_face(entry->attr), entry->cookie);
+        }
+        view_list_end(view);
     }
 }
 

@@ -16,6 +16,7 @@ static void ended(struct task *task)
 {
     view_node_unref(task->mount, view_of(task)->node);
     buffer_done(&view_of(task)->path);
+    free(view_of(task)->reply);
 }
 
 struct view_task *view_task_new(fuse_req_t req, fuse_ino_t nodeid, const char *name)
@@ -119,63 +120,60 @@ static uint64_t parent_st_ino(const struct view_node *node)
     return parent != NULL ? view_node_st_ino(parent, parent->key.ino, FACE_DIR) : node->key.parent;
 }
 
-bool view_list_begin(struct view_task *view, struct view_list *out)
+bool view_list_begin(struct view_task *view)
 {
     const struct view_node *node = view->node;
-    *out = (struct view_list){.view = view, .bytes = malloc(view->size)};
-    if (out->bytes == NULL) {
+    view->reply = malloc(view->size);
+    if (view->reply == NULL) {
         task_fail(&view->task, ERR_MEMORY);
         return false;
     }
     if (view->offset == 0) {
-        view_list_add_name(out, ".", view_node_st_ino(node, node->key.ino, FACE_DIR), S_IFDIR, 1);
+        view_list_add_name(view, ".", view_node_st_ino(node, node->key.ino, FACE_DIR), S_IFDIR, 1);
     }
     if (view->offset < VIEW_COOKIE_PARENT) {
-        view_list_add_name(out, "..", parent_st_ino(node), S_IFDIR, VIEW_COOKIE_PARENT);
+        view_list_add_name(view, "..", parent_st_ino(node), S_IFDIR, VIEW_COOKIE_PARENT);
     }
     return true;
 }
 
-bool view_list_has_room(struct view_list *list, const char *name)
+bool view_list_has_room(struct view_task *view, const char *name)
 {
-    const struct view_task *view = list->view;
     size_t need = view->plus ? fuse_add_direntry_plus(view->task.req, NULL, 0, name, NULL, 0)
                              : fuse_add_direntry(view->task.req, NULL, 0, name, NULL, 0);
-    list->is_full = list->is_full || need > view->size - list->len;
-    return !list->is_full;
+    view->is_full = view->is_full || need > view->size - view->reply_len;
+    return !view->is_full;
 }
 
-void view_list_add(struct view_list *list, const char *name, const struct fuse_entry_param *entry,
+void view_list_add(struct view_task *view, const char *name, const struct fuse_entry_param *entry,
                    uint64_t cookie)
 {
-    const struct view_task *view = list->view;
-    char *end = list->bytes + list->len;
-    size_t room = view->size - list->len;
-    if (!view_list_has_room(list, name)) {
+    char *end = view->reply + view->reply_len;
+    size_t room = view->size - view->reply_len;
+    if (!view_list_has_room(view, name)) {
         return;
     }
-    list->len +=
+    view->reply_len +=
         view->plus
             ? fuse_add_direntry_plus(view->task.req, end, room, name, entry, (off_t)cookie)
             : fuse_add_direntry(view->task.req, end, room, name, &entry->attr, (off_t)cookie);
 }
 
-void view_list_add_name(struct view_list *list, const char *name, uint64_t st_ino, mode_t type,
+void view_list_add_name(struct view_task *view, const char *name, uint64_t st_ino, mode_t type,
                         uint64_t cookie)
 {
     const struct fuse_entry_param entry = {.attr = {.st_ino = st_ino, .st_mode = type}};
-    view_list_add(list, name, &entry, cookie);
+    view_list_add(view, name, &entry, cookie);
 }
 
 /* If the caller has been killed, the lookup counts stay too high. Those nodes are evicted when the table is full. */
-void view_list_end(struct view_list *list)
+void view_list_end(struct view_task *view)
 {
-    struct task *task = &list->view->task;
-    if (list->len == 0 && list->is_full) {
+    struct task *task = &view->task;
+    if (view->reply_len == 0 && view->is_full) {
         task_fail(task, ERR_INVALID); /* An empty reply would say that nothing follows. */
     } else {
-        (void)fuse_reply_buf(task->req, list->bytes, list->len);
+        (void)fuse_reply_buf(task->req, view->reply, view->reply_len);
         task_end(task);
     }
-    free(list->bytes);
 }

@@ -21,6 +21,9 @@ struct view_task {
     size_t size;     /* size of the kernel's buffer */
     uint64_t offset; /* position in a listing */
     bool plus;       /* READDIRPLUS */
+    char *reply;     /* the reply to READDIR while it is filled */
+    size_t reply_len;
+    bool is_full; /* an entry did not fit into `reply` */
 
     /* view_moments.c; DIR is the directory whose past is shown (view.h). */
     uint64_t dir;        /* ino of DIR */
@@ -65,26 +68,18 @@ void view_reply_entry(struct view_task *view, const struct fuse_entry_param *ent
 
 #define VIEW_COOKIE_PARENT 2u /* cookie of ".."; other entries have higher cookies */
 
-/* A reply to READDIR while it is filled. */
-struct view_list {
-    struct view_task *view;
-    char *bytes;
-    size_t len;
-    bool is_full;
-};
-
 /* Begins the reply, with "." and ".." if they are due. False: the task has failed. */
-bool view_list_begin(struct view_task *view, struct view_list *out);
+bool view_list_begin(struct view_task *view);
 /* True if an entry with this name fits. Once it is false, it stays false. */
-bool view_list_has_room(struct view_list *list, const char *name);
+bool view_list_has_room(struct view_task *view, const char *name);
 /* Adds an entry if it fits. The kernel counts it as a lookup if entry->ino is not 0. */
-void view_list_add(struct view_list *list, const char *name, const struct fuse_entry_param *entry,
+void view_list_add(struct view_task *view, const char *name, const struct fuse_entry_param *entry,
                    uint64_t cookie);
 /* Adds an entry that does not count as a lookup, if it fits. */
-void view_list_add_name(struct view_list *list, const char *name, uint64_t st_ino, mode_t type,
+void view_list_add_name(struct view_task *view, const char *name, uint64_t st_ino, mode_t type,
                         uint64_t cookie);
 /* Sends the reply and ends the task. */
-void view_list_end(struct view_list *list);
+void view_list_end(struct view_task *view);
 
 /* ---- view_moments.c: requests about VIEW_FOLDER and VIEW_MOMENTS ---- */
 
