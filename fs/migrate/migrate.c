@@ -10,6 +10,12 @@
  *   1. A child is created after its parent, and counts in dir->pending until its task ends.
  *   2. A node's sequence number is raised after its last child is created, because each create raises it too.
  *   3. A task is pending at a side, in migration->ready, or in migration->waiting.
+ *
+ * The steps of a node, each of which handles the result of one operation:
+ *
+ *     after_look -> after_read -> after_make -------------------------------------------------> after_stamp
+ *          |                          +-> after_look_target -> after_read_target -> update ------^
+ *          +-> after_look_copied (--follow: only the list of children has changed)
  */
 #include "fs/migrate/migrate.h"
 
@@ -17,55 +23,187 @@
 #include <string.h>
 
 #include "common/acl.h"
-#include "common/check.h"
-#include "common/clock.h"
-#include "fs/migrate/migrate_seen.h"
-#include "fs/migrate/migrate_system.h"
 
 #define TASKS_MAX          768u
 #define BUFFERED_BYTES_MAX (32u * MIB)
+#define NS_PER_MS          1000000
 
-/* ---- nodes, tasks, directories ---- */
+#define SYSTEM_NAME "zookeeper" /* every ensemble has its own node with this name in its root */
+#define SYSTEM_PATH "/" SYSTEM_NAME
+#define QUOTA_PATH  SYSTEM_PATH "/quota"
+#define USAGE_NAME  "/zookeeper_stats" /* a quota's usage, which each ensemble maintains itself */
+#define LIMITS_NAME "/zookeeper_limits"
 
-void migrate_node_done(struct migrate_node *node)
+/* A node whose children are being copied. */
+struct migrate_dir {
+    SLIST_ENTRY(migrate_dir) link;
+    struct buffer from; /* source path; `to` is the target path */
+    struct buffer to;
+    struct buffer names; /* as in migrate_node */
+    size_t at;           /* offset of the next child in `names` */
+    uint64_t more_names; /* as in migrate_node; also 0 while they are being fetched */
+    size_t pending;      /* tasks in progress */
+    uint64_t creates;    /* next sequence number at the source */
+    uint64_t have;       /* next sequence number at the target */
+};
+
+static const char *text(const struct buffer *path)
+{
+    return (const char *)path->data;
+}
+
+/* Returns the buffer and leaves an empty one in its place. */
+static struct buffer take(struct buffer *buffer)
+{
+    struct buffer taken = *buffer;
+
+    *buffer = (struct buffer){0};
+    return taken;
+}
+
+static bool is_same(const struct buffer *a, const struct buffer *b)
+{
+    return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
+}
+
+/* ---- nodes ---- */
+
+enum err migrate_add_name(struct migrate_node *node, const void *name, size_t len)
+{
+    enum err err = buffer_append_be16(&node->names, (uint16_t)len);
+
+    return err == ERR_OK ? buffer_append(&node->names, name, len) : err;
+}
+
+const char *migrate_next_name(const struct buffer *names, size_t *at, size_t *out_len)
+{
+    const uint8_t *entry = names->data + *at;
+
+    *out_len = get_be16(entry);
+    *at += 2 + *out_len;
+    return (const char *)entry + 2;
+}
+
+/* 0 on overflow. */
+static int64_t ns_of_ms(int64_t ms)
+{
+    int64_t ns = 0;
+
+    return __builtin_mul_overflow(ms, NS_PER_MS, &ns) ? 0 : ns;
+}
+
+struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ctime_ms,
+                                   int64_t mtime_ms)
+{
+    /* The versions of /zookeeper/config are -1, because no client has set that node. */
+    return (struct migrate_stamp){.version = version > 0 ? (uint32_t)version : 0,
+                                  .aversion = aversion > 0 ? (uint32_t)aversion : 0,
+                                  .birth_ns = ns_of_ms(ctime_ms),
+                                  .mtime_ns = ns_of_ms(mtime_ms)};
+}
+
+/* ---- ZooKeeper's system nodes ---- */
+
+static bool is_quota(const struct buffer *path)
+{
+    return strncmp(text(path), QUOTA_PATH "/", sizeof QUOTA_PATH) == 0;
+}
+
+/* `name` is USAGE_NAME or LIMITS_NAME. */
+static bool is_quota_named(const struct buffer *path, const char *name)
+{
+    return is_quota(path) && strcmp(strrchr(text(path), '/'), name) == 0;
+}
+
+/* True if the import runs in the passes of enum migrate_pass. */
+static bool has_passes(const struct migration *migration)
+{
+    return migration->imports && migration->from[1] == '\0' && migration->to[1] == '\0';
+}
+
+/* True for the limits of a quota that this pass creates without data. PASS_LIMITS sets the data. */
+static bool is_open_quota(const struct migrate_task *task)
+{
+    return task->migration->pass == PASS_QUOTAS && is_quota_named(&task->to, LIMITS_NAME);
+}
+
+/* True if the node and its subtree belong to another pass. */
+static bool is_in_other_pass(const struct migrate_task *task)
+{
+    if (task->migration->pass == PASS_TREE) {
+        return has_passes(task->migration) && strcmp(text(&task->to), SYSTEM_PATH) == 0;
+    }
+    return task->migration->dry && is_open_quota(task);
+}
+
+/* True for a node that is not copied because each ensemble has its own. An import to the same paths does copy
+ * quotas. */
+static bool is_per_ensemble(const struct migration *migration, const char *from, const char *to)
+{
+    if (migration->imports && strcmp(from, to) == 0) {
+        return strncmp(from, SYSTEM_PATH "/", sizeof SYSTEM_PATH) == 0 &&
+               strncmp(from, QUOTA_PATH, sizeof QUOTA_PATH - 1) != 0;
+    }
+    return strcmp(from, SYSTEM_PATH) == 0 || strcmp(to, SYSTEM_PATH) == 0;
+}
+
+/* ---- tasks and directories ---- */
+
+/* `dir` may be NULL. Without memory, fails the migration and returns NULL. */
+static struct migrate_task *task_new(struct migration *migration, struct migrate_dir *dir)
+{
+    struct migrate_task *task = calloc(1, sizeof *task);
+
+    if (task == NULL) {
+        migrate_no_memory(migration);
+        return NULL;
+    }
+    task->migration = migration;
+    task->dir = dir;
+    migration->in_flight++;
+    if (dir != NULL) {
+        dir->pending++;
+    }
+    return task;
+}
+
+static void node_done(struct migrate_node *node)
 {
     buffer_done(&node->names);
     buffer_done(&node->data);
     buffer_done(&node->acl);
 }
 
-static void task_free(struct migrate_task *task)
+static void task_done(struct migrate_task *task)
 {
     buffer_done(&task->from);
     buffer_done(&task->to);
-    migrate_node_done(&task->node);
-    migrate_node_done(&task->there);
-    free(task);
+    node_done(&task->node);
+    node_done(&task->there);
 }
 
-static void dir_free(struct migrate_dir *dir)
+static void dir_free(struct migration *migration, struct migrate_dir *dir)
 {
+    SLIST_REMOVE(&migration->dirs, dir, migrate_dir, link);
     buffer_done(&dir->from);
     buffer_done(&dir->to);
     buffer_done(&dir->names);
     free(dir);
 }
 
-static void no_memory(struct migration *migration)
+/* Starts an operation at the source or the target. The walk calls `then` after it has ended. */
+static void ask(struct migrate_task *task, struct migrate_side *side, enum migrate_op op,
+                void (*then)(struct migrate_task *task))
 {
-    migrate_fail(migration, NULL, NULL, ERR_MEMORY, NULL);
-}
+    bool is_target = side == task->migration->target;
 
-int64_t migrate_ns_of_ms(int64_t ms)
-{
-    int64_t ns = 0;
-
-    return __builtin_mul_overflow(ms, 1000000, &ns) ? 0 : ns;
-}
-
-uint32_t migrate_version(int32_t version)
-{
-    return version > 0 ? (uint32_t)version : 0;
+    task->side = side;
+    task->op = op;
+    task->path = text(is_target ? &task->to : &task->from);
+    task->subject = is_target && (op == OP_LOOK || op == OP_READ) ? &task->there : &task->node;
+    task->err = ERR_OK;
+    task->then = then;
+    side->start(task);
 }
 
 void migrate_done(struct migrate_task *task, enum err err)
@@ -74,111 +212,132 @@ void migrate_done(struct migrate_task *task, enum err err)
     STAILQ_INSERT_TAIL(&task->migration->ready, task, link);
 }
 
-static const char *text(const struct buffer *path)
-{
-    return (const char *)path->data;
-}
-
 /* ---- the end of a node ---- */
 
 static void dir_end(struct migration *migration, struct migrate_dir *dir);
 
-static void task_end(struct migration *migration, struct migrate_task *task)
+static void task_end(struct migrate_task *task)
 {
+    struct migration *migration = task->migration;
     struct migrate_dir *dir = task->dir;
-    bool raised = task->step == STEP_RAISE;
 
     migration->buffered_bytes -= task->node.data.len;
     migration->in_flight--;
-    task_free(task);
-    if (raised) {
-        dir_free(dir);
-    } else if (dir != NULL) {
+    task_done(task);
+    free(task);
+    if (dir != NULL) {
         dir->pending--;
         dir_end(migration, dir);
     }
 }
 
-static void raise_numbers(struct migration *migration, struct migrate_dir *dir)
+/* Fails the migration with the error of the task's last operation. `hint` may be NULL. */
+static void task_fail(struct migrate_task *task, const char *hint)
 {
-    struct migrate_task *task = calloc(1, sizeof *task);
-
-    if (task == NULL) {
-        no_memory(migration);
-        dir_free(dir);
-        return;
-    }
-    task->migration = migration;
-    task->dir = dir;
-    task->step = STEP_RAISE;
-    migration->in_flight++;
-    migration->target->raise(migration->target, task, text(&dir->to), dir->have, dir->creates);
+    migrate_fail(task->migration, task->path, task->side->name, task->err, hint);
+    task_end(task);
 }
 
-/* Finishes a directory after its last child: only its sequence number remains to be raised. */
+/* Leaves out a node that the target cannot store, with its subtree. */
+static void refuse(struct migrate_task *task, enum err err)
+{
+    bool expires = err == ERR_UNSUPPORTED && task->node.ttl_ms != 0;
+
+    (void)fprintf(stderr, "quorumctl: %s %s: left out: %s%s (%s)\n",
+                  task->migration->ctl->command->name, text(&task->from), err_text(err),
+                  expires ? ": a time to live needs -Dzookeeper.extendedTypesEnabled=true" : "",
+                  err_name(err));
+    migrate_note_loss(task->migration, LOST_NODES, text(&task->from));
+    task_end(task);
+}
+
+/* After a failure, names of future sequential nodes may repeat. The summary reports this. */
+static void after_raise(struct migrate_task *task)
+{
+    if (task->err != ERR_OK) {
+        migrate_note_loss(task->migration, LOST_NUMBERS, task->path);
+        (void)fprintf(stderr, "quorumctl: %s %s: cannot raise its sequence number: %s (%s)\n",
+                      task->migration->ctl->command->name, task->path, err_text(task->err),
+                      err_name(task->err));
+    }
+    task_end(task);
+}
+
+/* Frees a directory and raises its sequence number, if its last child has ended. */
 static void dir_end(struct migration *migration, struct migrate_dir *dir)
 {
     bool is_whole = dir->at == dir->names.len && dir->more_names == 0;
 
-    if (dir->pending > 0 || (!is_whole && !migration->failed && !migration->ctl->interrupted)) {
+    if (dir->pending > 0 || (!is_whole && !migrate_is_stopped(migration))) {
         return;
     }
-    SLIST_REMOVE(&migration->dirs, dir, migrate_dir, link);
-    if (!migration->dry && !migration->failed && !migration->ctl->interrupted &&
-        dir->creates > dir->have) {
-        raise_numbers(migration, dir);
-    } else {
-        dir_free(dir);
+    bool raises = !migration->dry && !migrate_is_stopped(migration) && dir->creates > dir->have;
+    struct migrate_task *task = raises ? task_new(migration, NULL) : NULL;
+    if (task != NULL) {
+        task->to = take(&dir->to);
+        task->node.creates = dir->creates;
+        task->there.creates = dir->have;
+        ask(task, migration->target, OP_RAISE, after_raise);
     }
+    dir_free(migration, dir);
 }
 
 /* Queues the children of a node that now exists at the target. */
-static void descend(struct migration *migration, struct migrate_task *task)
+static void descend(struct migrate_task *task)
 {
+    struct migration *migration = task->migration;
     struct migrate_dir *dir = calloc(1, sizeof *dir);
 
     if (dir == NULL) {
-        no_memory(migration);
-        task_end(migration, task);
+        migrate_no_memory(migration);
+        task_end(task);
         return;
     }
     *dir = (struct migrate_dir){
-        .from = task->from,
-        .to = task->to,
-        .names = task->node.names,
+        .from = take(&task->from),
+        .to = take(&task->to),
+        .names = take(&task->node.names),
         .more_names = task->node.more_names,
         .creates = task->node.creates,
         .have = task->there.creates,
     };
-    task->from = (struct buffer){0};
-    task->to = (struct buffer){0};
-    task->node.names = (struct buffer){0};
     SLIST_INSERT_HEAD(&migration->dirs, dir, link);
-    task_end(migration, task);
+    task_end(task);
     dir_end(migration, dir);
 }
 
-/* Records the node as copied, so that the next import skips it if it is unchanged. */
-static void note_copied(struct migration *migration, const struct migrate_task *task)
+/* Leaves the target's node as it is and continues with the children. */
+static void skip_node(struct migrate_task *task)
 {
-    const char *path = text(&task->from);
-
-    if (migration->seen != NULL &&
-        !(migrate_seen_add(migration->seen, migrate_hash_path(path, task->from.len)) &&
-          migrate_seen_add(migration->seen, migrate_hash_node(path, &task->node)) &&
-          migrate_seen_add(migration->seen, migrate_hash_names(path, &task->node)))) {
-        no_memory(migration);
-    }
+    task->there.creates = task->node.creates;
+    descend(task);
 }
 
-static void count(struct migration *migration, struct migrate_task *task)
+/* Keeps a system node that the target already has. */
+static void keep_system_node(struct migrate_task *task)
 {
+    if (is_quota(&task->to) && task->node.data.len > 0 && !is_quota_named(&task->to, USAGE_NAME)) {
+        migrate_note_loss(task->migration, LOST_OWN, text(&task->to));
+    }
+    skip_node(task);
+}
+
+/* Counts a copied node and continues with its children. The next import of --follow skips it if it is unchanged. */
+static void count(struct migrate_task *task)
+{
+    struct migration *migration = task->migration;
     struct migrate_counts *counts = &migration->counts;
+    const char *path = text(&task->from);
 
     counts->bytes += task->node.data.len;
     counts->acls += acl_is_open(task->node.acl.data, task->node.acl.len) ? 0 : 1;
-    migrate_note_losses(migration, text(&task->from), &task->node);
-    note_copied(migration, task);
+    migrate_note_losses(migration, path, &task->node);
+    if (migration->follows &&
+        !(migrate_seen_add(&migration->seen, migrate_hash_path(path, task->from.len)) &&
+          migrate_seen_add(&migration->seen, migrate_hash_node(path, &task->node)) &&
+          migrate_seen_add(&migration->seen, migrate_hash_names(path, &task->node)))) {
+        migrate_no_memory(migration);
+    }
     if (!task->existed || (task->uncertain && !task->changed)) {
         counts->nodes++;
     } else if (task->changed) {
@@ -186,101 +345,148 @@ static void count(struct migration *migration, struct migrate_task *task)
     } else {
         counts->same++;
     }
-    descend(migration, task);
+    descend(task);
 }
 
-/* ---- the steps of a node ---- */
+/* ---- the steps of a node, from the last to the first ---- */
 
-static void refuse(struct migration *migration, struct migrate_task *task)
+static void after_stamp(struct migrate_task *task)
 {
-    bool expires = task->err == ERR_UNSUPPORTED && task->node.ttl_ms != 0;
-
-    (void)fprintf(stderr, "quorumctl: %s %s: left out: %s%s (%s)\n", migration->ctl->command->name,
-                  text(&task->from), err_text(task->err),
-                  expires ? ": a time to live needs -Dzookeeper.extendedTypesEnabled=true" : "",
-                  err_name(task->err));
-    migrate_note_loss(migration, LOST_NODES, text(&task->from));
-    task_end(migration, task);
+    if (task->err != ERR_OK && task->err != ERR_NO_NODE && task->err != ERR_UNSUPPORTED) {
+        task_fail(task, NULL);
+        return;
+    }
+    if (task->err == ERR_UNSUPPORTED && task->side->has_stamps) {
+        (void)fprintf(stderr,
+                      "quorumctl: %s: versions and times are reset because some replicas run "
+                      "an older release\n",
+                      task->migration->ctl->command->name);
+        task->side->has_stamps = false;
+    }
+    count(task);
 }
 
-static void step_read(struct migration *migration, struct migrate_task *task)
+static void stamp(struct migrate_task *task)
 {
-    migration->buffered_bytes += task->node.data_bytes;
-    task->step = STEP_READ;
-    migration->source->read(migration->source, task, text(&task->from), &task->node);
-}
+    const struct migrate_stamp *a = &task->node.stamp;
+    const struct migrate_stamp *b = &task->there.stamp;
+    bool is_same_stamp = a->version == b->version && a->aversion == b->aversion &&
+                         a->birth_ns == b->birth_ns && a->mtime_ns == b->mtime_ns;
 
-static void fail_source(struct migration *migration, struct migrate_task *task)
-{
-    migrate_fail(migration, text(&task->from), migration->source->name, task->err,
-                 task->err == ERR_ACCESS
-                     ? "no permission to read the node or its whole ACL: use --auth"
-                     : NULL);
-    task_end(migration, task);
-}
-
-static void step_target(struct migration *migration, struct migrate_task *task)
-{
-    task->step = STEP_LOOK_TARGET;
-    task->existed = true;
-    migration->target->look(migration->target, task, text(&task->to), &task->there);
-}
-
-static bool is_copied(const struct migration *migration, const struct migrate_task *task)
-{
-    return migration->seen != NULL &&
-           migrate_seen_has(migration->seen, migrate_hash_node(text(&task->from), &task->node));
-}
-
-/* Leaves the target's node as it is and continues with the children. */
-static void skip_node(struct migration *migration, struct migrate_task *task)
-{
-    task->there.creates = task->node.creates;
-    descend(migration, task);
-}
-
-/* Handles a node that is unchanged since it was copied. Later writes to the target are not overwritten. */
-static void after_copied(struct migration *migration, struct migrate_task *task)
-{
-    task->is_known = true;
-    if (migrate_seen_has(migration->seen, migrate_hash_names(text(&task->from), &task->node))) {
-        skip_node(migration, task);
+    if (!task->migration->target->has_stamps || (!task->changed && is_same_stamp)) {
+        count(task);
     } else {
-        step_target(migration, task);
+        task->changed = task->changed || task->existed;
+        ask(task, task->migration->target, OP_STAMP, after_stamp);
     }
 }
 
-static void after_look(struct migration *migration, struct migrate_task *task)
+/* True if the error says that the target cannot store this node. */
+static bool is_refusal(enum err err)
 {
-    if (task->err == ERR_NO_NODE && (task->dir != NULL || migration->pass != PASS_TREE)) {
-        /* The node was removed since its parent was read, or the source has no quotas. */
-        task_end(migration, task);
-    } else if (task->err != ERR_OK) {
-        fail_source(migration, task);
-    } else if (migration->pass == PASS_LIMITS && !migrate_is_limit(&task->to)) {
-        skip_node(migration, task);
-    } else if (task->node.ephemeral || task->node.special) {
-        migrate_note_loss(migration, task->node.ephemeral ? LOST_EPHEMERALS : LOST_SPECIAL,
-                          text(&task->from));
-        migrate_note_gone(migration, text(&task->from), task->from.len);
-        task_end(migration, task);
-    } else if (is_copied(migration, task)) {
-        after_copied(migration, task);
-    } else if (migration->buffered_bytes > 0 &&
-               migration->buffered_bytes + task->node.data_bytes > BUFFERED_BYTES_MAX) {
-        task->step = STEP_WAIT_MEMORY;
-        STAILQ_INSERT_TAIL(&migration->waiting, task, link);
+    return err == ERR_FILE_TOO_BIG || err == ERR_INVALID || err == ERR_NAME_TOO_LONG ||
+           err == ERR_BAD_NAME || err == ERR_UNSUPPORTED;
+}
+
+/* Ends the task and returns true if its operation at the target has failed. */
+static bool end_on_error(struct migrate_task *task)
+{
+    enum err err = task->err;
+
+    if (is_refusal(err)) {
+        refuse(task, err);
+    } else if (err != ERR_OK) {
+        task_fail(task, NULL);
+    }
+    return err != ERR_OK;
+}
+
+/* Updates data, ACL and stamp of an existing node in turn, where they differ. */
+static void update(struct migrate_task *task)
+{
+    bool is_same_data = task->node.null_data == task->there.null_data &&
+                        is_same(&task->node.data, &task->there.data);
+
+    if (end_on_error(task)) {
+        return;
+    }
+    if (task->op == OP_READ && !is_same_data && !is_quota_named(&task->to, USAGE_NAME)) {
+        task->changed = true;
+        ask(task, task->side, OP_SET_DATA, update);
+    } else if (task->op != OP_SET_ACL && !is_same(&task->node.acl, &task->there.acl)) {
+        task->changed = true;
+        ask(task, task->side, OP_SET_ACL, update);
     } else {
-        step_read(migration, task);
+        stamp(task);
     }
 }
 
-static void after_read(struct migration *migration, struct migrate_task *task)
+static void after_read_target(struct migrate_task *task)
 {
-    if (migrate_is_open_quota(migration, &task->to)) {
+    bool sets_limits = task->migration->pass == PASS_LIMITS;
+
+    /* A limits node without data was created by PASS_QUOTAS, so it counts as new. */
+    task->existed = !sets_limits || task->there.data.len > 0;
+    if (task->err == ERR_OK && sets_limits && task->existed && !task->migration->merge) {
+        keep_system_node(task);
+    } else {
+        update(task);
+    }
+}
+
+static void after_look_target(struct migrate_task *task)
+{
+    if (!end_on_error(task)) {
+        migrate_find_gone(task);
+        ask(task, task->side, OP_READ, after_read_target);
+    }
+}
+
+static void after_make(struct migrate_task *task)
+{
+    struct migration *migration = task->migration;
+    enum err err = task->err;
+    bool may_be_there =
+        migration->merge || task->uncertain || task->dir == NULL || migration->pass == PASS_LIMITS;
+    bool is_system = strcmp(task->path, SYSTEM_PATH) == 0 || strcmp(task->path, QUOTA_PATH) == 0;
+    /* The node's directory was removed from the target, or the source has created the quota since PASS_QUOTAS. */
+    bool lacks_parent =
+        err == ERR_NO_NODE && (migration->follows || migration->pass == PASS_LIMITS);
+
+    if (lacks_parent || (is_open_quota(task) && (err == ERR_OK || err == ERR_EXISTS))) {
+        task_end(task);
+    } else if (err == ERR_OK) {
+        if (task->dir != NULL) {
+            task->dir->have++;
+        }
+        stamp(task);
+    } else if (err == ERR_EXISTS && (is_system || (is_quota(&task->to) && !may_be_there))) {
+        keep_system_node(task);
+    } else if (err == ERR_EXISTS && may_be_there) {
+        ask(task, migration->target, OP_LOOK, after_look_target);
+    } else if (is_refusal(err) || (err == ERR_LIMIT && is_quota_named(&task->to, USAGE_NAME))) {
+        refuse(task, err);
+    } else {
+        task_fail(task, err == ERR_EXISTS ? "another client has created the node" : NULL);
+    }
+}
+
+static void fail_source(struct migrate_task *task)
+{
+    task_fail(task, task->err == ERR_ACCESS
+                        ? "no permission to read the node or its whole ACL: use --auth"
+                        : NULL);
+}
+
+static void after_read(struct migrate_task *task)
+{
+    struct migration *migration = task->migration;
+    struct migrate_side *target = migration->target;
+
+    if (is_open_quota(task)) {
         buffer_clear(&task->node.data);
     }
-    /* Replaces the reserved bytes by the real number. */
+    /* The real number of bytes replaces the reserved one. */
     migration->buffered_bytes += task->node.data.len;
     migration->buffered_bytes -= task->node.data_bytes;
     if (task->err == ERR_OK && task->node.acl.len == 0) {
@@ -288,264 +494,87 @@ static void after_read(struct migration *migration, struct migrate_task *task)
         task->err = acl_append(&task->node.acl, &acl_open);
     }
     if (migration->failed || (task->err == ERR_NO_NODE && task->dir != NULL)) {
-        task_end(migration, task);
+        task_end(task);
     } else if (task->err != ERR_OK) {
-        fail_source(migration, task);
-    } else if (!migration->target->fits(text(&task->to), &task->node)) {
-        task->err = ERR_FILE_TOO_BIG;
-        refuse(migration, task);
+        fail_source(task);
+    } else if (target->fits != NULL && !target->fits(text(&task->to), &task->node)) {
+        refuse(task, ERR_FILE_TOO_BIG);
     } else if (migration->dry) {
-        count(migration, task);
-    } else if (task->to.len == 1 && !migration->target->is_new) { /* The root always exists. */
-        step_target(migration, task);
+        count(task);
+    } else if (task->to.len == 1 && !target->is_new) { /* The root always exists. */
+        ask(task, target, OP_LOOK, after_look_target);
     } else {
-        task->step = STEP_MAKE;
-        migration->target->make(migration->target, task, text(&task->to), &task->node);
+        ask(task, target, OP_MAKE, after_make);
     }
 }
 
-static bool is_no_node_for(enum err err)
+/* True if the memory limit allows reading the node's data now. */
+static bool has_room(const struct migrate_task *task)
 {
-    return err == ERR_FILE_TOO_BIG || err == ERR_INVALID || err == ERR_NAME_TOO_LONG ||
-           err == ERR_BAD_NAME || err == ERR_UNSUPPORTED;
+    uint64_t bytes = task->migration->buffered_bytes;
+
+    return bytes == 0 || bytes + task->node.data_bytes <= BUFFERED_BYTES_MAX;
 }
 
-static bool is_same_stamp(const struct migrate_stamp *a, const struct migrate_stamp *b)
+static void read_source(struct migrate_task *task)
 {
-    return a->version == b->version && a->aversion == b->aversion && a->birth_ns == b->birth_ns &&
-           a->mtime_ns == b->mtime_ns;
+    task->migration->buffered_bytes += task->node.data_bytes;
+    ask(task, task->migration->source, OP_READ, after_read);
 }
 
-/* The last step of a node. */
-static void step_stamp(struct migration *migration, struct migrate_task *task)
-{
-    const struct migrate_side *target = migration->target;
-
-    if (target->stamp == NULL ||
-        (!task->changed && is_same_stamp(&task->node.stamp, &task->there.stamp))) {
-        count(migration, task);
-        return;
-    }
-    task->changed = task->changed || task->existed;
-    task->step = STEP_STAMP;
-    migration->target->stamp(migration->target, task, text(&task->to), &task->node);
-}
-
-/* Keeps the node that the target already has. */
-static void keep_target_node(struct migration *migration, struct migrate_task *task)
-{
-    if (migrate_is_quota(&task->to) && task->node.data.len > 0 && !migrate_is_count(&task->to)) {
-        migrate_note_loss(migration, LOST_OWN, text(&task->to));
-    }
-    skip_node(migration, task);
-}
-
-static void after_make(struct migration *migration, struct migrate_task *task)
-{
-    bool may_be_there =
-        migration->merge || task->uncertain || task->dir == NULL || migration->pass == PASS_LIMITS;
-
-    if (migrate_is_open_quota(migration, &task->to) &&
-        (task->err == ERR_OK || task->err == ERR_EXISTS)) {
-        task_end(migration, task);
-        return;
-    }
-    if (task->err == ERR_OK) {
-        if (task->dir != NULL) {
-            task->dir->have++;
-        }
-        step_stamp(migration, task);
-    } else if (task->err == ERR_EXISTS && (migrate_is_system(text(&task->to)) ||
-                                           (migrate_is_quota(&task->to) && !may_be_there))) {
-        keep_target_node(migration, task);
-    } else if (task->err == ERR_EXISTS && may_be_there) {
-        step_target(migration, task);
-    } else if (is_no_node_for(task->err) ||
-               (task->err == ERR_LIMIT && migrate_is_count(&task->to))) {
-        refuse(migration, task);
-    } else if (task->err == ERR_NO_NODE &&
-               (migration->seen != NULL || migration->pass == PASS_LIMITS)) {
-        /* The node's directory was removed from the target, or the source has created the quota since PASS_QUOTAS. */
-        task_end(migration, task);
-    } else {
-        migrate_fail(migration, text(&task->to), migration->target->name, task->err,
-                     task->err == ERR_EXISTS ? "another client has created the node" : NULL);
-        task_end(migration, task);
-    }
-}
-
-static bool is_same(const struct buffer *a, const struct buffer *b)
-{
-    return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
-}
-
-static bool is_same_data(const struct migrate_node *node, const struct migrate_node *there)
-{
-    return node->null_data == there->null_data && is_same(&node->data, &there->data);
-}
-
-/* Updates data, ACL and stamp in turn, where they differ. */
-static void step_change(struct migration *migration, struct migrate_task *task)
-{
-    struct migrate_side *target = migration->target;
-
-    if (task->step < STEP_SET_DATA && !is_same_data(&task->node, &task->there) &&
-        !migrate_is_count(&task->to)) {
-        task->step = STEP_SET_DATA;
-        task->changed = true;
-        target->set_data(target, task, text(&task->to), &task->node);
-    } else if (task->step < STEP_SET_ACL && !is_same(&task->node.acl, &task->there.acl)) {
-        task->step = STEP_SET_ACL;
-        task->changed = true;
-        target->set_acl(target, task, text(&task->to), &task->node);
-    } else {
-        step_stamp(migration, task);
-    }
-}
-
-/* Handles a node of which only the list of children has changed. */
-static void after_known_target(struct migration *migration, struct migrate_task *task)
+/* Handles a node of which only the list of children has changed since it was copied. */
+static void after_look_copied(struct migrate_task *task)
 {
     if (task->err == ERR_NO_NODE) {
-        task_end(migration, task); /* The node was removed from the target. */
+        task_end(task); /* The node was removed from the target. */
     } else if (task->err != ERR_OK) {
-        migrate_fail(migration, text(&task->to), migration->target->name, task->err, NULL);
-        task_end(migration, task);
+        task_fail(task, NULL);
     } else {
-        migrate_find_gone(migration, task);
-        if (!migrate_seen_add(migration->seen,
+        migrate_find_gone(task);
+        if (!migrate_seen_add(&task->migration->seen,
                               migrate_hash_names(text(&task->from), &task->node))) {
-            no_memory(migration);
+            migrate_no_memory(task->migration);
         }
-        descend(migration, task);
+        descend(task);
     }
 }
 
-static void after_target(struct migration *migration, struct migrate_task *task)
+static void after_look(struct migrate_task *task)
 {
-    if (task->is_known) {
-        after_known_target(migration, task);
-        return;
-    }
-    if (task->err == ERR_OK && task->step == STEP_LOOK_TARGET && migration->seen != NULL) {
-        migrate_find_gone(migration, task);
-    }
-    if (is_no_node_for(task->err)) {
-        refuse(migration, task);
+    struct migration *migration = task->migration;
+
+    if (task->err == ERR_NO_NODE && (task->dir != NULL || migration->pass != PASS_TREE)) {
+        /* The node was removed since its parent was read, or the source has no quotas. */
+        task_end(task);
     } else if (task->err != ERR_OK) {
-        migrate_fail(migration, text(&task->to), migration->target->name, task->err, NULL);
-        task_end(migration, task);
-    } else if (task->step == STEP_LOOK_TARGET) {
-        task->step = STEP_READ_TARGET;
-        migration->target->read(migration->target, task, text(&task->to), &task->there);
-    } else if (task->step == STEP_READ_TARGET && migration->pass == PASS_LIMITS &&
-               !migration->merge && task->there.data.len > 0) {
-        keep_target_node(migration, task);
-    } else {
-        /* A limits node without data was created by PASS_QUOTAS, so it counts as new. */
-        task->existed = migration->pass != PASS_LIMITS || task->there.data.len > 0;
-        step_change(migration, task);
-    }
-}
-
-static void after_stamp(struct migration *migration, struct migrate_task *task)
-{
-    if (task->err == ERR_UNSUPPORTED) {
-        if (migration->target->stamp != NULL) {
-            (void)fprintf(stderr,
-                          "quorumctl: %s: versions and times are reset because some replicas run "
-                          "an older release\n",
-                          migration->ctl->command->name);
+        fail_source(task);
+    } else if (migration->pass == PASS_LIMITS && !is_quota_named(&task->to, LIMITS_NAME)) {
+        skip_node(task);
+    } else if (task->node.ephemeral || task->node.special) {
+        migrate_note_loss(migration, task->node.ephemeral ? LOST_EPHEMERALS : LOST_SPECIAL,
+                          task->path);
+        migrate_note_gone(migration, task->path, task->from.len);
+        task_end(task);
+    } else if (migrate_seen_has(&migration->seen, migrate_hash_node(task->path, &task->node))) {
+        /* The node is unchanged since it was copied, so later writes to the target are not overwritten. */
+        if (migrate_seen_has(&migration->seen, migrate_hash_names(task->path, &task->node))) {
+            skip_node(task);
+        } else {
+            ask(task, migration->target, OP_LOOK, after_look_copied);
         }
-        migration->target->stamp = NULL;
-    } else if (task->err != ERR_OK && task->err != ERR_NO_NODE) {
-        migrate_fail(migration, text(&task->to), migration->target->name, task->err, NULL);
-        task_end(migration, task);
-        return;
+    } else if (has_room(task)) {
+        read_source(task);
+    } else {
+        STAILQ_INSERT_TAIL(&migration->waiting, task, link);
     }
-    count(migration, task);
-}
-
-/* After a failure, names of future sequential nodes may repeat. The summary reports this. */
-static void after_raise(struct migration *migration, struct migrate_task *task)
-{
-    if (task->err != ERR_OK) {
-        migrate_note_loss(migration, LOST_NUMBERS, text(&task->dir->to));
-        (void)fprintf(stderr, "quorumctl: %s %s: cannot raise its sequence number: %s (%s)\n",
-                      migration->ctl->command->name, text(&task->dir->to), err_text(task->err),
-                      err_name(task->err));
-    }
-    task_end(migration, task);
-}
-
-static void after_names(struct migration *migration, struct migrate_task *task)
-{
-    struct migrate_dir *dir = task->dir;
-
-    if (task->err == ERR_OK) {
-        buffer_done(&dir->names);
-        dir->names = task->node.names;
-        dir->more_names = task->node.more_names;
-        dir->at = 0;
-        task->node.names = (struct buffer){0};
-    } else if (task->err != ERR_NO_NODE) {
-        migrate_fail(migration, text(&dir->from), migration->source->name, task->err, NULL);
-    }
-    task_end(migration, task);
-}
-
-static void advance(struct migration *migration, struct migrate_task *task)
-{
-    if (migration->failed && task->step != STEP_READ && task->step != STEP_RAISE) {
-        task_end(migration, task);
-        return;
-    }
-    switch (task->step) {
-    case STEP_LOOK:
-        after_look(migration, task);
-        return;
-    case STEP_NAMES:
-        after_names(migration, task);
-        return;
-    case STEP_READ:
-        after_read(migration, task);
-        return;
-    case STEP_MAKE:
-        after_make(migration, task);
-        return;
-    case STEP_LOOK_TARGET:
-    case STEP_READ_TARGET:
-    case STEP_SET_DATA:
-    case STEP_SET_ACL:
-        after_target(migration, task);
-        return;
-    case STEP_STAMP:
-        after_stamp(migration, task);
-        return;
-    case STEP_RAISE:
-        after_raise(migration, task);
-        return;
-    case STEP_WAIT_MEMORY:
-        break;
-    }
-    check_failed(__FILE__, __LINE__, "a step that is asked", (int64_t)task->step, 0);
 }
 
 /* ---- starting tasks ---- */
 
-static enum err child_path(const struct buffer *dir, const uint8_t *name, size_t len,
-                           struct buffer *out)
+static bool child_path(const struct buffer *dir, const char *name, size_t len, struct buffer *out)
 {
-    const char *slash = dir->len > 1 ? "/" : "";
-
-    return buffer_printf(out, "%s%s%.*s", text(dir), slash, (int)len, (const char *)name);
-}
-
-static void begin(struct migration *migration, struct migrate_task *task)
-{
-    task->migration = migration;
-    migration->in_flight++;
-    migration->source->look(migration->source, task, text(&task->from), &task->node);
+    return buffer_printf(out, "%s%s%.*s", text(dir), dir->len > 1 ? "/" : "", (int)len, name) ==
+           ERR_OK;
 }
 
 static bool takes_path(const struct migrate_side *side, const struct buffer *path)
@@ -553,109 +582,124 @@ static bool takes_path(const struct migrate_side *side, const struct buffer *pat
     return side->path_bytes_max == 0 || path->len <= side->path_bytes_max;
 }
 
-/* Starts the next child of a directory. */
-static void begin_child(struct migration *migration, struct migrate_dir *dir)
+/* Starts copying the next child of task->dir. */
+static void begin_child(struct migrate_task *task)
 {
-    struct migrate_task *task = calloc(1, sizeof *task);
-    size_t len = get_be16(dir->names.data + dir->at);
-    const uint8_t *name = dir->names.data + dir->at + 2;
+    struct migration *migration = task->migration;
+    struct migrate_dir *dir = task->dir;
+    size_t len = 0;
+    const char *name = migrate_next_name(&dir->names, &dir->at, &len);
 
-    dir->at += 2 + len;
-    if (task == NULL || child_path(&dir->from, name, len, &task->from) != ERR_OK ||
-        child_path(&dir->to, name, len, &task->to) != ERR_OK) {
-        no_memory(migration);
-        if (task != NULL) {
-            task_free(task);
-        }
-        return;
-    }
-    bool is_lost = migrate_is_per_ensemble(migration, text(&task->from), text(&task->to));
-    if (is_lost || migrate_is_in_other_pass(migration, &task->to)) {
-        if (is_lost && migration->pass != PASS_LIMITS) { /* PASS_QUOTAS has reported the loss. */
+    if (!child_path(&dir->from, name, len, &task->from) ||
+        !child_path(&dir->to, name, len, &task->to)) {
+        migrate_no_memory(migration);
+        task_end(task);
+    } else if (is_per_ensemble(migration, text(&task->from), text(&task->to))) {
+        if (migration->pass != PASS_LIMITS) { /* PASS_QUOTAS has reported the loss. */
             migrate_note_loss(migration, LOST_OWN, text(&task->from));
         }
-        task_free(task);
-        dir_end(migration, dir);
-        return;
-    }
-    task->dir = dir;
-    dir->pending++;
-    if (takes_path(migration->source, &task->from) && takes_path(migration->target, &task->to)) {
-        begin(migration, task);
+        task_end(task);
+    } else if (is_in_other_pass(task)) {
+        task_end(task);
+    } else if (takes_path(migration->source, &task->from) &&
+               takes_path(migration->target, &task->to)) {
+        ask(task, migration->source, OP_LOOK, after_look);
     } else {
-        task->migration = migration;
-        migration->in_flight++;
-        task->err = ERR_NAME_TOO_LONG;
-        refuse(migration, task);
+        refuse(task, ERR_NAME_TOO_LONG);
     }
 }
 
-/* Fetches the next page of names, once all children of the current page have started. */
-static void begin_names(struct migration *migration, struct migrate_dir *dir)
+static void after_list(struct migrate_task *task)
 {
-    struct migrate_task *task = calloc(1, sizeof *task);
+    struct migrate_dir *dir = task->dir;
 
-    if (task == NULL) {
-        no_memory(migration);
-        return;
+    if (task->err == ERR_OK) {
+        buffer_done(&dir->names);
+        dir->names = take(&task->node.names);
+        dir->more_names = task->node.more_names;
+        dir->at = 0;
+    } else if (task->err != ERR_NO_NODE) {
+        migrate_fail(task->migration, task->path, task->side->name, task->err, NULL);
     }
-    task->migration = migration;
-    task->dir = dir;
-    task->step = STEP_NAMES;
-    task->node.more_names = dir->more_names;
-    dir->more_names = 0;
-    dir->pending++;
-    migration->in_flight++;
-    migration->source->look_further(migration->source, task, text(&dir->from), &task->node);
+    task_end(task);
 }
 
-static struct migrate_dir *next_dir(const struct migration *migration)
+/* Fetches the next page of names of task->dir, once all children of the current page have started. */
+static void begin_list(struct migrate_task *task)
 {
-    struct migrate_dir *dir = NULL;
-
-    SLIST_FOREACH(dir, &migration->dirs, link)
-    {
-        if (dir->at < dir->names.len || dir->more_names != 0) {
-            return dir;
-        }
+    task->node.more_names = task->dir->more_names;
+    task->dir->more_names = 0;
+    if (buffer_printf(&task->from, "%s", text(&task->dir->from)) == ERR_OK) {
+        ask(task, task->migration->source, OP_LIST, after_list);
+    } else {
+        migrate_no_memory(task->migration);
+        task_end(task);
     }
-    return NULL;
 }
 
 static void begin_more(struct migration *migration)
 {
-    struct migrate_task *task = STAILQ_FIRST(&migration->waiting);
+    struct migrate_task *task = NULL;
 
-    while (task != NULL &&
-           (migration->buffered_bytes == 0 ||
-            migration->buffered_bytes + task->node.data_bytes <= BUFFERED_BYTES_MAX)) {
+    while ((task = STAILQ_FIRST(&migration->waiting)) != NULL && has_room(task)) {
         STAILQ_REMOVE_HEAD(&migration->waiting, link);
-        step_read(migration, task);
-        task = STAILQ_FIRST(&migration->waiting);
+        read_source(task);
     }
     while (migration->in_flight < TASKS_MAX && STAILQ_EMPTY(&migration->waiting) &&
-           !migration->ctl->interrupted && !migration->failed) {
-        struct migrate_dir *dir = next_dir(migration);
-        if (dir == NULL) {
+           !migrate_is_stopped(migration)) {
+        struct migrate_dir *dir = SLIST_FIRST(&migration->dirs);
+        while (dir != NULL && dir->at == dir->names.len && dir->more_names == 0) {
+            dir = SLIST_NEXT(dir, link);
+        }
+        task = dir != NULL ? task_new(migration, dir) : NULL;
+        if (task == NULL) {
             return;
         }
         if (dir->at < dir->names.len) {
-            begin_child(migration, dir);
+            begin_child(task);
         } else {
-            begin_names(migration, dir);
+            begin_list(task);
         }
     }
 }
 
-/* Runs until no task is in flight. */
-static void run(struct migration *migration)
+static void begin_top(struct migration *migration, const char *from, const char *to)
 {
+    if (migration->imports && strcmp(from, to) == 0 && is_per_ensemble(migration, from, to)) {
+        migrate_note_loss(migration, LOST_OWN, from);
+        return;
+    }
+    struct migrate_task *task = task_new(migration, NULL);
+    if (task == NULL) {
+        return;
+    }
+    if (buffer_printf(&task->from, "%s", from) == ERR_OK &&
+        buffer_printf(&task->to, "%s", to) == ERR_OK) {
+        ask(task, migration->source, OP_LOOK, after_look);
+    } else {
+        migrate_no_memory(migration);
+        task_end(task);
+    }
+}
+
+/* Copies the subtree, and returns when no task is in flight. */
+static void run_pass(struct migration *migration, enum migrate_pass pass, const char *from,
+                     const char *to)
+{
+    migration->pass = pass;
+    if (!migrate_is_stopped(migration)) {
+        begin_top(migration, from, to);
+    }
     while (migration->in_flight > 0) {
-        struct migrate_task *task = STAILQ_FIRST(&migration->ready);
-        while (task != NULL) {
+        struct migrate_task *task = NULL;
+        while ((task = STAILQ_FIRST(&migration->ready)) != NULL) {
             STAILQ_REMOVE_HEAD(&migration->ready, link);
-            advance(migration, task);
-            task = STAILQ_FIRST(&migration->ready);
+            /* Even after a failure, after_read must release its reservation and after_raise must report. */
+            if (!migration->failed || task->then == after_read || task->then == after_raise) {
+                task->then(task);
+            } else {
+                task_end(task);
+            }
         }
         begin_more(migration);
         migrate_progress(migration);
@@ -663,13 +707,23 @@ static void run(struct migration *migration)
             (void)uv_run(&migration->ctl->loop, UV_RUN_ONCE);
         }
     }
+    while (!SLIST_EMPTY(&migration->dirs)) { /* left over by a failure or a signal */
+        dir_free(migration, SLIST_FIRST(&migration->dirs));
+    }
 }
 
 /* ---- before the first node ---- */
 
-/* Waits for the only pending task. */
-static enum err wait_for(struct migration *migration, const struct migrate_task *task)
+/* Runs one operation on the first `len` bytes of the target's path, and waits for it. No other may be pending. */
+static enum err ask_target_now(struct migrate_task *task, enum migrate_op op, size_t len)
 {
+    struct migration *migration = task->migration;
+
+    buffer_clear(&task->to);
+    if (buffer_printf(&task->to, "%.*s", (int)len, migration->to) != ERR_OK) {
+        return ERR_MEMORY;
+    }
+    ask(task, migration->target, op, NULL);
     while (STAILQ_EMPTY(&migration->ready)) {
         (void)uv_run(&migration->ctl->loop, UV_RUN_ONCE);
     }
@@ -677,116 +731,53 @@ static enum err wait_for(struct migration *migration, const struct migrate_task 
     return task->err;
 }
 
-static bool has_names(const struct buffer *names, bool is_root)
+/* The system node in the root does not count. */
+static bool is_empty(const struct migrate_node *node, bool is_root)
 {
-    static const char system[] = MIGRATE_SYSTEM_PATH;
-    size_t system_len = sizeof system - 2;
-
-    for (size_t at = 0; at < names->len;) {
-        size_t len = get_be16(names->data + at);
-        if (!is_root || len != system_len || memcmp(names->data + at + 2, system + 1, len) != 0) {
-            return true;
+    for (size_t at = 0, len = 0; at < node->names.len;) {
+        const char *name = migrate_next_name(&node->names, &at, &len);
+        if (!is_root || len != strlen(SYSTEM_NAME) || memcmp(name, SYSTEM_NAME, len) != 0) {
+            return false;
         }
-        at += 2 + len;
     }
-    return false;
+    return node->data_bytes == 0;
 }
 
-/* Without --merge the target must be missing or empty. */
-static void check_target(struct migration *migration)
+/* Checks that the target is missing or empty, unless --merge is given, and creates its ancestors. */
+static void prepare_target(struct migration *migration)
 {
-    struct migrate_task task = {.migration = migration};
+    struct migrate_task task = {.migration = migration, .node.creates = 1};
+    const char *to = migration->to;
+    const char *side = migration->target->name;
+    enum err err = ask_target_now(&task, OP_LOOK, strlen(to));
 
-    migration->target->look(migration->target, &task, migration->to, &task.there);
-    enum err err = wait_for(migration, &task);
-    bool is_full =
-        err == ERR_OK && !migration->merge &&
-        (has_names(&task.there.names, migration->to[1] == '\0') || task.there.data_bytes > 0);
     if (err != ERR_OK && err != ERR_NO_NODE) {
-        migrate_fail(migration, migration->to, migration->target->name, err, NULL);
-    } else if (is_full) {
-        migrate_fail(migration, migration->to, migration->target->name, ERR_NOT_EMPTY,
-                     "the target is not empty: use --merge");
+        migrate_fail(migration, to, side, err, NULL);
+    } else if (err == ERR_OK && !migration->merge && !is_empty(&task.there, to[1] == '\0')) {
+        migrate_fail(migration, to, side, ERR_NOT_EMPTY, "the target is not empty: use --merge");
+    } else if (acl_append(&task.node.acl, &acl_open) != ERR_OK) {
+        migrate_no_memory(migration);
     }
-    migrate_node_done(&task.there);
-}
-
-/* Creates the ancestors of the target. */
-static void make_parents(struct migration *migration)
-{
-    struct migrate_task task = {.migration = migration, .step = STEP_MAKE, .node.creates = 1};
-    struct buffer path = {0};
-
-    for (const char *slash = strchr(migration->to + 1, '/'); slash != NULL && !migration->failed;
-         slash = strchr(slash + 1, '/')) {
-        buffer_clear(&path);
-        enum err err = buffer_printf(&path, "%.*s", (int)(slash - migration->to), migration->to);
-        if (err == ERR_OK) {
-            err = acl_append(&task.node.acl, &acl_open);
-        }
-        if (err == ERR_OK) {
-            migration->target->make(migration->target, &task, text(&path), &task.node);
-            err = wait_for(migration, &task);
-        }
+    for (const char *slash = strchr(to + 1, '/');
+         slash != NULL && !migration->failed && !migration->dry; slash = strchr(slash + 1, '/')) {
+        err = ask_target_now(&task, OP_MAKE, (size_t)(slash - to));
         if (err != ERR_OK && err != ERR_EXISTS) {
-            migrate_fail(migration, text(&path), migration->target->name, err, NULL);
+            migrate_fail(migration, text(&task.to), side, err, NULL);
         }
-        buffer_clear(&task.node.acl);
     }
-    buffer_done(&path);
-    migrate_node_done(&task.node);
-}
-
-static void begin_top(struct migration *migration, const char *from, const char *to)
-{
-    struct migrate_task *task = NULL;
-
-    if (migration->imports && strcmp(from, to) == 0 &&
-        migrate_is_per_ensemble(migration, from, to)) {
-        migrate_note_loss(migration, LOST_OWN, from);
-        return;
-    }
-    task = calloc(1, sizeof *task);
-    if (task == NULL || buffer_printf(&task->from, "%s", from) != ERR_OK ||
-        buffer_printf(&task->to, "%s", to) != ERR_OK) {
-        no_memory(migration);
-        if (task != NULL) {
-            task_free(task);
-        }
-        return;
-    }
-    begin(migration, task);
-}
-
-static void run_pass(struct migration *migration, enum migrate_pass pass, const char *from,
-                     const char *to)
-{
-    migration->pass = pass;
-    if (!migration->failed && !migration->ctl->interrupted) {
-        begin_top(migration, from, to);
-    }
-    run(migration);
-    while (!SLIST_EMPTY(&migration->dirs)) { /* left over by a failure or a signal */
-        struct migrate_dir *dir = SLIST_FIRST(&migration->dirs);
-        SLIST_REMOVE_HEAD(&migration->dirs, link);
-        dir_free(dir);
-    }
+    task_done(&task);
 }
 
 enum ctl_exit migrate_run(struct migration *migration)
 {
-    check_target(migration);
-    if (!migration->failed && !migration->dry) {
-        make_parents(migration);
-    }
-    if (migrate_has_passes(migration)) {
-        run_pass(migration, PASS_QUOTAS, MIGRATE_SYSTEM_PATH, MIGRATE_SYSTEM_PATH);
+    prepare_target(migration);
+    if (has_passes(migration)) {
+        run_pass(migration, PASS_QUOTAS, SYSTEM_PATH, SYSTEM_PATH);
     }
     run_pass(migration, PASS_TREE, migration->from, migration->to);
-    if (migrate_has_passes(migration) && !migration->without_limits) {
-        run_pass(migration, PASS_LIMITS, MIGRATE_SYSTEM_PATH, MIGRATE_SYSTEM_PATH);
+    if (has_passes(migration) && !migration->without_limits) {
+        run_pass(migration, PASS_LIMITS, SYSTEM_PATH, SYSTEM_PATH);
     }
-    return migration->failed || migration->ctl->interrupted || migration->lost[LOST_NODES].count > 0
-               ? CTL_FAILED
-               : CTL_OK;
+    return migrate_is_stopped(migration) || migration->lost[LOST_NODES].count > 0 ? CTL_FAILED
+                                                                                  : CTL_OK;
 }

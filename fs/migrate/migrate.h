@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Migrates a tree between ZooKeeper and the ensemble. migrate.c walks the tree. The source and the
- * target are the two sides: both implement struct migrate_side and have many operations in flight.
+ * Migrates a tree between ZooKeeper and the ensemble. The source and the target are the two sides: both implement
+ * struct migrate_side and have many operations in flight.
  *
  *     migrate_command.c         the commands import and export
  *     migrate.c                 the walk: reads, creates, compares and counts nodes
  *     migrate_zookeeper.c       a side: ZooKeeper's C library
- *     migrate_files.c           a source: the files of a ZooKeeper server
- *     migrate_snapshot.c        a target: a new snapshot for a ZooKeeper server
- *     migrate_ensemble.c        a side: our own protocol
- *     migrate_place.c           zk://HOST:PORT/PATH, and the newest zxid of that place
- *     migrate_follow.c          repeats the import while the source still has clients
- *     migrate_system.c          ZooKeeper's system nodes
+ *     migrate_ensemble.c        a side: the native protocol
+ *     migrate_files.c           a source and a target: the files of a ZooKeeper server
+ *     migrate_place.c           zk://HOST:PORT/PATH, and the newest zxid of those servers
+ *     migrate_follow.c          runs the import, and repeats it while the source still has clients
  *     migrate_seen.c            the nodes that earlier imports have copied
  *     migrate_summary.c         output: progress, errors, counts and losses
  *
@@ -23,8 +21,9 @@
 
 #include "fs/ctl/ctl.h"
 #include "fs/migrate/migrate_place.h"
+#include "fs/migrate/migrate_seen.h"
 
-struct migration;
+struct migrate_dir;
 struct migrate_task;
 
 /* Versions and times. They are copied because applications may have stored them. */
@@ -48,96 +47,69 @@ struct migrate_node {
     bool linked;         /* has hard links */
     bool special;        /* a symbolic link, a fifo, ...: ZooKeeper has none */
     struct buffer names; /* children's names, each as be16 length and bytes */
-    uint64_t more_names; /* cursor for look_further; 0: `names` is complete */
+    uint64_t more_names; /* cursor for OP_LIST; 0: `names` is complete */
     struct buffer data;
     bool null_data;    /* the data is null rather than empty */
     struct buffer acl; /* common/acl.h; never empty after a read */
     bool acl_is_lost;  /* the source lacks the node's ACL, so all access is denied */
 };
 
-void migrate_node_done(struct migrate_node *node);
+/* The operations of a side. Each works on task->path and task->subject. */
+enum migrate_op {
+    OP_LOOK, /* reads everything except data and ACL. ERR_NO_NODE */
+    OP_LIST, /* reads the next page of names; only if OP_LOOK has set `more_names` */
+    OP_READ, /* reads data and ACL */
+    /* ERR_EXISTS. ERR_FILE_TOO_BIG, ERR_INVALID, ERR_NAME_TOO_LONG: this side cannot store the node. */
+    OP_MAKE,
+    OP_SET_DATA,
+    OP_SET_ACL,
+    OP_STAMP, /* sets versions and times. ERR_UNSUPPORTED: the side cannot do this yet */
+    OP_RAISE, /* raises the next sequence number from task->there.creates to task->node.creates */
+};
 
-/* Converts a ZooKeeper time; 0 on overflow. */
-int64_t migrate_ns_of_ms(int64_t ms);
-/* Converts a ZooKeeper version. /zookeeper/config, which no client has set, has -1; that becomes 0. */
-uint32_t migrate_version(int32_t version);
-
-/* A source or a target. A side with only one role may leave the other role's functions NULL. Each operation
- * ("question") ends with exactly one migrate_done, possibly from within the call. Paths are C strings. */
+/* A source or a target. */
 struct migrate_side {
     const char *name;      /* for errors */
     size_t path_bytes_max; /* longest path that it accepts; 0: no limit */
     bool is_new;           /* the side is empty, without even a root */
-    /* True if the side can store the node. Only such nodes are passed to make, set_data and set_acl. */
+    bool has_stamps; /* false: the side assigns versions and times itself, and gets no OP_STAMP */
+    /* True if the side can store the node. NULL: it can store every node. */
     bool (*fits)(const char *path, const struct migrate_node *node);
-    /* Reads everything except data and ACL. ERR_NO_NODE. */
-    void (*look)(struct migrate_side *side, struct migrate_task *task, const char *path,
-                 struct migrate_node *out);
-    /* Reads the next page of names. NULL if `look` returns all names. */
-    void (*look_further)(struct migrate_side *side, struct migrate_task *task, const char *path,
-                         struct migrate_node *out);
-    /* Reads data and ACL. */
-    void (*read)(struct migrate_side *side, struct migrate_task *task, const char *path,
-                 struct migrate_node *out);
-    /* ERR_EXISTS. ERR_FILE_TOO_BIG, ERR_INVALID, ERR_NAME_TOO_LONG: this side cannot store the node. */
-    void (*make)(struct migrate_side *side, struct migrate_task *task, const char *path,
-                 const struct migrate_node *node);
-    void (*set_data)(struct migrate_side *side, struct migrate_task *task, const char *path,
-                     const struct migrate_node *node);
-    void (*set_acl)(struct migrate_side *side, struct migrate_task *task, const char *path,
-                    const struct migrate_node *node);
-    /* Sets versions and times. NULL: the side assigns its own. ERR_UNSUPPORTED: the side cannot do this yet. */
-    void (*stamp)(struct migrate_side *side, struct migrate_task *task, const char *path,
-                  const struct migrate_node *node);
-    /* Raises the node's next sequence number from `have` to `wanted`. */
-    void (*raise)(struct migrate_side *side, struct migrate_task *task, const char *path,
-                  uint64_t have, uint64_t wanted);
-};
-
-enum migrate_step {
-    STEP_LOOK,        /* reads the node's metadata at the source */
-    STEP_NAMES,       /* reads more names of a directory whose children are being copied */
-    STEP_WAIT_MEMORY, /* waits until less data is in memory */
-    STEP_READ,        /* reads data and ACL at the source */
-    STEP_MAKE,        /* creates the node at the target */
-    STEP_LOOK_TARGET, /* the node exists at the target: compare it */
-    STEP_READ_TARGET,
-    STEP_SET_DATA,
-    STEP_SET_ACL,
-    STEP_STAMP,
-    STEP_RAISE, /* raises a directory's sequence number after all its children are created */
-};
-
-/* A node whose children are being copied. */
-struct migrate_dir {
-    SLIST_ENTRY(migrate_dir) link;
-    struct buffer from; /* source path; `to` is the target path */
-    struct buffer to;
-    struct buffer names; /* as in migrate_node */
-    size_t at;           /* offset of the next child in `names` */
-    uint64_t more_names; /* as in migrate_node; also 0 while they are being fetched */
-    size_t pending;      /* children in progress */
-    uint64_t creates;    /* next sequence number at the source */
-    uint64_t have;       /* next sequence number at the target */
+    /* Starts task->op, which ends with exactly one migrate_done, possibly from within this call. */
+    void (*start)(struct migrate_task *task);
+    /* Makes a target durable after the last node. False: reported on stderr. NULL: nothing needs saving. */
+    bool (*save)(struct migrate_side *side);
+    /* Frees the side and discards unsaved nodes. No operation may be pending. */
+    void (*free)(struct migrate_side *side);
 };
 
 /* A node that is being copied. */
 struct migrate_task {
     STAILQ_ENTRY(migrate_task) link;
     struct migration *migration;
-    /* The parent directory, or NULL for the top node. In STEP_NAMES and STEP_RAISE it is the node itself. */
-    struct migrate_dir *dir;
-    enum migrate_step step;
-    enum err err; /* result of the last operation */
-    struct buffer from;
+    struct migrate_dir *dir; /* the directory that waits for this task; NULL for the top node */
+    struct buffer from;      /* source path; `to` is the target path. Both are C strings */
     struct buffer to;
     struct migrate_node node;
     struct migrate_node there; /* the node that exists at the target */
-    bool is_known;             /* only its children have changed since it was copied */
     bool existed;
     bool changed;
     /* The connection was lost during the create: if the node exists, this task may have created it. */
     bool uncertain;
+
+    /* The current operation. */
+    struct migrate_side *side;
+    enum migrate_op op;
+    const char *path; /* `from` or `to` */
+    struct migrate_node
+        *subject; /* `node` or `there`: the node that the operation fills or writes */
+    enum err err; /* the result */
+    void (*then)(struct migrate_task *task); /* the next step, which handles the result */
+    struct {
+        uint32_t version; /* version of the data that was read so far */
+        uint64_t stage;   /* the stage for long data; 0: none */
+        uint32_t stage_parts;
+    } transfer; /* for migrate_ensemble.c, which moves long data in several requests */
 };
 
 struct migrate_counts {
@@ -146,7 +118,7 @@ struct migrate_counts {
     uint64_t same;
     uint64_t bytes;   /* data of all these nodes */
     uint64_t acls;    /* nodes among them that are not open to everybody */
-    uint64_t removed; /* nodes removed by migrate_follow */
+    uint64_t removed; /* nodes that --follow has removed */
 };
 
 /* Things that cannot be copied or need attention. Each has a row in migrate_summary.c. */
@@ -184,33 +156,40 @@ enum migrate_pass {
 };
 
 STAILQ_HEAD(migrate_tasks, migrate_task);
+SLIST_HEAD(migrate_dirs, migrate_dir);
 
 struct migration {
     struct ctl *ctl;
     struct migrate_side *source;
     struct migrate_side *target;
+    struct migrate_place place; /* the location in ZooKeeper */
+    bool has_zxid; /* --zxid or the files give the source's newest zxid, so no server is asked */
+    uint64_t zxid;
+    uint64_t stages;  /* stage ids used so far */
     const char *from; /* source path; `to` is the target path */
     const char *to;
     bool merge;
     bool dry;
     bool imports;
+    bool follows;
     enum migrate_pass pass;
-    bool without_limits; /* migrate_follow: another import follows this one */
+    bool without_limits; /* --follow: another import follows this one */
     struct migrate_counts counts;
     struct migrate_lost lost[LOST_KINDS];
     uint64_t packet_bytes_max; /* largest packet among the nodes of LOST_DEFAULTS */
-    struct migrate_seen *seen; /* nodes copied so far, with --follow; else NULL */
+    struct migrate_seen seen;  /* nodes copied so far; empty without --follow */
     struct buffer gone;        /* paths that have disappeared from the source, C strings */
     bool failed;
-    uint32_t unreachable_ms_max; /* how long ZooKeeper may be unreachable */
-    SLIST_HEAD(, migrate_dir)
-    dirs;                         /* the deepest first, so that few lists of names are in memory */
+    uint32_t unreachable_ms_max;  /* how long ZooKeeper may be unreachable */
+    struct migrate_dirs dirs;     /* the deepest first, so that few lists of names are in memory */
     struct migrate_tasks ready;   /* tasks whose operation has completed */
-    struct migrate_tasks waiting; /* tasks in STEP_WAIT_MEMORY */
+    struct migrate_tasks waiting; /* tasks that wait until less data is in memory */
     size_t in_flight;             /* number of unfinished tasks */
     uint64_t buffered_bytes;      /* node data held in memory */
     uint64_t progress_ms;
 };
+
+/* ---- migrate.c ---- */
 
 /* Copies the tree. CTL_FAILED: reported on stderr, unless a signal was the only cause. The counts
  * are always right. */
@@ -219,61 +198,59 @@ enum ctl_exit migrate_run(struct migration *migration);
 /* The source or target calls this when its operation ends. The walk continues the task later, not within this call. */
 void migrate_done(struct migrate_task *task, enum err err);
 
-/* Fails the whole copy: no new work starts. Only the first failure is reported on stderr. `path` may be NULL. */
-void migrate_fail(struct migration *migration, const char *path, const char *who, enum err err,
-                  const char *hint);
+/* True after a failure or a signal: no new work starts. */
+static inline bool migrate_is_stopped(const struct migration *migration)
+{
+    return migration->failed || migration->ctl->interrupted;
+}
+
+/* Appends a name of at most UINT16_MAX bytes to node->names. ERR_MEMORY. */
+enum err migrate_add_name(struct migrate_node *node, const void *name, size_t len);
+
+/* Returns the name at offset *at of such a list, and advances *at. */
+const char *migrate_next_name(const struct buffer *names, size_t *at, size_t *out_len);
+
+/* Converts ZooKeeper's versions and times. */
+struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ctime_ms,
+                                   int64_t mtime_ms);
 
 /* ---- migrate_follow.c ---- */
 
-/* Repeats the import, copying only changes, until the last client has left the source and
- * everything is copied, or until a signal. Writes to the target are preserved unless the source
+/* Runs migrate_run and raises the ensemble's zxid above the source's. With `follows`, repeats this for the changes
+ * until the last client has left the source, or until a signal. Writes to the target are preserved unless the source
  * changes the same node. */
-enum ctl_exit migrate_follow(struct migration *migration, struct migrate_place *place,
-                             enum ctl_exit (*move_once)(void *arg), void *arg);
-
-/* Retries migrate_place_ask for up to migration->unreachable_ms_max. */
-enum err migrate_ask_with_retries(const struct migration *migration, struct migrate_place *place,
-                                  uint64_t *out_zxid, uint64_t *out_clients);
+enum ctl_exit migrate_import(struct migration *migration);
 
 /* Records that a node is gone from the source. Its copy is removed after this import. */
 void migrate_note_gone(struct migration *migration, const char *path, size_t len);
 /* Calls migrate_note_gone for each child that the target's directory has and the source's lacks. */
-void migrate_find_gone(struct migration *migration, const struct migrate_task *task);
+void migrate_find_gone(const struct migrate_task *task);
 
-/* ---- migrate_zookeeper.c ---- */
+/* ---- the sides. A function that returns NULL has reported the error on stderr. ---- */
 
-/* `auths`: SCHEME:PROOF strings, NULL-terminated. Connects while the loop runs. Returns NULL after reporting an error
- * on stderr. */
-struct migrate_side *migrate_zookeeper_new(struct migration *migration, const char *hosts,
-                                           const char *const *auths);
-void migrate_zookeeper_free(struct migrate_side *base); /* NULL is fine */
+/* Connects to migration->place while the loop runs. `auths`: SCHEME:PROOF strings, NULL-terminated. */
+struct migrate_side *migrate_zookeeper_new(struct migration *migration, const char *const *auths);
 
-/* An upper bound for the size of the request that creates the node. */
+/* An upper bound for the size of the ZooKeeper request that creates the node. */
 uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node);
 
-/* ---- migrate_files.c ---- */
-
-/* Loads these folders (files_read) and sets *out_zxid to their newest zxid. NULL: reported on stderr. */
+/* Loads these folders (files_read) and sets migration->zxid to their newest zxid. */
 struct migrate_side *migrate_files_new(struct migration *migration, const char *folder,
-                                       const char *log_folder, uint64_t *out_zxid);
-void migrate_files_free(struct migrate_side *side); /* NULL is fine */
+                                       const char *log_folder);
 
-/* ---- migrate_snapshot.c ---- */
-
-/* Starts a snapshot in a new FOLDER/version-2; writes nothing with migration->dry. NULL: reported on stderr. */
+/* Starts a snapshot in a new FOLDER/version-2; writes nothing with migration->dry. */
 struct migrate_side *migrate_snapshot_new(struct migration *migration, const char *folder);
-/* Completes the snapshot durably; call after the last node. False: reported on stderr. */
-bool migrate_snapshot_save(struct migrate_side *side);
-/* Discards the snapshot unless it was saved. NULL is fine. */
-void migrate_snapshot_free(struct migrate_side *side);
 
-/* ---- migrate_ensemble.c ---- */
-
-/* Uses ctl->client. NULL: out of memory, already reported. */
-struct migrate_side *migrate_ensemble_new(struct migration *migration);
-void migrate_ensemble_free(struct migrate_side *side); /* no operation may be pending */
+/* Uses ctl->client. The caller copies this struct; it has no `free`. */
+extern const struct migrate_side migrate_ensemble;
 
 /* ---- migrate_summary.c ---- */
+
+/* Fails the whole copy: no new work starts. Only the first failure is reported on stderr. `path`, the name of the
+ * side and `hint` may be NULL. */
+void migrate_fail(struct migration *migration, const char *path, const char *side, enum err err,
+                  const char *hint);
+void migrate_no_memory(struct migration *migration);
 
 /* Prints progress on stderr, at most once a second. */
 void migrate_progress(struct migration *migration);
@@ -282,5 +259,5 @@ void migrate_note_loss(struct migration *migration, enum migrate_loss kind, cons
 void migrate_note_losses(struct migration *migration, const char *path,
                          const struct migrate_node *node);
 void migrate_lost_done(struct migration *migration);
-/* Prints the result on stdout. `verb`: "imported" or "exported". */
-void migrate_summary(const struct migration *migration, const char *verb);
+/* Prints the result on stdout. */
+void migrate_summary(const struct migration *migration);

@@ -18,216 +18,122 @@
 /* How long the source may be unreachable with --follow: enough for a server with a large tree to start. */
 #define UNREACHABLE_MS 600000u
 
-/* An import or export. */
-struct move {
-    struct ctl *ctl;
-    struct migration migration;
-    struct migrate_place place;
-    struct buffer path;
-    struct migrate_side *there; /* the ZooKeeper side */
-    struct migrate_side *ensemble;
-    bool imports;
-    bool has_zxid; /* from --zxid or the files */
-    uint64_t zxid;
-};
-
-/* ---- zxids ---- */
-
-/* Raises the ensemble's zxid above the source's, because a client refuses a server that is behind the last zxid it saw.
- * Runs before the first node and again at the end, because the source keeps changing. */
-static void follow_zxids(struct move *move)
+static bool take_zxid(struct migration *migration)
 {
-    struct migration *migration = &move->migration;
-    uint64_t zxid = move->zxid;
-    uint64_t clients = 0;
-    enum err err = move->has_zxid
-                       ? ERR_OK
-                       : migrate_ask_with_retries(migration, &move->place, &zxid, &clients);
-
-    if (err != ERR_OK) {
-        migrate_fail(migration, NULL, "ZooKeeper", err,
-                     err == ERR_CLOSED ? "no server answers"
-                                       : "the server does not answer srvr: add srvr to "
-                                         "4lw.commands.whitelist, or use --zxid");
-        return;
-    }
-    err = migration->dry ? ERR_OK : ctl_ask(move->ctl, REQUEST_ZXID(zxid), NULL);
-    if (err != ERR_OK) {
-        migrate_fail(migration, NULL, "the ensemble", err,
-                     err == ERR_PERM ? "only root on the unix socket of a replica may import"
-                                     : NULL);
-    }
-}
-
-/* ---- the move ---- */
-
-static bool take_zxid(struct move *move)
-{
-    const char *text = move->ctl->value[OPTION_ZXID];
+    const char *text = migration->ctl->value[OPTION_ZXID];
     char *end = NULL;
 
-    if (!move->ctl->given[OPTION_ZXID]) {
+    if (!migration->ctl->given[OPTION_ZXID]) {
         return true;
     }
-    move->has_zxid = true;
-    if (text[0] >= '0' && text[0] <= '9') {
-        move->zxid = strtoull(text, &end, 0);
-    }
-    if (end != NULL && *end == '\0' && move->zxid <= ZXID_ABOVE_MAX) {
+    migration->has_zxid = true;
+    migration->zxid = strtoull(text, &end, 0);
+    if (text[0] >= '0' && text[0] <= '9' && *end == '\0' && migration->zxid <= ZXID_ABOVE_MAX) {
         return true;
     }
-    (void)ctl_usage(move->ctl, "'%s' is not a zxid, like 0x1200000042", text);
+    (void)ctl_usage(migration->ctl, "'%s' is not a zxid, like 0x1200000042", text);
     return false;
 }
 
-/* Opens the ZooKeeper side: a running server, its files, or a new snapshot. */
-static struct migrate_side *open_zookeeper(struct move *move)
+/* Parses both locations, into migration->place and `path`. ZooKeeper's is zk://HOST:PORT/PATH or, with --files, a path
+ * that defaults to the ensemble's. */
+static enum ctl_exit take_places(struct migration *migration, const char *there, const char *here,
+                                 struct buffer *path)
 {
-    struct ctl *ctl = move->ctl;
-
-    if (!ctl->given[OPTION_FILES]) {
-        return migrate_zookeeper_new(&move->migration, (const char *)move->place.hosts.data,
-                                     ctl->list);
-    }
-    if (!move->imports) {
-        return migrate_snapshot_new(&move->migration, ctl->value[OPTION_FILES]);
-    }
-    move->has_zxid = true;
-    return migrate_files_new(&move->migration, ctl->value[OPTION_FILES],
-                             ctl->given[OPTION_LOGS] ? ctl->value[OPTION_LOGS] : NULL, &move->zxid);
-}
-
-static void close_zookeeper(struct move *move)
-{
-    if (!move->ctl->given[OPTION_FILES]) {
-        migrate_zookeeper_free(move->there);
-    } else if (move->imports) {
-        migrate_files_free(move->there);
-    } else {
-        migrate_snapshot_free(move->there);
-    }
-}
-
-/* Runs one whole import and raises the zxid. */
-static enum ctl_exit import_once(void *arg)
-{
-    struct move *move = arg;
-    struct migration *migration = &move->migration;
-    enum ctl_exit code = CTL_FAILED;
-
-    follow_zxids(move);
-    code = migration->failed ? CTL_FAILED : migrate_run(migration);
-    if (code == CTL_OK && !move->has_zxid) {
-        follow_zxids(move);
-    }
-    return migration->failed ? CTL_FAILED : code;
-}
-
-static enum ctl_exit do_move(struct move *move)
-{
-    struct migration *migration = &move->migration;
-    enum ctl_exit code = CTL_FAILED;
-
-    ctl_catch_signals(move->ctl);
-    move->ensemble = migrate_ensemble_new(migration);
-    if (move->ensemble != NULL && move->there == NULL) {
-        move->there = open_zookeeper(move);
-    }
-    if (move->ensemble != NULL && move->there != NULL) {
-        migration->source = move->imports ? move->there : move->ensemble;
-        migration->target = move->imports ? move->ensemble : move->there;
-        if (move->ctl->given[OPTION_FOLLOW]) {
-            code = migrate_follow(migration, &move->place, import_once, move);
-        } else {
-            code = move->imports ? import_once(move) : migrate_run(migration);
-        }
-        if (!move->imports && move->ctl->given[OPTION_FILES] && !migration->failed &&
-            !move->ctl->interrupted && !migrate_snapshot_save(move->there)) {
-            code = CTL_FAILED;
-        }
-        migrate_summary(migration, move->imports ? "imported" : "exported");
-    }
-    migrate_lost_done(migration);
-    close_zookeeper(move);
-    migrate_ensemble_free(move->ensemble);
-    return code;
-}
-
-/* Parses both locations. ZooKeeper's is zk://HOST:PORT/PATH or, with --files, a path that defaults to the
- * ensemble's. */
-static enum ctl_exit take_places(struct move *move, const char *there, const char *here)
-{
-    struct ctl *ctl = move->ctl;
+    struct ctl *ctl = migration->ctl;
     bool has_files = ctl->given[OPTION_FILES];
-    enum err err = ERR_OK;
 
     if (!has_files && there == NULL) {
         return ctl_usage(ctl, "which ZooKeeper? zk://HOST:PORT/PATH, or --files");
     }
-    if (ctl->given[OPTION_FOLLOW] && (has_files || ctl->given['n'])) {
+    if (migration->follows && (has_files || migration->dry)) {
         return ctl_usage(ctl,
                          "--follow needs a running ZooKeeper and cannot be used with --dry-run");
     }
-    if ((!has_files && !migrate_place_parse(ctl, there, &move->place)) || !take_zxid(move)) {
+    if ((!has_files && !migrate_place_parse(ctl, there, &migration->place)) ||
+        !take_zxid(migration)) {
         return CTL_USAGE;
     }
-    here = here != NULL ? here : has_files ? there : (const char *)move->place.path.data;
-    err = ctl_path(ctl, here != NULL ? here : "/", &move->path);
+    if (here == NULL) {
+        here = has_files ? there : (const char *)migration->place.path.data;
+    }
+    enum err err = ctl_path(ctl, here != NULL ? here : "/", path);
     if (err == ERR_OK && has_files) {
-        there = there != NULL ? there : (const char *)move->path.data;
+        there = there != NULL ? there : (const char *)path->data;
         err = path_check(there, strlen(there), NAME_BYTES_MAX);
         if (err == ERR_OK) {
-            err = buffer_printf(&move->place.path, "%s", there);
+            err = buffer_printf(&migration->place.path, "%s", there);
         }
     }
-    return err == ERR_OK ? CTL_OK : ctl_fail(ctl, here, err);
+    return ctl_end(ctl, here, err);
 }
 
-/* Checks at the start that a replica answers. False: reported on stderr, with the reason for each server. */
-static bool connect_ensemble(struct ctl *ctl, bool session)
+/* Opens both sides. The caller frees *out_zookeeper unless it is NULL. False: reported on stderr. */
+static bool open_sides(struct migration *migration, struct migrate_side **out_zookeeper)
 {
-    enum err err = ERR_OK;
+    struct ctl *ctl = migration->ctl;
+    const char *folder = ctl->value[OPTION_FILES];
 
-    if (!ctl_connect(ctl, session)) {
+    if (migration->imports && folder != NULL) {
+        /* Load the files before connecting: large ones take longer than the connection's heartbeat timeout. */
+        *out_zookeeper = migrate_files_new(migration, folder, ctl->value[OPTION_LOGS]);
+        if (*out_zookeeper == NULL) {
+            return false;
+        }
+    }
+    /* If no replica answers this first request, the error gives the reason for each server. */
+    if (!ctl_connect(ctl, /* session */ migration->imports && !migration->dry) ||
+        ctl_end(ctl, NULL, ctl_ask(ctl, REQUEST_STATUS(), NULL)) != CTL_OK) {
         return false;
     }
-    err = ctl_ask(ctl, REQUEST_STATUS(), NULL);
-    if (err != ERR_OK) {
-        (void)ctl_fail(ctl, NULL, err);
+    ctl_catch_signals(ctl);
+    if (folder == NULL) {
+        *out_zookeeper = migrate_zookeeper_new(migration, ctl->list);
+    } else if (!migration->imports) {
+        *out_zookeeper = migrate_snapshot_new(migration, folder);
     }
-    return err == ERR_OK;
+    return *out_zookeeper != NULL;
 }
 
 /* `there`: the location in ZooKeeper; `here`: the path in the ensemble. NULL: the same path as the other. */
 static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const char *here)
 {
-    struct move move = {.ctl = ctl, .imports = imports};
-    struct migration *migration = &move.migration;
-    enum ctl_exit code = take_places(&move, there, here);
+    struct migration migration = {
+        .ctl = ctl,
+        .merge = ctl->given['m'],
+        .dry = ctl->given['n'],
+        .imports = imports,
+        .follows = ctl->given[OPTION_FOLLOW],
+        .unreachable_ms_max = ctl->given[OPTION_FOLLOW] ? UNREACHABLE_MS : ctl->timeout_ms,
+        .ready = STAILQ_HEAD_INITIALIZER(migration.ready),
+        .waiting = STAILQ_HEAD_INITIALIZER(migration.waiting),
+    };
+    struct migrate_side ensemble = migrate_ensemble;
+    struct migrate_side *zookeeper = NULL;
+    struct buffer path = {0};
+    enum ctl_exit code = take_places(&migration, there, here, &path);
 
-    STAILQ_INIT(&migration->ready);
-    STAILQ_INIT(&migration->waiting);
-    SLIST_INIT(&migration->dirs);
-    migration->ctl = ctl;
-    migration->merge = ctl->given['m'];
-    migration->dry = ctl->given['n'];
-    migration->unreachable_ms_max = ctl->given[OPTION_FOLLOW] ? UNREACHABLE_MS : ctl->timeout_ms;
-    migration->imports = imports;
-    migration->from = (const char *)(imports ? move.place.path.data : move.path.data);
-    migration->to = (const char *)(imports ? move.path.data : move.place.path.data);
-    if (code == CTL_OK && imports && ctl->given[OPTION_FILES]) {
-        /* Load the files before connecting: large ones take longer than the connection's heartbeat timeout. */
-        move.there = open_zookeeper(&move);
-        code = move.there != NULL ? CTL_OK : CTL_FAILED;
-    }
-    if (code == CTL_OK && connect_ensemble(ctl, /* session */ imports && !migration->dry)) {
-        code = do_move(&move);
+    if (code == CTL_OK && open_sides(&migration, &zookeeper)) {
+        migration.source = imports ? zookeeper : &ensemble;
+        migration.target = imports ? &ensemble : zookeeper;
+        migration.from = (const char *)(imports ? migration.place.path.data : path.data);
+        migration.to = (const char *)(imports ? path.data : migration.place.path.data);
+        code = imports ? migrate_import(&migration) : migrate_run(&migration);
+        if (zookeeper->save != NULL && !migrate_is_stopped(&migration) &&
+            !zookeeper->save(zookeeper)) {
+            code = CTL_FAILED;
+        }
+        migrate_summary(&migration);
     } else if (code == CTL_OK) {
-        close_zookeeper(&move);
         code = CTL_FAILED;
     }
-    buffer_done(&move.path);
-    migrate_place_done(&move.place);
+    if (zookeeper != NULL) {
+        zookeeper->free(zookeeper);
+    }
+    migrate_lost_done(&migration);
+    buffer_done(&path);
+    buffer_done(&migration.place.hosts);
+    buffer_done(&migration.place.path);
     return code;
 }
 
@@ -238,11 +144,12 @@ static enum ctl_exit run_import(struct ctl *ctl, int argc, char **argv)
 
 static enum ctl_exit run_export(struct ctl *ctl, int argc, char **argv)
 {
-    const char *last = argc > 0 ? argv[argc - 1] : NULL;
-    bool has_files = ctl->given[OPTION_FILES];
+    const char *first = argc > 0 ? argv[0] : NULL;
 
-    return run(ctl, /* imports */ false, has_files && argc < 2 ? NULL : last,
-               has_files || argc > 1 ? argc > 0 ? argv[0] : NULL : NULL);
+    if (argc < 2 && !ctl->given[OPTION_FILES]) {
+        return run(ctl, /* imports */ false, first, NULL);
+    }
+    return run(ctl, /* imports */ false, argc > 1 ? argv[1] : NULL, first);
 }
 
 #define COMMON_OPTIONS                                                                \
@@ -281,7 +188,6 @@ const struct command command_import = {
                 {OPTION_FILES, "files", true},
                 {OPTION_LOGS, "logs", true}},
     .many = 'a',
-    .arguments_min = 0,
     .arguments_max = 2,
     .run = run_import,
 };
@@ -306,7 +212,6 @@ const struct command command_export = {
                 {'n', "dry-run", false},
                 {OPTION_FILES, "files", true}},
     .many = 'a',
-    .arguments_min = 0,
     .arguments_max = 2,
     .run = run_export,
 };

@@ -4,130 +4,70 @@
  * connection (root on a replica's Unix socket) is bound by no ACL and may set fields that no
  * ZooKeeper client can.
  */
-#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/acl.h"
 #include "fs/migrate/migrate.h"
 
 #define PIECE_BYTES (512u * KIB) /* piece size for data that is too long for one request */
 
-struct ensemble {
-    struct migrate_side side;
-    struct migration *migration;
-    uint64_t stages; /* stage ids used so far */
-};
+#define AT(task) AT_PATH((task)->path, strlen((task)->path))
 
-/* An operation of struct migrate_side, which may take several requests. */
-struct question {
-    struct ensemble *ensemble;
-    struct migrate_task *task;
-    struct migrate_node *out;
-    const char *path;                          /* owned by the task, which outlives the operation */
-    uint32_t version;                          /* version of the data that was read */
-    const struct migrate_node *node;           /* the node to write, for make and set_data */
-    void (*change)(struct question *question); /* sends the change once long data is staged */
-    uint64_t stage;                            /* 0: none */
-    uint32_t stage_parts;
-    enum err err; /* the change's error, kept while its stage is dropped */
-};
-
-#define AT(question) AT_PATH((question)->path, strlen((question)->path))
-
-static void end(struct question *question, enum err err)
+static void ask(struct migrate_task *task, Wire__Request *request, client_answer_fn *done)
 {
-    migrate_done(question->task, err);
-    free(question);
-}
-
-static struct question *question_new(struct migrate_side *side, struct migrate_task *task,
-                                     const char *path, struct migrate_node *out)
-{
-    struct question *question = calloc(1, sizeof *question);
-
-    if (question == NULL) {
-        migrate_done(task, ERR_MEMORY);
-        return NULL;
-    }
-    question->ensemble = (struct ensemble *)side;
-    question->task = task;
-    question->path = path;
-    question->out = out;
-    return question;
-}
-
-static void ask(struct question *question, Wire__Request *request, client_answer_fn *done)
-{
-    struct ctl *ctl = question->ensemble->migration->ctl;
-    struct call_options options = {.timeout_ms = ctl->timeout_ms, .done = done, .arg = question};
+    struct ctl *ctl = task->migration->ctl;
+    struct call_options options = {.timeout_ms = ctl->timeout_ms, .done = done, .arg = task};
     enum err err = ERR_OK;
 
     if (client_call(ctl->client, request, &options, &err) == NULL) {
-        end(question, err);
+        migrate_done(task, err);
     }
 }
 
-static void on_changed(void *arg, enum err err, const Wire__Answer *answer)
+/* ---- OP_LOOK and OP_LIST ---- */
+
+static client_answer_fn on_children;
+
+static void ask_children(struct migrate_task *task, uint64_t cookie)
 {
-    (void)answer;
-    end(arg, err);
-}
-
-/* ---- looking ---- */
-
-static void ask_children(struct question *question, uint64_t cookie);
-
-/* --follow compares whole directories. Otherwise one page at a time is enough. */
-static bool wants_all(const struct question *question)
-{
-    return question->ensemble->migration->seen != NULL;
+    task->subject->more_names = 0;
+    ask(task, REQUEST_CHILDREN(AT(task), .cookie = cookie, .bytes_max = READDIR_BYTES_MAX),
+        on_children);
 }
 
 static void on_children(void *arg, enum err err, const Wire__Answer *answer)
 {
-    struct question *question = arg;
+    struct migrate_task *task = arg;
     uint64_t cookie = 0;
 
     for (size_t i = 0; err == ERR_OK && i < answer->n_entries; i++) {
         const Wire__Entry *entry = answer->entries[i];
-        err = buffer_append_be16(&question->out->names, (uint16_t)entry->name.len);
-        if (err == ERR_OK) {
-            err = buffer_append(&question->out->names, entry->name.data, entry->name.len);
-        }
+        err = migrate_add_name(task->subject, entry->name.data, entry->name.len);
         cookie = entry->cookie;
     }
-    if (err == ERR_OK && !answer->end && answer->n_entries == 0) {
-        err = ERR_MALFORMED; /* The listing would never end. */
-    }
-    if (err == ERR_OK && !answer->end && !wants_all(question)) {
-        question->out->more_names = cookie;
-        end(question, ERR_OK);
-    } else if (err != ERR_OK || answer->end) {
-        end(question, err);
+    if (err != ERR_OK || answer->end) {
+        migrate_done(task, err);
+    } else if (answer->n_entries == 0) {
+        migrate_done(task, ERR_MALFORMED); /* The listing would never end. */
+    } else if (task->migration->follows) {
+        ask_children(task, cookie); /* --follow compares whole directories. */
     } else {
-        ask_children(question, cookie);
+        task->subject->more_names = cookie;
+        migrate_done(task, ERR_OK);
     }
-}
-
-static void ask_children(struct question *question, uint64_t cookie)
-{
-    ask(question, REQUEST_CHILDREN(AT(question), .cookie = cookie, .bytes_max = READDIR_BYTES_MAX),
-        on_children);
 }
 
 static void on_looked(void *arg, enum err err, const Wire__Answer *answer)
 {
-    struct question *question = arg;
-    struct migrate_node *out = question->out;
+    struct migrate_task *task = arg;
 
-    if (err == ERR_OK && answer->attr == NULL) {
-        err = ERR_MALFORMED;
-    }
-    if (err != ERR_OK) {
-        end(question, err);
+    if (err != ERR_OK || answer->attr == NULL) {
+        migrate_done(task, err != ERR_OK ? err : ERR_MALFORMED);
         return;
     }
     const Wire__Attr *attr = answer->attr;
+    struct migrate_node *out = task->subject;
     out->data_bytes = attr->data_bytes;
     out->creates = ((uint64_t)attr->cversion + attr->children) / 2;
     out->ttl_ms = attr->ttl_ms;
@@ -142,41 +82,19 @@ static void on_looked(void *arg, enum err err, const Wire__Answer *answer)
     out->special = attr->kind != WIRE__KIND__KIND_PLAIN && attr->kind != WIRE__KIND__KIND_FILE &&
                    attr->kind != WIRE__KIND__KIND_DIR;
     if (attr->children > 0) {
-        ask_children(question, 0);
+        ask_children(task, 0);
     } else {
-        end(question, ERR_OK);
+        migrate_done(task, ERR_OK);
     }
 }
 
-static void look(struct migrate_side *side, struct migrate_task *task, const char *path,
-                 struct migrate_node *out)
-{
-    struct question *question = question_new(side, task, path, out);
-
-    if (question != NULL) {
-        ask(question, REQUEST_LOOKUP(AT(question)), on_looked);
-    }
-}
-
-static void look_further(struct migrate_side *side, struct migrate_task *task, const char *path,
-                         struct migrate_node *out)
-{
-    struct question *question = question_new(side, task, path, out);
-    uint64_t cookie = out->more_names;
-
-    out->more_names = 0;
-    if (question != NULL) {
-        ask_children(question, cookie);
-    }
-}
-
-/* ---- reading ---- */
+/* ---- OP_READ ---- */
 
 /* Leaves the ACL empty if the node's mode governs ZooKeeper clients. The root is always open to them. */
 static void on_acl(void *arg, enum err err, const Wire__Answer *answer)
 {
-    struct question *question = arg;
-    struct buffer *acl = &question->out->acl;
+    struct migrate_task *task = arg;
+    struct buffer *acl = &task->subject->acl;
 
     buffer_clear(acl);
     if (err == ERR_OK && answer != NULL) {
@@ -187,61 +105,155 @@ static void on_acl(void *arg, enum err err, const Wire__Answer *answer)
             err = buffer_append(acl, answer->acl.data, answer->acl.len);
         }
     }
-    end(question, err);
+    migrate_done(task, err);
 }
 
-static void ask_data(struct question *question);
+static client_answer_fn on_data;
+
+static void ask_data(struct migrate_task *task)
+{
+    ask(task,
+        REQUEST_DATA(AT(task), .offset = task->subject->data.len, .bytes_max = FILE_BYTES_MAX),
+        on_data);
+}
 
 /* Long data takes several answers. The read restarts if the node is written meanwhile. */
 static void on_data(void *arg, enum err err, const Wire__Answer *answer)
 {
-    struct question *question = arg;
-    struct buffer *data = &question->out->data;
+    struct migrate_task *task = arg;
+    struct buffer *data = &task->subject->data;
 
-    if (err == ERR_OK && answer->attr == NULL) {
-        err = ERR_MALFORMED;
-    }
-    if (err == ERR_OK && data->len > 0 && answer->attr->version != question->version) {
-        buffer_clear(data);
-        ask_data(question);
+    if (err != ERR_OK || answer->attr == NULL) {
+        migrate_done(task, err != ERR_OK ? err : ERR_MALFORMED);
         return;
     }
-    if (err == ERR_OK) {
-        question->version = answer->attr->version;
-        question->out->null_data = answer->attr->null_data;
-        err = buffer_append(data, answer->data.data, answer->data.len);
+    if (data->len > 0 && answer->attr->version != task->transfer.version) {
+        buffer_clear(data);
+        ask_data(task);
+        return;
     }
-    if (err == ERR_OK && answer->data.len == 0 && data->len < answer->attr->data_bytes) {
-        err = ERR_MALFORMED; /* The read would never end. */
-    }
+    task->transfer.version = answer->attr->version;
+    task->subject->null_data = answer->attr->null_data;
+    err = buffer_append(data, answer->data.data, answer->data.len);
     if (err != ERR_OK) {
-        end(question, err);
-    } else if (data->len < answer->attr->data_bytes) {
-        ask_data(question);
+        migrate_done(task, err);
+    } else if (data->len >= answer->attr->data_bytes) {
+        ask(task, REQUEST_XATTRS(AT(task)), on_acl);
+    } else if (answer->data.len == 0) {
+        migrate_done(task, ERR_MALFORMED); /* The read would never end. */
     } else {
-        ask(question, REQUEST_XATTRS(AT(question)), on_acl);
+        ask_data(task);
     }
 }
 
-static void ask_data(struct question *question)
+/* ---- changes ---- */
+
+/* Ends the operation. If a stage was dropped successfully, task->err holds the error of its change. */
+static void on_changed(void *arg, enum err err, const Wire__Answer *answer)
 {
-    ask(question,
-        REQUEST_DATA(AT(question), .offset = question->out->data.len, .bytes_max = FILE_BYTES_MAX),
-        on_data);
+    struct migrate_task *task = arg;
+
+    (void)answer;
+    migrate_done(task, err != ERR_OK ? err : task->err);
 }
 
-static void read_node(struct migrate_side *side, struct migrate_task *task, const char *path,
-                      struct migrate_node *out)
+static void on_written(void *arg, enum err err, const Wire__Answer *answer)
 {
-    struct question *question = question_new(side, task, path, out);
+    struct migrate_task *task = arg;
 
-    if (question != NULL) {
-        buffer_clear(&out->data);
-        ask_data(question);
+    (void)answer;
+    if (err == ERR_OK || task->transfer.stage == 0) {
+        migrate_done(task, err);
+        return;
+    }
+    task->err = err;
+    ask(task, REQUEST_STAGE(task->transfer.stage, .drop = true), on_changed);
+}
+
+static client_answer_fn on_staged;
+
+/* For OP_MAKE and OP_SET_DATA. Sends the next piece of long data or, after the last piece, the change. */
+static void send_data(struct migrate_task *task)
+{
+    const struct migrate_node *node = task->subject;
+    uint64_t stage = task->transfer.stage;
+    uint32_t parts = task->transfer.stage_parts;
+    size_t sent = (size_t)parts * PIECE_BYTES;
+    ProtobufCBinaryData data = wire_bytes(node->data.data, stage == 0 ? node->data.len : 0);
+
+    if (stage != 0 && sent < node->data.len) {
+        data = wire_bytes(node->data.data + sent, MIN(node->data.len - sent, PIECE_BYTES));
+        ask(task, REQUEST_STAGE(stage, .part = parts, .append = data), on_staged);
+    } else if (task->op == OP_MAKE) {
+        ask(task,
+            REQUEST_CREATE(AT(task), .kind = WIRE__KIND__KIND_PLAIN, .mode = PLAIN_MODE,
+                           .data = data, .stage = stage, .stage_parts = parts,
+                           .null_data = node->null_data, .container = node->container,
+                           .ttl_ms = node->ttl_ms,
+                           .acl = wire_bytes(node->acl.data, node->acl.len)),
+            on_written);
+    } else {
+        ask(task,
+            REQUEST_WRITE(AT(task), .truncate = true, .append = data, .stage = stage,
+                          .stage_parts = parts, .null_data = node->null_data),
+            on_written);
     }
 }
 
-/* ---- changing ---- */
+static void on_staged(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct migrate_task *task = arg;
+
+    (void)answer;
+    task->transfer.stage_parts++;
+    if (err == ERR_OK) {
+        send_data(task);
+    } else {
+        migrate_done(task, err);
+    }
+}
+
+/* ---- the side ---- */
+
+static void start(struct migrate_task *task)
+{
+    struct migrate_node *node = task->subject;
+
+    switch (task->op) {
+    case OP_LOOK:
+        ask(task, REQUEST_LOOKUP(AT(task)), on_looked);
+        break;
+    case OP_LIST:
+        ask_children(task, node->more_names);
+        break;
+    case OP_READ:
+        buffer_clear(&node->data);
+        ask_data(task);
+        break;
+    case OP_MAKE:
+    case OP_SET_DATA:
+        task->transfer.stage = node->data.len > FILE_BYTES_MAX ? ++task->migration->stages : 0;
+        task->transfer.stage_parts = 0;
+        send_data(task);
+        break;
+    case OP_SET_ACL:
+        ask(task,
+            REQUEST_SETATTR(AT(task), .set_acl = true,
+                            .acl = wire_bytes(node->acl.data, node->acl.len)),
+            on_changed);
+        break;
+    case OP_STAMP:
+        ask(task,
+            REQUEST_STAMP(AT(task), .version = node->stamp.version,
+                          .aversion = node->stamp.aversion, .birth_ns = node->stamp.birth_ns,
+                          .mtime_ns = node->stamp.mtime_ns),
+            on_changed);
+        break;
+    case OP_RAISE:
+        ask(task, REQUEST_SETATTR(AT(task), .creates_min = node->creates), on_changed);
+        break;
+    }
+}
 
 static bool fits(const char *path, const struct migrate_node *node)
 {
@@ -249,183 +261,10 @@ static bool fits(const char *path, const struct migrate_node *node)
     return node->data.len <= FILE_BYTES_LIMIT;
 }
 
-/* The data to send inline with the change; empty if it was staged. */
-static ProtobufCBinaryData short_data(const struct question *question)
-{
-    const struct buffer *data = &question->node->data;
-
-    return question->stage != 0 ? wire_bytes(NULL, 0) : wire_bytes(data->data, data->len);
-}
-
-static void on_dropped(void *arg, enum err err, const Wire__Answer *answer)
-{
-    struct question *question = arg;
-
-    (void)answer;
-    end(question, err == ERR_OK ? question->err : err);
-}
-
-static void on_written(void *arg, enum err err, const Wire__Answer *answer)
-{
-    struct question *question = arg;
-
-    (void)answer;
-    if (err == ERR_OK || question->stage == 0) {
-        end(question, err);
-        return;
-    }
-    question->err = err;
-    ask(question, REQUEST_STAGE(question->stage, .drop = true), on_dropped);
-}
-
-static void make_node(struct question *question)
-{
-    const struct migrate_node *node = question->node;
-
-    ask(question,
-        REQUEST_CREATE(AT(question), .kind = WIRE__KIND__KIND_PLAIN, .mode = PLAIN_MODE,
-                       .data = short_data(question), .stage = question->stage,
-                       .stage_parts = question->stage_parts, .null_data = node->null_data,
-                       .container = node->container, .ttl_ms = node->ttl_ms,
-                       .acl = wire_bytes(node->acl.data, node->acl.len)),
-        on_written);
-}
-
-static void write_data(struct question *question)
-{
-    ask(question,
-        REQUEST_WRITE(AT(question), .truncate = true, .append = short_data(question),
-                      .stage = question->stage, .stage_parts = question->stage_parts,
-                      .null_data = question->node->null_data),
-        on_written);
-}
-
-static void on_staged(void *arg, enum err err, const Wire__Answer *answer);
-
-/* Sends the next piece of long data or, after the last piece, the change. */
-static void send_data(struct question *question)
-{
-    const struct buffer *data = &question->node->data;
-    size_t sent = (size_t)question->stage_parts * PIECE_BYTES;
-
-    if (data->len <= FILE_BYTES_MAX || sent >= data->len) {
-        question->change(question);
-        return;
-    }
-    if (question->stage == 0) {
-        question->stage = ++question->ensemble->stages;
-    }
-    ask(question,
-        REQUEST_STAGE(question->stage, .part = question->stage_parts,
-                      .append = wire_bytes(data->data + sent, data->len - sent < PIECE_BYTES
-                                                                  ? data->len - sent
-                                                                  : PIECE_BYTES)),
-        on_staged);
-}
-
-static void on_staged(void *arg, enum err err, const Wire__Answer *answer)
-{
-    struct question *question = arg;
-
-    (void)answer;
-    question->stage_parts++;
-    if (err == ERR_OK) {
-        send_data(question);
-    } else {
-        end(question, err);
-    }
-}
-
-static void make(struct migrate_side *side, struct migrate_task *task, const char *path,
-                 const struct migrate_node *node)
-{
-    struct question *question = question_new(side, task, path, NULL);
-
-    if (question != NULL) {
-        question->node = node;
-        question->change = make_node;
-        send_data(question);
-    }
-}
-
-static void set_data(struct migrate_side *side, struct migrate_task *task, const char *path,
-                     const struct migrate_node *node)
-{
-    struct question *question = question_new(side, task, path, NULL);
-
-    if (question != NULL) {
-        question->node = node;
-        question->change = write_data;
-        send_data(question);
-    }
-}
-
-static void set_acl(struct migrate_side *side, struct migrate_task *task, const char *path,
-                    const struct migrate_node *node)
-{
-    struct question *question = question_new(side, task, path, NULL);
-
-    if (question != NULL) {
-        ask(question,
-            REQUEST_SETATTR(AT(question), .set_acl = true,
-                            .acl = wire_bytes(node->acl.data, node->acl.len)),
-            on_changed);
-    }
-}
-
-static void stamp(struct migrate_side *side, struct migrate_task *task, const char *path,
-                  const struct migrate_node *node)
-{
-    struct question *question = question_new(side, task, path, NULL);
-
-    if (question != NULL) {
-        ask(question,
-            REQUEST_STAMP(AT(question), .version = node->stamp.version,
-                          .aversion = node->stamp.aversion, .birth_ns = node->stamp.birth_ns,
-                          .mtime_ns = node->stamp.mtime_ns),
-            on_changed);
-    }
-}
-
-static void raise_numbers(struct migrate_side *side, struct migrate_task *task, const char *path,
-                          uint64_t have, uint64_t wanted)
-{
-    struct question *question = question_new(side, task, path, NULL);
-
-    (void)have; /* The ensemble knows the current number. */
-    if (question != NULL) {
-        ask(question, REQUEST_SETATTR(AT(question), .creates_min = wanted), on_changed);
-    }
-}
-
-/* ---- the side ---- */
-
-struct migrate_side *migrate_ensemble_new(struct migration *migration)
-{
-    struct ensemble *ensemble = calloc(1, sizeof *ensemble);
-
-    if (ensemble == NULL) {
-        migrate_fail(migration, NULL, NULL, ERR_MEMORY, NULL);
-        return NULL;
-    }
-    ensemble->migration = migration;
-    ensemble->side = (struct migrate_side){
-        .name = "the ensemble",
-        .path_bytes_max = PATH_BYTES_MAX,
-        .fits = fits,
-        .look = look,
-        .look_further = look_further,
-        .read = read_node,
-        .make = make,
-        .set_data = set_data,
-        .set_acl = set_acl,
-        .stamp = stamp,
-        .raise = raise_numbers,
-    };
-    return &ensemble->side;
-}
-
-void migrate_ensemble_free(struct migrate_side *side)
-{
-    free((struct ensemble *)side);
-}
+const struct migrate_side migrate_ensemble = {
+    .name = "the ensemble",
+    .path_bytes_max = PATH_BYTES_MAX,
+    .has_stamps = true,
+    .fits = fits,
+    .start = start,
+};

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl import --follow: repeats the import until the source has no clients left.
+ * Runs an import and raises the zxid. With --follow, repeats both until the source has no clients left.
  *
  * Each import copies the changes since the previous one and records the paths that have disappeared
  * from the source. These are removed between imports, children first. A node that another client
  * has created below them is kept, with its ancestors.
  */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
 #include "fs/ctl/list.h"
 #include "fs/migrate/migrate.h"
-#include "fs/migrate/migrate_seen.h"
 
 #define PAUSE_MS   1000u
 #define SESSION_MS 40000u /* the longest timeout that a ZooKeeper server allows by default */
@@ -20,43 +20,46 @@
 
 /* ---- nodes removed from the source ---- */
 
+static bool is_copied(const struct migration *migration, const void *path, size_t len)
+{
+    return migrate_seen_has(&migration->seen, migrate_hash_path(path, len));
+}
+
 void migrate_note_gone(struct migration *migration, const char *path, size_t len)
 {
-    if (migration->seen != NULL &&
-        migrate_seen_has(migration->seen, migrate_hash_path(path, len)) &&
+    if (is_copied(migration, path, len) &&
         buffer_append(&migration->gone, path, len + 1) != ERR_OK) {
-        migrate_fail(migration, NULL, NULL, ERR_MEMORY, NULL);
+        migrate_no_memory(migration);
     }
 }
 
-void migrate_find_gone(struct migration *migration, const struct migrate_task *task)
+void migrate_find_gone(const struct migrate_task *task)
 {
-    const struct buffer *there = &task->there.names;
-    const struct buffer *names = &task->node.names;
-    struct migrate_seen *now = migrate_seen_new();
-    const char *from = (const char *)task->from.data;
+    const char *from = task->from.len > 1 ? (const char *)task->from.data : "";
+    struct migrate_seen at_source = {0};
     struct buffer path = {0};
-    bool is_whole = now != NULL;
+    bool has_memory = true;
 
-    for (size_t at = 0; at < names->len && is_whole; at += 2 + get_be16(names->data + at)) {
-        const char *name = (const char *)names->data + at + 2;
-        is_whole = migrate_seen_add(now, migrate_hash_path(name, get_be16(names->data + at)));
+    if (!task->migration->follows) {
+        return;
     }
-    for (size_t at = 0; at < there->len && is_whole; at += 2 + get_be16(there->data + at)) {
-        const char *name = (const char *)there->data + at + 2;
-        size_t len = get_be16(there->data + at);
-        if (!migrate_seen_has(now, migrate_hash_path(name, len))) {
+    for (size_t at = 0, len = 0; at < task->node.names.len && has_memory;) {
+        const char *name = migrate_next_name(&task->node.names, &at, &len);
+        has_memory = migrate_seen_add(&at_source, migrate_hash_path(name, len));
+    }
+    for (size_t at = 0, len = 0; at < task->there.names.len && has_memory;) {
+        const char *name = migrate_next_name(&task->there.names, &at, &len);
+        if (!migrate_seen_has(&at_source, migrate_hash_path(name, len))) {
             buffer_clear(&path);
-            is_whole = buffer_printf(&path, "%s/%.*s", task->from.len > 1 ? from : "", (int)len,
-                                     name) == ERR_OK;
-            migrate_note_gone(migration, (const char *)path.data, path.len);
+            has_memory = buffer_printf(&path, "%s/%.*s", from, (int)len, name) == ERR_OK;
+            migrate_note_gone(task->migration, (const char *)path.data, path.len);
         }
     }
-    if (!is_whole) {
-        migrate_fail(migration, NULL, NULL, ERR_MEMORY, NULL);
+    if (!has_memory) {
+        migrate_no_memory(task->migration);
     }
     buffer_done(&path);
-    migrate_seen_free(now);
+    free(at_source.slots);
 }
 
 /* Removes the copied nodes at and below the target's `path`; `source` is the matching source path. Both buffers are
@@ -77,9 +80,7 @@ static enum err remove_copied(struct migration *migration, struct buffer *path,
         if (err == ERR_OK) {
             err = buffer_printf(source, "/%.*s", (int)child->name_len, (const char *)child->name);
         }
-        if (err == ERR_OK &&
-            migrate_seen_has(migration->seen,
-                             migrate_hash_path((const char *)source->data, source->len))) {
+        if (err == ERR_OK && is_copied(migration, source->data, source->len)) {
             err = remove_copied(migration, path, source, depth + 1);
         }
         path->len = path_len;
@@ -90,7 +91,7 @@ static enum err remove_copied(struct migration *migration, struct buffer *path,
         err = ctl_ask(migration->ctl, REQUEST_REMOVE(AT_PATH(path->data, path->len)), NULL);
         migration->counts.removed += err == ERR_OK ? 1 : 0;
         /* Forget the path, so that a node that a client recreates at the target is kept. */
-        migrate_seen_drop(migration->seen,
+        migrate_seen_drop(&migration->seen,
                           migrate_hash_path((const char *)source->data, source->len));
     }
     return err == ERR_NO_NODE || err == ERR_NOT_EMPTY ? ERR_OK : err;
@@ -102,8 +103,7 @@ static void remove_gone(struct migration *migration)
     struct buffer path = {0};
     struct buffer source = {0};
 
-    for (size_t at = 0;
-         at < migration->gone.len && !migration->failed && !migration->ctl->interrupted;) {
+    for (size_t at = 0; at < migration->gone.len && !migrate_is_stopped(migration);) {
         const char *gone = (const char *)migration->gone.data + at;
         buffer_clear(&path);
         buffer_clear(&source);
@@ -125,7 +125,7 @@ static void remove_gone(struct migration *migration)
     buffer_done(&source);
 }
 
-/* ---- one import after the other ---- */
+/* ---- the servers of the source ---- */
 
 static void on_timer(uv_timer_t *timer)
 {
@@ -154,12 +154,12 @@ static void wait_a_little(const struct migration *migration)
     }
 }
 
-enum err migrate_ask_with_retries(const struct migration *migration, struct migrate_place *place,
-                                  uint64_t *out_zxid, uint64_t *out_clients)
+/* Retries migrate_place_ask for up to migration->unreachable_ms_max. */
+static enum err ask_servers(struct migration *migration)
 {
     uint64_t end_ms = clock_monotonic_ms() + migration->unreachable_ms_max;
     uint32_t timeout_ms = migration->ctl->timeout_ms;
-    enum err err = migrate_place_ask(place, timeout_ms, out_zxid, out_clients);
+    enum err err = migrate_place_ask(&migration->place, timeout_ms);
 
     if (err == ERR_CLOSED && migration->unreachable_ms_max > timeout_ms) {
         (void)fprintf(stderr,
@@ -167,77 +167,100 @@ enum err migrate_ask_with_retries(const struct migration *migration, struct migr
     }
     while (err == ERR_CLOSED && clock_monotonic_ms() < end_ms && !migration->ctl->interrupted) {
         wait_a_little(migration);
-        err = migrate_place_ask(place, timeout_ms, out_zxid, out_clients);
+        err = migrate_place_ask(&migration->place, timeout_ms);
     }
     return err;
-}
-
-static uint64_t changes(const struct migration *migration)
-{
-    return migration->counts.nodes + migration->counts.changed + migration->counts.removed;
 }
 
 /* Counts the source's clients, without this import's `own` connections. Returns at least 1 if the source does not
  * answer. It also does so for one session timeout after a server has started or stopped, because clients may still
  * reconnect. */
-static uint64_t clients_of(const struct migration *migration, struct migrate_place *place,
-                           uint64_t own)
+static uint64_t count_clients(struct migration *migration, uint64_t own)
 {
-    uint64_t zxid = 0;
-    uint64_t clients = 0;
+    struct migrate_place *place = &migration->place;
 
-    if (migrate_ask_with_retries(migration, place, &zxid, &clients) != ERR_OK) {
+    if (ask_servers(migration) != ERR_OK) {
         return 1;
     }
-    clients -= clients > own ? own : clients;
-    if (place->disturbed_ms != 0 && clock_monotonic_ms() - place->disturbed_ms < SESSION_MS) {
-        if (clients == 0 && place->reported_ms != place->disturbed_ms) {
-            place->reported_ms = place->disturbed_ms;
-            (void)fprintf(stderr,
-                          "quorumctl: import: a server of the source started or stopped; waiting "
-                          "%u s for its clients to reconnect\n",
-                          SESSION_MS / 1000);
-        }
-        return clients > 0 ? clients : 1;
+    if (place->clients > own) {
+        return place->clients - own;
     }
-    return clients;
+    if (place->disturbed_ms == 0 || clock_monotonic_ms() - place->disturbed_ms >= SESSION_MS) {
+        return 0;
+    }
+    if (place->reported_ms != place->disturbed_ms) {
+        place->reported_ms = place->disturbed_ms;
+        (void)fprintf(stderr,
+                      "quorumctl: import: a server of the source started or stopped; waiting "
+                      "%u s for its clients to reconnect\n",
+                      SESSION_MS / 1000);
+    }
+    return 1;
 }
 
-enum ctl_exit migrate_follow(struct migration *migration, struct migrate_place *place,
-                             enum ctl_exit (*move_once)(void *arg), void *arg)
+/* ---- imports ---- */
+
+/* Raises the ensemble's zxid above the source's: a client refuses a server that is behind the last zxid it saw. */
+static void raise_zxid(struct migration *migration)
 {
+    enum err err = migration->has_zxid ? ERR_OK : ask_servers(migration);
+
+    if (err != ERR_OK) {
+        migrate_fail(migration, NULL, "ZooKeeper", err,
+                     err == ERR_CLOSED ? "no server answers"
+                                       : "the server does not answer srvr: add srvr to "
+                                         "4lw.commands.whitelist, or use --zxid");
+        return;
+    }
+    uint64_t zxid = migration->has_zxid ? migration->zxid : migration->place.zxid;
+    err = migration->dry ? ERR_OK : ctl_ask(migration->ctl, REQUEST_ZXID(zxid), NULL);
+    if (err != ERR_OK) {
+        migrate_fail(migration, NULL, "the ensemble", err,
+                     err == ERR_PERM ? "only root on the unix socket of a replica may import"
+                                     : NULL);
+    }
+}
+
+static enum ctl_exit import_once(struct migration *migration)
+{
+    raise_zxid(migration);
+    enum ctl_exit code = migration->failed ? CTL_FAILED : migrate_run(migration);
+    if (code == CTL_OK && !migration->has_zxid) {
+        raise_zxid(migration); /* The source may have changed meanwhile. */
+    }
+    return migration->failed ? CTL_FAILED : code;
+}
+
+enum ctl_exit migrate_import(struct migration *migration)
+{
+    const struct migrate_counts *counts = &migration->counts;
     enum ctl_exit code = CTL_FAILED;
     uint64_t clients = 1;
-    uint64_t own = 0; /* connections of this import; the first pass opens one */
 
-    migration->seen = migrate_seen_new();
-    if (migration->seen == NULL) {
-        migrate_fail(migration, NULL, NULL, ERR_MEMORY, NULL);
-        return CTL_FAILED;
+    if (!migration->follows) {
+        return import_once(migration);
     }
-    /* The last import is the one that starts after the last client has left, so it has all writes. */
-    while (!migration->failed && !migration->ctl->interrupted && clients > 0) {
+    /* The last import starts after the last client has left, so it has all writes. From the first import on, one of
+     * the source's connections is our own. */
+    for (uint64_t own = 0; !migrate_is_stopped(migration) && clients > 0; own = 1) {
         if (own > 0) {
             wait_a_little(migration);
         }
-        uint64_t before = changes(migration);
-        clients = clients_of(migration, place, own);
+        uint64_t changes = counts->nodes + counts->changed + counts->removed;
+        clients = count_clients(migration, own);
         migration->without_limits = clients > 0; /* Clients may still exceed the limits. */
         migrate_lost_done(migration);            /* Each import finds the losses again. */
-        code = move_once(arg);
-        own = 1;
+        code = import_once(migration);
         remove_gone(migration);
         migration->merge = true;
-        if (changes(migration) != before) {
+        if (counts->nodes + counts->changed + counts->removed != changes) {
             (void)fprintf(stderr,
                           "quorumctl: import: %" PRIu64 " new, %" PRIu64 " changed, %" PRIu64
                           " removed; the source has %" PRIu64 " clients\n",
-                          migration->counts.nodes, migration->counts.changed,
-                          migration->counts.removed, clients);
+                          counts->nodes, counts->changed, counts->removed, clients);
         }
     }
-    migrate_seen_free(migration->seen);
-    migration->seen = NULL;
+    free(migration->seen.slots);
     buffer_done(&migration->gone);
-    return migration->failed || migration->ctl->interrupted ? CTL_FAILED : code;
+    return migrate_is_stopped(migration) ? CTL_FAILED : code;
 }

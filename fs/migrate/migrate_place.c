@@ -5,6 +5,7 @@
 #include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/time.h>
 #include <unistd.h>
@@ -18,17 +19,11 @@
 #define PORT         2181u
 #define ANSWER_BYTES 4096u
 
-static bool is_place(const char *argument)
-{
-    return strncmp(argument, SCHEME, sizeof SCHEME - 1) == 0;
-}
-
 /* Parses the next host and port. False: an invalid address, or the end of the list (*at is NULL). */
 static bool next_host(const char **at, char host[256], uint16_t *out_port)
 {
     char word[256];
-    const char *comma = *at != NULL ? strchr(*at, ',') : NULL;
-    size_t len = *at == NULL ? 0 : comma != NULL ? (size_t)(comma - *at) : strlen(*at);
+    size_t len = *at != NULL ? strcspn(*at, ",") : 0;
 
     if (len == 0 || len >= sizeof word) {
         return false;
@@ -38,7 +33,7 @@ static bool next_host(const char **at, char host[256], uint16_t *out_port)
     if (parse_address(word, PORT, host, 256, out_port) != ERR_OK || *out_port == 0) {
         return false;
     }
-    *at = comma != NULL ? comma + 1 : NULL;
+    *at = (*at)[len] == ',' ? *at + len + 1 : NULL;
     return true;
 }
 
@@ -61,32 +56,20 @@ static enum err add_hosts(const char *text, struct buffer *out)
 
 bool migrate_place_parse(const struct ctl *ctl, const char *argument, struct migrate_place *out)
 {
-    const char *rest = argument + (is_place(argument) ? sizeof SCHEME - 1 : 0);
-    const char *slash = strchr(rest, '/');
-    size_t hosts_len = slash != NULL ? (size_t)(slash - rest) : strlen(rest);
-    struct buffer hosts = {0};
-    enum err err = buffer_printf(&hosts, "%.*s", (int)hosts_len, rest);
+    const char *rest =
+        strncmp(argument, SCHEME, strlen(SCHEME)) == 0 ? argument + strlen(SCHEME) : "";
+    size_t hosts_len = strcspn(rest, "/");
+    const char *path = rest[hosts_len] == '/' ? rest + hosts_len : "/";
+    char *hosts = strndup(rest, hosts_len);
+    bool is_valid = hosts != NULL && add_hosts(hosts, &out->hosts) == ERR_OK &&
+                    path_check(path, strlen(path), NAME_BYTES_MAX) == ERR_OK &&
+                    buffer_printf(&out->path, "%s", path) == ERR_OK;
 
-    if (err == ERR_OK) {
-        err = add_hosts((const char *)hosts.data, &out->hosts);
+    free(hosts);
+    if (!is_valid) {
+        (void)ctl_usage(ctl, "'%s' is not zk://HOST:PORT[,HOST:PORT]/PATH", argument);
     }
-    if (err == ERR_OK) {
-        err = buffer_printf(&out->path, "%s", slash != NULL ? slash : "/");
-    }
-    buffer_done(&hosts);
-    if (err == ERR_OK &&
-        path_check((const char *)out->path.data, out->path.len, NAME_BYTES_MAX) == ERR_OK &&
-        is_place(argument)) {
-        return true;
-    }
-    (void)ctl_usage(ctl, "'%s' is not zk://HOST:PORT[,HOST:PORT]/PATH", argument);
-    return false;
-}
-
-void migrate_place_done(struct migrate_place *place)
-{
-    buffer_done(&place->hosts);
-    buffer_done(&place->path);
+    return is_valid;
 }
 
 /* ---- the newest zxid ---- */
@@ -117,18 +100,23 @@ static int connect_to(const char *host, uint16_t port, uint32_t timeout_ms)
     return fd;
 }
 
-/* Sends a four-letter word and reads the answer until EOF, as a C string. */
-static bool ask(int fd, const char *word, char answer[ANSWER_BYTES])
+/* Sends srvr and reads the answer until EOF, as a C string. False: no answer, or the server is still starting. */
+static bool ask(const char *host, uint16_t port, uint32_t timeout_ms, char answer[ANSWER_BYTES])
 {
+    int fd = connect_to(host, port, timeout_ms);
     size_t len = 0;
-    ssize_t count = send(fd, word, strlen(word), MSG_NOSIGNAL);
 
+    if (fd < 0) {
+        return false;
+    }
+    ssize_t count = send(fd, "srvr", 4, MSG_NOSIGNAL);
     while (count > 0 && len + 1 < ANSWER_BYTES) {
         count = recv(fd, answer + len, ANSWER_BYTES - 1 - len, 0);
         len += count > 0 ? (size_t)count : 0;
     }
+    (void)close(fd);
     answer[len] = '\0';
-    return count >= 0;
+    return count >= 0 && answer[0] != '\0' && strstr(answer, "not currently serving") == NULL;
 }
 
 /* `Zxid: 0x100000002` */
@@ -152,14 +140,6 @@ static uint64_t find_number(const char *answer, const char *word)
     return at != NULL ? strtoull(at + strlen(word), NULL, 10) : 0;
 }
 
-/* `Connections: 3` means two clients and this query. */
-static uint64_t find_clients(const char *answer)
-{
-    uint64_t count = find_number(answer, "Connections: ");
-
-    return count > 0 ? count - 1 : 0;
-}
-
 /* Detects a server that appears, disappears or restarts (its count of packets drops). `answer` NULL: no answer. */
 static void note_server(struct migrate_place *place, size_t i, const char *answer)
 {
@@ -175,40 +155,30 @@ static void note_server(struct migrate_place *place, size_t i, const char *answe
     place->received[i] = received;
 }
 
-enum err migrate_place_ask(struct migrate_place *place, uint32_t timeout_ms, uint64_t *out_zxid,
-                           uint64_t *out_clients)
+enum err migrate_place_ask(struct migrate_place *place, uint32_t timeout_ms)
 {
     const char *at = (const char *)place->hosts.data;
     char host[256];
     uint16_t port = 0;
-    bool answered = false;
-    bool has_zxid = false;
+    enum err err = ERR_CLOSED;
 
-    *out_zxid = 0;
-    *out_clients = 0;
+    place->zxid = 0;
+    place->clients = 0;
     for (size_t i = 0; next_host(&at, host, &port); i++) {
         char answer[ANSWER_BYTES];
         uint64_t zxid = 0;
-        int fd = connect_to(host, port, timeout_ms);
-        /* A starting server answers that it is not serving yet. A server that forbids srvr answers without a zxid. */
-        bool is_there = fd >= 0 && ask(fd, "srvr", answer) && answer[0] != '\0' &&
-                        strstr(answer, "not currently serving") == NULL;
+        bool is_there = ask(host, port, timeout_ms, answer);
+
         note_server(place, i, is_there ? answer : NULL);
-        if (is_there) {
-            answered = true;
-            if (find_zxid(answer, &zxid)) {
-                has_zxid = true;
-                *out_zxid = zxid > *out_zxid ? zxid : *out_zxid;
-                *out_clients += find_clients(answer);
-            }
-        }
-        if (fd >= 0) {
-            (void)close(fd);
+        if (is_there && find_zxid(answer, &zxid)) {
+            uint64_t connections = find_number(answer, "Connections: "); /* including this query */
+            place->clients += connections > 0 ? connections - 1 : 0;
+            place->zxid = MAX(place->zxid, zxid);
+            err = ERR_OK;
+        } else if (is_there && err != ERR_OK) {
+            err = ERR_UNSUPPORTED; /* A server that forbids srvr answers without a zxid. */
         }
     }
     place->is_known = true;
-    if (has_zxid) {
-        return ERR_OK;
-    }
-    return answered ? ERR_UNSUPPORTED : ERR_CLOSED;
+    return err;
 }

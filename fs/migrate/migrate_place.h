@@ -10,8 +10,10 @@
 #define MIGRATE_HOSTS_MAX 32u /* servers that are watched for restarts */
 
 struct migrate_place {
-    struct buffer hosts; /* C strings */
+    struct buffer hosts; /* `hosts` and `path` are C strings; the owner frees them */
     struct buffer path;
+    uint64_t zxid;                        /* the newest zxid of any server */
+    uint64_t clients;                     /* the total of all servers */
     uint64_t received[MIGRATE_HOSTS_MAX]; /* each server's last count of packets; 0: no answer */
     bool is_known;                        /* the servers have been queried before */
     /* When a server was last seen to appear, disappear or restart; 0: never. `reported_ms`: the last value reported to
@@ -22,8 +24,6 @@ struct migrate_place {
 
 /* False: reported on stderr, CTL_USAGE. */
 bool migrate_place_parse(const struct ctl *ctl, const char *argument, struct migrate_place *out);
-void migrate_place_done(struct migrate_place *place);
-/* Gets the newest zxid of any server and the total number of clients, with the four-letter word
- * srvr. ERR_UNSUPPORTED: the servers do not report them; ERR_CLOSED: no server answers. */
-enum err migrate_place_ask(struct migrate_place *place, uint32_t timeout_ms, uint64_t *out_zxid,
-                           uint64_t *out_clients);
+/* Updates `zxid` and `clients` with the four-letter word srvr. ERR_UNSUPPORTED: the servers do not report them;
+ * ERR_CLOSED: no server answers. */
+enum err migrate_place_ask(struct migrate_place *place, uint32_t timeout_ms);

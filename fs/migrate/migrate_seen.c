@@ -9,16 +9,10 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "fs/migrate/migrate.h"
+
 #define SLOTS_MIN 64u
-
-#define DROPPED 1u
-
-/* A hash table with linear probing. The capacity is a power of two, and half of it stays free. */
-struct migrate_seen {
-    size_t count;
-    size_t capacity;
-    uint64_t *slots; /* 0: free; DROPPED: a hash was here */
-};
+#define DROPPED   1u /* marks a slot whose hash was dropped; a free slot is 0 */
 
 static uint64_t *slot_of(const struct migrate_seen *seen, uint64_t hash)
 {
@@ -30,32 +24,10 @@ static uint64_t *slot_of(const struct migrate_seen *seen, uint64_t hash)
     return &seen->slots[at];
 }
 
-struct migrate_seen *migrate_seen_new(void)
-{
-    struct migrate_seen *seen = calloc(1, sizeof *seen);
-
-    if (seen != NULL) {
-        seen->capacity = SLOTS_MIN;
-        seen->slots = calloc(seen->capacity, sizeof *seen->slots);
-        if (seen->slots == NULL) {
-            free(seen);
-            return NULL;
-        }
-    }
-    return seen;
-}
-
-void migrate_seen_free(struct migrate_seen *seen)
-{
-    if (seen != NULL) {
-        free(seen->slots);
-        free(seen);
-    }
-}
-
 static bool grow(struct migrate_seen *seen)
 {
-    struct migrate_seen larger = {.capacity = 2 * seen->capacity};
+    struct migrate_seen larger = {.count = seen->count,
+                                  .capacity = seen->capacity != 0 ? 2 * seen->capacity : SLOTS_MIN};
 
     larger.slots = calloc(larger.capacity, sizeof *larger.slots);
     if (larger.slots == NULL) {
@@ -67,40 +39,32 @@ static bool grow(struct migrate_seen *seen)
         }
     }
     free(seen->slots);
-    seen->slots = larger.slots;
-    seen->capacity = larger.capacity;
+    *seen = larger;
     return true;
 }
 
 bool migrate_seen_add(struct migrate_seen *seen, uint64_t hash)
 {
-    uint64_t *slot = slot_of(seen, hash);
-
-    if (*slot == hash) {
+    if (migrate_seen_has(seen, hash)) {
         return true;
     }
-    if (2 * (seen->count + 1) > seen->capacity) {
-        if (!grow(seen)) {
-            return false;
-        }
-        slot = slot_of(seen, hash);
+    if (2 * (seen->count + 1) > seen->capacity && !grow(seen)) {
+        return false;
     }
-    *slot = hash;
+    *slot_of(seen, hash) = hash;
     seen->count++;
     return true;
 }
 
 bool migrate_seen_has(const struct migrate_seen *seen, uint64_t hash)
 {
-    return *slot_of(seen, hash) == hash;
+    return seen->capacity != 0 && *slot_of(seen, hash) == hash;
 }
 
 void migrate_seen_drop(struct migrate_seen *seen, uint64_t hash)
 {
-    uint64_t *slot = slot_of(seen, hash);
-
-    if (*slot == hash) {
-        *slot = DROPPED;
+    if (migrate_seen_has(seen, hash)) {
+        *slot_of(seen, hash) = DROPPED;
     }
 }
 

@@ -4,10 +4,20 @@
  */
 #pragma once
 
-#include "fs/migrate/migrate.h"
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
 
-struct migrate_seen *migrate_seen_new(void); /* NULL: no memory */
-void migrate_seen_free(struct migrate_seen *seen);
+struct migrate_node;
+
+/* A hash table with linear probing. The capacity is a power of two, and half of it stays free. A zeroed struct is an
+ * empty set; the owner frees `slots`. */
+struct migrate_seen {
+    size_t count;
+    size_t capacity;
+    uint64_t *slots;
+};
+
 /* False: no memory. */
 bool migrate_seen_add(struct migrate_seen *seen, uint64_t hash);
 bool migrate_seen_has(const struct migrate_seen *seen, uint64_t hash);

@@ -40,12 +40,6 @@ static const struct {
                                 "with quorumctl acl --set"},
 };
 
-/* On a terminal the progress line overwrites itself. */
-static const char *line_end(void)
-{
-    return isatty(STDERR_FILENO) != 0 ? "\r" : "\n";
-}
-
 void migrate_progress(struct migration *migration)
 {
     const struct migrate_counts *counts = &migration->counts;
@@ -56,15 +50,10 @@ void migrate_progress(struct migration *migration)
         return;
     }
     migration->progress_ms = now_ms;
+    /* On a terminal the line overwrites itself. */
     (void)fprintf(stderr, "quorumctl: %s: %" PRIu64 " nodes, %" PRIu64 " KiB%s",
                   migration->ctl->command->name, counts->nodes + counts->changed + counts->same,
-                  counts->bytes / 1024, line_end());
-}
-
-/* A dry run changes nothing: its outcome is never unknown. */
-static const char *text_of(const struct migration *migration, enum err err)
-{
-    return migration->dry && err == ERR_TIMEOUT ? "no answer in time" : err_text(err);
+                  counts->bytes / 1024, isatty(STDERR_FILENO) != 0 ? "\r" : "\n");
 }
 
 /* Advice for the user after an incomplete run. */
@@ -77,9 +66,12 @@ static const char *advice(const struct migration *migration)
                                      : "to continue, run the command again with --merge";
 }
 
-void migrate_fail(struct migration *migration, const char *path, const char *who, enum err err,
+void migrate_fail(struct migration *migration, const char *path, const char *side, enum err err,
                   const char *hint)
 {
+    /* A dry run changes nothing, so its outcome is never unknown. */
+    const char *text = migration->dry && err == ERR_TIMEOUT ? "no answer in time" : err_text(err);
+
     if (migration->failed) {
         return;
     }
@@ -87,20 +79,24 @@ void migrate_fail(struct migration *migration, const char *path, const char *who
     if (migration->ctl->json) {
         json_t *object = json_object();
         (void)json_object_set_new(object, "error", json_string(err_name(err)));
-        (void)json_object_set_new(object, "text",
-                                  json_string(hint != NULL ? hint : text_of(migration, err)));
+        (void)json_object_set_new(object, "text", json_string(hint != NULL ? hint : text));
         if (path != NULL) {
             ctl_json_bytes(object, "path", path, strlen(path));
         }
         ctl_json_print(object);
     }
     (void)fprintf(stderr, "quorumctl: %s%s%s: %s%s%s%s%s (%s)\n", migration->ctl->command->name,
-                  path != NULL ? " " : "", path != NULL ? path : "", who != NULL ? who : "",
-                  who != NULL ? ": " : "", text_of(migration, err), hint != NULL ? ": " : "",
+                  path != NULL ? " " : "", path != NULL ? path : "", side != NULL ? side : "",
+                  side != NULL ? ": " : "", text, hint != NULL ? ": " : "",
                   hint != NULL ? hint : "", err_name(err));
 }
 
-/* ---- what is lost ---- */
+void migrate_no_memory(struct migration *migration)
+{
+    migrate_fail(migration, NULL, NULL, ERR_MEMORY, NULL);
+}
+
+/* ---- losses ---- */
 
 void migrate_note_loss(struct migration *migration, enum migrate_loss kind, const char *path)
 {
@@ -113,56 +109,35 @@ void migrate_note_loss(struct migration *migration, enum migrate_loss kind, cons
     }
 }
 
-/* Warns of ACLs whose identities quorumd recognizes only with extra configuration, or never. Their
- * clients would get NoAuth without explanation. */
-static void check_acl(struct migration *migration, const char *path, const struct buffer *acl)
-{
-    struct acl_line line;
-    size_t at = 0;
-    bool has_login = false;
-    bool has_unknown = false;
-
-    while (acl_next(acl->data, acl->len, &at, &line)) {
-        has_login = has_login || acl_is_scheme(&line, "sasl") || acl_is_scheme(&line, "x509");
-        has_unknown = has_unknown || !acl_is_allowed(&line);
-    }
-    if (has_login) {
-        migrate_note_loss(migration, LOST_LOGINS, path);
-    }
-    if (has_unknown) {
-        migrate_note_loss(migration, LOST_USERS, path);
-    }
-}
-
 void migrate_note_losses(struct migration *migration, const char *path,
                          const struct migrate_node *node)
 {
-    if (migration->imports) {
-        check_acl(migration, path, &node->acl);
+    uint64_t packet_bytes = migration->imports ? 0 : migrate_packet_bytes(path, node);
+    bool applies[LOST_KINDS] = {
+        [LOST_VERSIONS] = !migration->target->has_stamps,
+        [LOST_DEFAULTS] = packet_bytes > ZK_PACKET_BYTES_MAX,
+        [LOST_TTLS] = migration->target->is_new && node->ttl_ms != 0,
+        [LOST_ACLS] = node->acl_is_lost,
+        [LOST_MODES] = node->has_mode,
+        [LOST_ATTRIBUTES] = node->has_attributes,
+        [LOST_LINKS] = node->linked,
+    };
+    struct acl_line line;
+
+    /* quorumd recognizes some identities only with extra configuration, or never. Their clients would get NoAuth
+     * without explanation. */
+    for (size_t at = 0;
+         migration->imports && acl_next(node->acl.data, node->acl.len, &at, &line);) {
+        applies[LOST_LOGINS] |= acl_is_scheme(&line, "sasl") || acl_is_scheme(&line, "x509");
+        applies[LOST_USERS] |= !acl_is_allowed(&line);
     }
-    if (migration->target->stamp == NULL) {
-        migrate_note_loss(migration, LOST_VERSIONS, path);
+    if (applies[LOST_DEFAULTS] && packet_bytes > migration->packet_bytes_max) {
+        migration->packet_bytes_max = packet_bytes;
     }
-    if (!migration->imports && migrate_packet_bytes(path, node) > ZK_PACKET_BYTES_MAX) {
-        uint64_t bytes = migrate_packet_bytes(path, node);
-        migration->packet_bytes_max =
-            bytes > migration->packet_bytes_max ? bytes : migration->packet_bytes_max;
-        migrate_note_loss(migration, LOST_DEFAULTS, path);
-    }
-    if (migration->target->is_new && node->ttl_ms != 0) {
-        migrate_note_loss(migration, LOST_TTLS, path);
-    }
-    if (node->acl_is_lost) {
-        migrate_note_loss(migration, LOST_ACLS, path);
-    }
-    if (node->has_mode) {
-        migrate_note_loss(migration, LOST_MODES, path);
-    }
-    if (node->has_attributes) {
-        migrate_note_loss(migration, LOST_ATTRIBUTES, path);
-    }
-    if (node->linked) {
-        migrate_note_loss(migration, LOST_LINKS, path);
+    for (enum migrate_loss kind = 0; kind < LOST_KINDS; kind++) {
+        if (applies[kind]) {
+            migrate_note_loss(migration, kind, path);
+        }
     }
 }
 
@@ -214,7 +189,7 @@ static json_t *json_examples(const struct migrate_lost *lost)
     return array;
 }
 
-/* ---- what was done ---- */
+/* ---- the summary ---- */
 
 static void print_json(const struct migration *migration)
 {
@@ -239,16 +214,16 @@ static void print_json(const struct migration *migration)
         ctl_json_number(object, "jute_maxbuffer", maxbuffer(migration));
     }
     (void)json_object_set_new(object, "dry_run", json_boolean(migration->dry));
-    (void)json_object_set_new(object, "complete",
-                              json_boolean(!migration->failed && !migration->ctl->interrupted));
+    (void)json_object_set_new(object, "complete", json_boolean(!migrate_is_stopped(migration)));
     ctl_json_print(object);
 }
 
-void migrate_summary(const struct migration *migration, const char *verb)
+void migrate_summary(const struct migration *migration)
 {
+    const char *verb = migration->imports ? "imported" : "exported";
     const struct migrate_counts *counts = &migration->counts;
 
-    if (migration->ctl->interrupted || migration->failed) {
+    if (migrate_is_stopped(migration)) {
         (void)fprintf(stderr, "quorumctl: %s: %s; %s\n", migration->ctl->command->name,
                       migration->failed ? "not complete" : "interrupted", advice(migration));
     }

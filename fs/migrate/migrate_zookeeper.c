@@ -10,18 +10,16 @@
  *      `lost`.
  *   2. An operation ends when its last request has ended.
  */
-#include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 /* ZooKeeper's headers also define a struct buffer. */
 #define buffer zookeeper_buffer
 #include <zookeeper/zookeeper.h>
 #undef buffer
 
 #include "common/acl.h"
-#include "common/check.h"
-#include "common/clock.h"
 #include "fs/migrate/migrate.h"
 
 #define SESSION_TIMEOUT_MS  30000
@@ -31,38 +29,24 @@
 #define COUNTER_PAIRS       100u /* create/delete pairs in one transaction */
 #define COUNTER_BUFFER      8    /* the created path is not needed */
 
-enum what {
-    LOOK,
-    READ_DATA,
-    READ_ACL,
-    MAKE,
-    SET_DATA,
-    SET_ACL,
-    RAISE,
-};
-
-struct side;
-
 /* One packet to ZooKeeper, which is sent again if its connection is lost. */
 struct request {
     STAILQ_ENTRY(request) link;
     LIST_ENTRY(request) in_sent;
     struct side *side;
     struct migrate_task *task;
-    enum what what;
-    const char *path; /* owned by the task */
-    struct migrate_node *out;
-    const struct migrate_node *node;
+    bool reads_acl;        /* OP_READ has two requests: one for the data and one for the ACL */
     struct request *other; /* the operation's second request, while that is pending */
     int rc;
     enum err err;  /* error from copying the answer */
-    uint64_t left; /* RAISE: creates still to do */
+    uint64_t left; /* OP_RAISE: creates still to do */
     struct raise_ops *ops;
 };
 
 STAILQ_HEAD(requests, request);
 
-/* A transaction that creates and deletes the same name many times. */
+/* A transaction that creates and deletes the same name many times. ZooKeeper raises a sequence number only when a
+ * child is created. */
 struct raise_ops {
     char path[PATH_BYTES_MAX + sizeof COUNTER_NAME];
     char made[COUNTER_BUFFER];
@@ -74,7 +58,6 @@ struct side {
     struct migrate_side side;
     struct migration *migration;
     zhandle_t *handle;
-    const char *hosts;
     LIST_HEAD(, request) sent;
     uv_async_t woken;
     uv_timer_t timer;             /* runs from the loss of the connection */
@@ -174,26 +157,22 @@ static void take_stat(const struct Stat *stat, struct migrate_node *out)
     /* A server's built-in children were never created, which makes cversion negative. */
     out->creates = ((uint32_t)stat->cversion + (uint32_t)stat->numChildren) / 2;
     out->ephemeral = stat->ephemeralOwner != 0;
-    out->stamp = (struct migrate_stamp){.version = migrate_version(stat->version),
-                                        .aversion = migrate_version(stat->aversion),
-                                        .birth_ns = migrate_ns_of_ms(stat->ctime),
-                                        .mtime_ns = migrate_ns_of_ms(stat->mtime)};
+    out->stamp = migrate_stamp(stat->version, stat->aversion, stat->ctime, stat->mtime);
 }
 
 static void on_looked(int rc, const struct String_vector *names, const struct Stat *stat,
                       const void *data)
 {
     struct request *request = request_of(data);
-    struct buffer *to = &request->out->names;
+    struct migrate_node *out = request->task->subject;
 
-    buffer_clear(to);
+    buffer_clear(&out->names);
     if (rc == ZOK) {
-        take_stat(stat, request->out);
+        take_stat(stat, out);
         for (int32_t i = 0; i < names->count && request->err == ERR_OK; i++) {
             size_t len = strlen(names->data[i]);
-            request->err = len <= UINT16_MAX ? buffer_append_be16(to, (uint16_t)len) : ERR_TOO_BIG;
             request->err =
-                request->err == ERR_OK ? buffer_append(to, names->data[i], len) : request->err;
+                len <= UINT16_MAX ? migrate_add_name(out, names->data[i], len) : ERR_TOO_BIG;
         }
     }
     answered(request, rc);
@@ -204,10 +183,10 @@ static void on_data(int rc, const char *value, int len, const struct Stat *stat,
     struct request *request = request_of(data);
 
     (void)stat;
-    buffer_clear(&request->out->data);
-    request->out->null_data = rc == ZOK && len < 0;
+    buffer_clear(&request->task->subject->data);
+    request->task->subject->null_data = rc == ZOK && len < 0;
     if (rc == ZOK && len > 0) {
-        request->err = buffer_append(&request->out->data, value, (size_t)len);
+        request->err = buffer_append(&request->task->subject->data, value, (size_t)len);
     }
     answered(request, rc);
 }
@@ -223,15 +202,15 @@ static enum err take_line(const struct ACL *acl, struct buffer *out)
 {
     size_t scheme_len = strlen(acl->id.scheme);
     size_t id_len = strlen(acl->id.id);
-    struct acl_line line = {.perms = (uint32_t)acl->perms,
-                            .scheme = (const uint8_t *)acl->id.scheme,
-                            .id = (const uint8_t *)acl->id.id};
+    const struct acl_line line = {.perms = (uint32_t)acl->perms,
+                                  .scheme = (const uint8_t *)acl->id.scheme,
+                                  .scheme_len = (uint8_t)scheme_len,
+                                  .id = (const uint8_t *)acl->id.id,
+                                  .id_len = (uint16_t)id_len};
 
     if (scheme_len > UINT8_MAX || id_len > UINT16_MAX) {
         return ERR_ACL_INVALID;
     }
-    line.scheme_len = (uint8_t)scheme_len;
-    line.id_len = (uint16_t)id_len;
     return is_hidden(&line) ? ERR_ACCESS : acl_append(out, &line);
 }
 
@@ -240,9 +219,9 @@ static void on_acl(int rc, struct ACL_vector *acl, struct Stat *stat, const void
     struct request *request = request_of(data);
 
     (void)stat;
-    buffer_clear(&request->out->acl);
+    buffer_clear(&request->task->subject->acl);
     for (int32_t i = 0; rc == ZOK && i < acl->count && request->err == ERR_OK; i++) {
-        request->err = take_line(&acl->data[i], &request->out->acl);
+        request->err = take_line(&acl->data[i], &request->task->subject->acl);
     }
     answered(request, rc);
 }
@@ -304,24 +283,10 @@ static int data_len(const struct migrate_node *node)
     return node->null_data ? -1 : (int)node->data.len;
 }
 
-static int send_make(const struct request *request, const struct ACL_vector *acl)
-{
-    const struct migrate_node *node = request->node;
-
-    CHECK(node != NULL);
-    int mode = node->container     ? ZOO_CONTAINER
-               : node->ttl_ms != 0 ? ZOO_PERSISTENT_WITH_TTL
-                                   : ZOO_PERSISTENT;
-
-    return zoo_acreate_ttl(request->side->handle, request->path, (const char *)node->data.data,
-                           data_len(node), acl, mode,
-                           node->ttl_ms != 0 ? (int64_t)node->ttl_ms : -1, on_made, request);
-}
-
 static int send_raise(struct request *request)
 {
     struct raise_ops *ops = request->ops;
-    uint64_t pairs = request->left < COUNTER_PAIRS ? request->left : COUNTER_PAIRS;
+    uint64_t pairs = MIN(request->left, COUNTER_PAIRS);
 
     for (uint64_t i = 0; i < pairs; i++) {
         zoo_create_op_init(&ops->op[2 * i], ops->path, "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_PERSISTENT,
@@ -332,34 +297,54 @@ static int send_raise(struct request *request)
                       request);
 }
 
-static int send_one(struct request *request, const struct ACL_vector *acl)
+static int send_one(struct request *request, struct ACL_vector *acl)
 {
     zhandle_t *handle = request->side->handle;
-    const struct migrate_node *node = request->node;
+    const char *path = request->task->path;
+    const struct migrate_node *node = request->task->subject;
 
-    switch (request->what) {
-    case LOOK:
-        return zoo_aget_children2(handle, request->path, 0, on_looked, request);
-    case READ_DATA:
-        return zoo_aget(handle, request->path, 0, on_data, request);
-    case READ_ACL:
-        return zoo_aget_acl(handle, request->path, on_acl, request);
-    case MAKE:
-        return send_make(request, acl);
-    case SET_DATA:
-        CHECK(node != NULL);
-        return zoo_aset(handle, request->path, (const char *)node->data.data, data_len(node), -1,
-                        on_stat, request);
-    case SET_ACL:
-        return zoo_aset_acl(handle, request->path, -1, (struct ACL_vector *)(uintptr_t)acl, on_void,
-                            request);
-    case RAISE:
+    switch (request->task->op) {
+    case OP_LOOK:
+        return zoo_aget_children2(handle, path, 0, on_looked, request);
+    case OP_READ:
+        return request->reads_acl ? zoo_aget_acl(handle, path, on_acl, request)
+                                  : zoo_aget(handle, path, 0, on_data, request);
+    case OP_MAKE: {
+        int mode = node->ttl_ms != 0 ? ZOO_PERSISTENT_WITH_TTL : ZOO_PERSISTENT;
+        return zoo_acreate_ttl(handle, path, (const char *)node->data.data, data_len(node), acl,
+                               node->container ? ZOO_CONTAINER : mode,
+                               node->ttl_ms != 0 ? (int64_t)node->ttl_ms : -1, on_made, request);
+    }
+    case OP_SET_DATA:
+        return zoo_aset(handle, path, (const char *)node->data.data, data_len(node), -1, on_stat,
+                        request);
+    case OP_SET_ACL:
+        return zoo_aset_acl(handle, path, -1, acl, on_void, request);
+    case OP_RAISE:
+        return send_raise(request);
+    case OP_LIST: /* OP_LOOK returns all names. */
+    case OP_STAMP:
         break;
     }
-    return send_raise(request);
+    return ZUNIMPLEMENTED;
 }
 
-static void end(struct request *request, enum err err);
+/* Ends a request. The operation completes when its other request, if any, has ended too. The first error counts. */
+static void end(struct request *request, enum err err)
+{
+    struct migrate_task *task = request->task;
+
+    if (task->err == ERR_OK) {
+        task->err = err;
+    }
+    if (request->other != NULL) {
+        request->other->other = NULL;
+    } else {
+        migrate_done(task, task->err);
+    }
+    free(request->ops);
+    free(request);
+}
 
 /* True if the error concerns the connection or the session rather than the node. */
 static bool is_loss(enum err err)
@@ -369,14 +354,15 @@ static bool is_loss(enum err err)
 
 static void send_request(struct request *request)
 {
+    const struct migrate_task *task = request->task;
     struct ACL_vector acl = {0};
-    enum err err = ERR_OK;
 
     if (*request->side->auths != NULL) { /* Requests must wait for the credentials. */
         STAILQ_INSERT_TAIL(&request->side->lost, request, link);
         return;
     }
-    err = request->node != NULL ? acl_vector(&request->node->acl, &acl) : ERR_OK;
+    bool has_acl = task->op == OP_MAKE || task->op == OP_SET_ACL;
+    enum err err = has_acl ? acl_vector(&task->subject->acl, &acl) : ERR_OK;
     request->err = ERR_OK;
     LIST_INSERT_HEAD(&request->side->sent, request, in_sent);
     if (err == ERR_OK) {
@@ -395,20 +381,15 @@ static void send_request(struct request *request)
 
 /* ---- on the loop ---- */
 
-/* Ends a request. The operation completes when its other request, if any, has ended too. */
-static void end(struct request *request, enum err err)
+/* Removes and returns the first request; NULL: there is none. */
+static struct request *pop(struct requests *requests)
 {
-    struct request *other = request->other;
+    struct request *request = STAILQ_FIRST(requests);
 
-    if (other != NULL) {
-        other->other = NULL;
-        other->task->err = other->task->err == ERR_OK ? err : other->task->err;
-    } else {
-        err = request->task->err == ERR_OK ? err : request->task->err;
-        migrate_done(request->task, err);
+    if (request != NULL) {
+        STAILQ_REMOVE_HEAD(requests, link);
     }
-    free(request->ops);
-    free(request);
+    return request;
 }
 
 static void on_lost_for_long(uv_timer_t *timer);
@@ -429,15 +410,15 @@ static void take_answer(struct request *request)
 
     LIST_REMOVE(request, in_sent);
     if (is_loss(err) && !side->migration->failed) {
-        request->task->uncertain = request->task->uncertain || request->what == MAKE;
+        request->task->uncertain = request->task->uncertain || request->task->op == OP_MAKE;
         STAILQ_INSERT_TAIL(&side->lost, request, link);
         return;
     }
     if (err == ERR_OK) {
         err = request->err;
     }
-    if (err == ERR_OK && request->what == RAISE) {
-        request->left -= request->left < COUNTER_PAIRS ? request->left : COUNTER_PAIRS;
+    if (err == ERR_OK && request->task->op == OP_RAISE) {
+        request->left -= MIN(request->left, COUNTER_PAIRS);
         if (request->left > 0 && !side->migration->ctl->interrupted) {
             send_request(request);
             return;
@@ -448,10 +429,7 @@ static void take_answer(struct request *request)
 
 static void end_lost(struct side *side, enum err err)
 {
-    struct request *request = STAILQ_FIRST(&side->lost);
-
-    for (; request != NULL; request = STAILQ_FIRST(&side->lost)) {
-        STAILQ_REMOVE_HEAD(&side->lost, link);
+    for (struct request *request; (request = pop(&side->lost)) != NULL;) {
         end(request, err);
     }
 }
@@ -467,11 +445,9 @@ static void on_lost_for_long(uv_timer_t *timer)
 static void send_lost(struct side *side)
 {
     struct requests lost = STAILQ_HEAD_INITIALIZER(lost);
-    struct request *request = NULL;
 
     STAILQ_CONCAT(&lost, &side->lost);
-    for (request = STAILQ_FIRST(&lost); request != NULL; request = STAILQ_FIRST(&lost)) {
-        STAILQ_REMOVE_HEAD(&lost, link);
+    for (struct request *request; (request = pop(&lost)) != NULL;) {
         send_request(request);
     }
 }
@@ -514,8 +490,9 @@ static bool open_session(struct side *side)
 {
     side->state = ZOO_CONNECTING_STATE;
     side->auths = side->all_auths;
-    side->handle = zookeeper_init2(side->hosts, on_watch, SESSION_TIMEOUT_MS, NULL, side,
-                                   ZOO_NO_LOG_CLIENTENV, discard_log);
+    side->handle =
+        zookeeper_init2((const char *)side->migration->place.hosts.data, on_watch,
+                        SESSION_TIMEOUT_MS, NULL, side, ZOO_NO_LOG_CLIENTENV, discard_log);
     if (side->handle == NULL) {
         migrate_fail(side->migration, NULL, side->side.name, ERR_INVALID, "no such host");
         return false;
@@ -528,13 +505,11 @@ static bool open_session(struct side *side)
 static void take_answers(struct side *side)
 {
     struct requests answers = STAILQ_HEAD_INITIALIZER(answers);
-    struct request *request = NULL;
 
     (void)pthread_mutex_lock(&side->mutex);
     STAILQ_CONCAT(&answers, &side->answered);
     (void)pthread_mutex_unlock(&side->mutex);
-    for (request = STAILQ_FIRST(&answers); request != NULL; request = STAILQ_FIRST(&answers)) {
-        STAILQ_REMOVE_HEAD(&answers, link);
+    for (struct request *request; (request = pop(&answers)) != NULL;) {
         take_answer(request);
     }
 }
@@ -586,65 +561,43 @@ static void on_woken(uv_async_t *async)
     take_state(side, state, auth_refused);
 }
 
-/* ---- questions ---- */
-
-static struct request *request_new(struct migrate_side *base, struct migrate_task *task,
-                                   enum what what, const char *path)
-{
-    struct request *request = calloc(1, sizeof *request);
-
-    task->err = ERR_OK;
-    if (request != NULL) {
-        request->side = (struct side *)base;
-        request->task = task;
-        request->what = what;
-        request->path = path;
-    }
-    return request;
-}
+/* ---- the side ---- */
 
 static void on_synced(int rc, const char *path, const void *data)
 {
-    (void)rc;
-    (void)path;
-    (void)data;
+    (void)rc, (void)path, (void)data;
 }
 
-static void look(struct migrate_side *base, struct migrate_task *task, const char *path,
-                 struct migrate_node *out)
+static void start(struct migrate_task *task)
 {
-    struct request *request = request_new(base, task, LOOK, path);
+    struct side *side = (struct side *)task->side;
+    struct request *request = calloc(1, sizeof *request);
+    struct request *acl = task->op == OP_READ ? calloc(1, sizeof *acl) : NULL;
+    struct raise_ops *ops = task->op == OP_RAISE ? calloc(1, sizeof *ops) : NULL;
 
-    if (request == NULL) {
+    if (request == NULL || (task->op == OP_READ && acl == NULL) ||
+        (task->op == OP_RAISE && ops == NULL)) {
+        free(request);
+        free(acl);
+        free(ops);
         migrate_done(task, ERR_MEMORY);
         return;
     }
-    request->out = out;
-    if (task->dir == NULL) {
+    *request = (struct request){.side = side, .task = task, .other = acl, .ops = ops};
+    if (acl != NULL) {
+        *acl = (struct request){.side = side, .task = task, .other = request, .reads_acl = true};
+    } else if (ops != NULL) {
+        (void)snprintf(ops->path, sizeof ops->path, "%s" COUNTER_NAME,
+                       task->path[1] != '\0' ? task->path : "");
+        request->left = task->node.creates - task->there.creates;
+    } else if (task->op == OP_LOOK && task->dir == NULL) {
         /* Sync first: this server may lag, and later reads must see all writes acknowledged so far. */
-        (void)zoo_async(((struct side *)base)->handle, path, on_synced, NULL);
+        (void)zoo_async(side->handle, task->path, on_synced, NULL);
     }
     send_request(request);
-}
-
-static void read_node(struct migrate_side *base, struct migrate_task *task, const char *path,
-                      struct migrate_node *out)
-{
-    struct request *data = request_new(base, task, READ_DATA, path);
-    struct request *acl = request_new(base, task, READ_ACL, path);
-
-    if (data == NULL || acl == NULL) {
-        free(data);
-        free(acl);
-        migrate_done(task, ERR_MEMORY);
-        return;
+    if (acl != NULL) {
+        send_request(acl);
     }
-    data->out = out;
-    acl->out = out;
-    data->other = acl;
-    acl->other = data;
-    send_request(data);
-    send_request(acl);
 }
 
 uint64_t migrate_packet_bytes(const char *path, const struct migrate_node *node)
@@ -658,58 +611,6 @@ static bool fits(const char *path, const struct migrate_node *node)
     return migrate_packet_bytes(path, node) <= ZK_PACKET_BYTES_MAX;
 }
 
-static void change(struct migrate_side *base, struct migrate_task *task, enum what what,
-                   const char *path, const struct migrate_node *node)
-{
-    struct request *request = request_new(base, task, what, path);
-
-    if (request == NULL) {
-        migrate_done(task, ERR_MEMORY);
-        return;
-    }
-    request->node = node;
-    send_request(request);
-}
-
-static void make(struct migrate_side *base, struct migrate_task *task, const char *path,
-                 const struct migrate_node *node)
-{
-    change(base, task, MAKE, path, node);
-}
-
-static void set_data(struct migrate_side *base, struct migrate_task *task, const char *path,
-                     const struct migrate_node *node)
-{
-    change(base, task, SET_DATA, path, node);
-}
-
-static void set_acl(struct migrate_side *base, struct migrate_task *task, const char *path,
-                    const struct migrate_node *node)
-{
-    change(base, task, SET_ACL, path, node);
-}
-
-/* ZooKeeper raises the sequence number only when a child is created, so this creates and deletes children. */
-static void raise_numbers(struct migrate_side *base, struct migrate_task *task, const char *path,
-                          uint64_t have, uint64_t wanted)
-{
-    struct request *request = request_new(base, task, RAISE, path);
-    struct raise_ops *ops = calloc(1, sizeof *ops);
-
-    if (request == NULL || ops == NULL) {
-        free(request);
-        free(ops);
-        migrate_done(task, ERR_MEMORY);
-        return;
-    }
-    (void)snprintf(ops->path, sizeof ops->path, "%s" COUNTER_NAME, path[1] != '\0' ? path : "");
-    request->ops = ops;
-    request->left = wanted - have;
-    send_request(request);
-}
-
-/* ---- the side ---- */
-
 static void on_closed(uv_handle_t *handle)
 {
     struct side *side = handle->data;
@@ -717,13 +618,10 @@ static void on_closed(uv_handle_t *handle)
     side->closing--;
 }
 
-void migrate_zookeeper_free(struct migrate_side *base)
+static void side_free(struct migrate_side *base)
 {
     struct side *side = (struct side *)base;
 
-    if (side == NULL) {
-        return;
-    }
     if (side->handle != NULL) {
         (void)zookeeper_close(side->handle); /* No callback comes after this. */
     }
@@ -748,29 +646,19 @@ static bool are_auths(const char *const *auths)
     return *auths == NULL;
 }
 
-struct migrate_side *migrate_zookeeper_new(struct migration *migration, const char *hosts,
-                                           const char *const *auths)
+struct migrate_side *migrate_zookeeper_new(struct migration *migration, const char *const *auths)
 {
     struct side *side = calloc(1, sizeof *side);
 
     if (side == NULL || pthread_mutex_init(&side->mutex, NULL) != 0) {
         free(side);
-        migrate_fail(migration, NULL, NULL, ERR_MEMORY, NULL);
+        migrate_no_memory(migration);
         return NULL;
     }
     side->migration = migration;
-    side->hosts = hosts;
     side->all_auths = auths;
-    side->side = (struct migrate_side){
-        .name = "ZooKeeper",
-        .fits = fits,
-        .look = look,
-        .read = read_node,
-        .make = make,
-        .set_data = set_data,
-        .set_acl = set_acl,
-        .raise = raise_numbers,
-    };
+    side->side =
+        (struct migrate_side){.name = "ZooKeeper", .fits = fits, .start = start, .free = side_free};
     STAILQ_INIT(&side->lost);
     STAILQ_INIT(&side->answered);
     side->woken.data = side;
@@ -783,6 +671,6 @@ struct migrate_side *migrate_zookeeper_new(struct migration *migration, const ch
     } else if (open_session(side)) {
         return &side->side;
     }
-    migrate_zookeeper_free(&side->side);
+    side_free(&side->side);
     return NULL;
 }
