@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The connection to a replica and the session on it: tries the servers in turn, sends the hello,
- * opens or attaches the session, pings and renews the lease.
+ * The connection to a replica and the session on it: tries the servers in turn, opens or attaches the session, pings and renews the lease.
  *
  * Invariants:
  *   1. `link` is NULL exactly in PHASE_IDLE.
@@ -14,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <sys/utsname.h>
 
 #include "common/check.h"
 #include "common/clock.h"
@@ -26,41 +24,28 @@
 #define NONCE_BYTES   16u
 #define DOUBLINGS_MAX 3u /* doublings of a timeout */
 #define SLOW_PONGS    4u /* a pong may take this many times as long as recent pongs */
-#define OVERDUE_PONGS_MAX \
-    4u /* after this many pong limits a replica is left even if no other answers */
-
-static bool phase_may_follow(enum phase from, enum phase to)
-{
-    switch (from) {
-    case PHASE_IDLE:
-        return to == PHASE_CONNECTING;
-    case PHASE_CONNECTING:
-        return to == PHASE_WELCOMED || to == PHASE_IDLE;
-    case PHASE_WELCOMED:
-        return to == PHASE_OPENING || to == PHASE_IDLE;
-    case PHASE_OPENING:
-        return to == PHASE_OPENED || to == PHASE_WELCOMED || to == PHASE_IDLE;
-    case PHASE_OPENED:
-        return to == PHASE_IDLE;
-    }
-    return false;
-}
+/* After this many pong limits the client leaves a replica even if no other one answers. */
+#define OVERDUE_PONGS_MAX 4u
 
 static void phase_set(struct client *client, enum phase phase)
 {
-    CHECK(phase_may_follow(client->phase, phase));
+    static const bool may_follow[PHASE_OPENED + 1][PHASE_OPENED + 1] = {
+        [PHASE_IDLE] = {[PHASE_CONNECTING] = true},
+        [PHASE_CONNECTING] = {[PHASE_IDLE] = true, [PHASE_WELCOMED] = true},
+        [PHASE_WELCOMED] = {[PHASE_IDLE] = true, [PHASE_OPENING] = true},
+        [PHASE_OPENING] = {[PHASE_IDLE] = true, [PHASE_WELCOMED] = true, [PHASE_OPENED] = true},
+        [PHASE_OPENED] = {[PHASE_IDLE] = true},
+    };
+
+    CHECK(may_follow[client->phase][phase]);
     client->phase = phase;
     CHECK((phase == PHASE_IDLE) == (client->link == NULL));
 }
 
-static bool is_welcomed(const struct client *client)
+/* Limits `ms` to this fraction of the session timeout, once that is known. */
+static uint64_t within_timeout(const struct client *client, uint64_t ms, uint32_t divisor)
 {
-    return client->phase >= PHASE_WELCOMED;
-}
-
-static const char *server_text(const struct client *client)
-{
-    return client->servers.list[client->server].address;
+    return client->timeout_ms == 0 ? ms : MIN(ms, client->timeout_ms / divisor);
 }
 
 /* ---- sending ---- */
@@ -71,10 +56,8 @@ static const char *server_text(const struct client *client)
 static uint64_t stretched_ms(const struct client *client, uint64_t ms)
 {
     uint64_t crowded_ms = ms * client->asked_ping_ms / client->timers.ping_ms;
-    uint64_t failed_ms =
-        ms << (client->failures < DOUBLINGS_MAX ? client->failures : DOUBLINGS_MAX);
 
-    return crowded_ms > failed_ms ? crowded_ms : failed_ms;
+    return MAX(crowded_ms, ms << MIN(client->failures, DOUBLINGS_MAX));
 }
 
 /* How long a pong may take. The limit grows when the replica gets slow: leaving it would only slow
@@ -82,29 +65,8 @@ static uint64_t stretched_ms(const struct client *client, uint64_t ms)
 static uint64_t pong_limit_ms(const struct client *client)
 {
     uint64_t limit_ms = stretched_ms(client, client->timers.pong_limit_ms);
-    uint64_t slow_ms = SLOW_PONGS * client->slow_ms;
 
-    limit_ms = limit_ms > slow_ms ? limit_ms : slow_ms;
-    return client->timeout_ms == 0 || limit_ms < client->timeout_ms / 4 ? limit_ms
-                                                                        : client->timeout_ms / 4;
-}
-
-static void send_hello(struct client *client, struct link *link)
-{
-    const char *program = client->options.program;
-    const char *host = client->options.host;
-    struct utsname names;
-
-    if (host == NULL) {
-        host = uname(&names) == 0 ? names.nodename : "";
-    }
-    message_send(link,
-                 TO_REPLICA(HELLO, hello,
-                            WIRE(ClientHello, client_hello, .version = PROTOCOL_VERSION,
-                                 .program = wire_bytes(program, strlen(program)), .faces = true,
-                                 .health = true, .host = wire_bytes(host, strlen(host)),
-                                 .name_bytes_max = client->options.promises ? NAME_BYTES_SHOWN
-                                                                            : NAME_BYTES_MAX)));
+    return within_timeout(client, MAX(limit_ms, SLOW_PONGS * client->slow_ms), 4);
 }
 
 static void send_open(struct client *client)
@@ -112,7 +74,7 @@ static void send_open(struct client *client)
     uint8_t nonce[NONCE_BYTES] = {0};
 
     if (getrandom(nonce, sizeof nonce, 0) != (ssize_t)sizeof nonce) {
-        attach_lost(client, "cannot get random bytes", false);
+        attach_leave(client, "cannot get random bytes", LEAVE_FOR_NEXT);
         return;
     }
     size_t password_len = client->session != 0 ? sizeof client->password : 0;
@@ -122,7 +84,7 @@ static void send_open(struct client *client)
              .timeout_ms = client->options.timeout_ms, .nonce = wire_bytes(nonce, sizeof nonce),
              .zxid_seen = client->zxid_seen, .promises = client->options.promises,
              .marked_zxid = client->marked_zxid, .mark = client->mark);
-    message_send(client->link, TO_REPLICA(OPEN, open, open));
+    link_send(client->link, TO_REPLICA(OPEN, open, open));
     client->open_boot_ms = clock_boottime_ms();
     client->deadline_ms = uv_now(client->loop) + stretched_ms(client, client->timers.open_ms);
     phase_set(client, PHASE_OPENING);
@@ -134,10 +96,7 @@ static uint64_t ping_interval_ms(const struct client *client)
     bool is_busy = client->leader == 0 || client->sent_reads != NULL || client->sent_writes != NULL;
     uint64_t interval = is_busy ? client->timers.ping_busy_ms : client->timers.ping_ms;
 
-    interval = interval > client->asked_ping_ms ? interval : client->asked_ping_ms;
-    if (client->timeout_ms != 0 && client->timeout_ms / 6 < interval) {
-        interval = client->timeout_ms / 6;
-    }
+    interval = within_timeout(client, MAX(interval, client->asked_ping_ms), 6);
     return interval > 0 ? interval : 1;
 }
 
@@ -153,7 +112,7 @@ static void send_ping(struct client *client, uint64_t now_ms)
     uint64_t number = ++client->last_ping;
 
     client->ping_boot_ms[number % PING_TIMES] = clock_boottime_ms();
-    message_send(client->link, TO_REPLICA(PING, ping, WIRE(Ping, ping, .ping = number)));
+    link_send(client->link, TO_REPLICA(PING, ping, WIRE(Ping, ping, .ping = number)));
     client->ping_last_ms = now_ms;
     client->silent_since_ms = now_ms;
 }
@@ -173,8 +132,7 @@ static uint64_t backoff_ms(const struct client *client)
     uint64_t min = is_refused ? client->timers.refused_min_ms : client->timers.backoff_min_ms;
     uint64_t max = is_refused ? client->timers.refused_max_ms : client->timers.backoff_max_ms;
     size_t round = (client->failures - (count > 1 ? count : 1)) / count;
-    uint64_t wait = min << (round < 16 ? round : 16);
-    wait = wait < max ? wait : max;
+    uint64_t wait = MIN(min << MIN(round, 16), max);
     return wait - jitter_below(wait / 2 + 1);
 }
 
@@ -188,7 +146,7 @@ static void stale_begins(struct client *client)
 /* Closes the link and clears all state that belongs to it. */
 static void link_drop(struct client *client)
 {
-    link_close(client->link);
+    stream_close(client->link->stream);
     client->link = NULL;
     phase_set(client, PHASE_IDLE);
     client->leader = 0;
@@ -213,45 +171,39 @@ static void notify_detached(struct client *client)
     }
 }
 
-static void lose(struct client *client, const char *reason, bool same_server, bool refused)
+static void note_left(struct client *client, const char *reason)
 {
-    struct server *server = &client->servers.list[client->server];
+    log_info("client", "replica_left", "server=%s replica=%llu reason=\"%s\"",
+             client_server(client)->address, (unsigned long long)client->replica, reason);
+    client->reconnects++;
+}
+
+void attach_leave(struct client *client, const char *reason, enum leave how)
+{
+    struct server *server = client_server(client);
 
     if (client->phase == PHASE_IDLE) {
         return;
     }
-    if (is_welcomed(client)) {
-        log_info("client", "replica_left", "server=%s replica=%llu reason=\"%s\"",
-                 server_text(client), (unsigned long long)client->replica, reason);
-        client->reconnects++;
+    if (client->phase >= PHASE_WELCOMED) {
+        note_left(client, reason);
     } else {
-        log_debug("client", "connect_failed", "server=%s reason=\"%s\"", server_text(client),
-                  reason);
+        log_debug("client", "connect_failed", "server=%s reason=\"%s\"", server->address, reason);
     }
-    if (refused && !server->is_refusing) {
+    if (how == LEAVE_REFUSED && !server->is_refusing) {
         log_warn("client", "refused", "server=%s reason=\"%s\"", server->address, reason);
     }
-    server->is_refusing = refused;
+    server->is_refusing = how == LEAVE_REFUSED;
     server_note(server, reason);
     link_drop(client);
     probe_close(client);
     client->failures++;
     client->retry_ms = uv_now(client->loop) + backoff_ms(client);
-    if (!same_server) {
+    if (how != LEAVE_FOR_SAME) {
         CHECK(client->servers.count > 0);
         client->server = (client->server + 1) % client->servers.count;
     }
     notify_detached(client);
-}
-
-void attach_lost(struct client *client, const char *reason, bool same_server)
-{
-    lose(client, reason, same_server, /* refused */ false);
-}
-
-void attach_refused(struct client *client, const char *reason)
-{
-    lose(client, reason, /* same_server */ false, /* refused */ true);
 }
 
 void attach_expired(struct client *client)
@@ -264,7 +216,7 @@ void attach_expired(struct client *client)
     if (client->phase == PHASE_OPENED) {
         client_notify_state(client, CLIENT_LOST);
         calls_expired(client);
-        attach_lost(client, "the session has expired", true);
+        attach_leave(client, "the session has expired", LEAVE_FOR_SAME);
         return;
     }
     phase_set(client, PHASE_WELCOMED);
@@ -277,15 +229,11 @@ void attach_expired(struct client *client)
 
 static void attach_try(struct client *client, uint64_t now_ms)
 {
-    size_t attempt = client->failures / client->servers.count;
-
-    client->link = link_open(&client->hub, server_text(client), attempt, client->options.key,
-                             &attach_link_events, client);
+    client->link = link_open(client, client->server, client->failures / client->servers.count);
     if (client->link == NULL) {
         client->retry_ms = now_ms + client->timers.backoff_max_ms;
         return;
     }
-    client->handles++;
     phase_set(client, PHASE_CONNECTING);
     client->deadline_ms = now_ms + client->timers.connect_ms;
     client->is_deadline_extended = false;
@@ -294,17 +242,6 @@ static void attach_try(struct client *client, uint64_t now_ms)
 
 /* ---- messages from the replica ---- */
 
-/* The replica knows a leader: waiting calls can proceed. */
-static void leader_seen(struct client *client)
-{
-    client->no_leader_failed = false;
-    client->leaderless_ms = 0;
-    probe_close(client);
-    if (!client->options.session || client->phase == PHASE_OPENED) {
-        client->stale_since_ms = 0;
-    }
-}
-
 static void set_leader(struct client *client, uint64_t leader)
 {
     uint64_t now_ms = uv_now(client->loop);
@@ -312,7 +249,12 @@ static void set_leader(struct client *client, uint64_t leader)
 
     client->leader = leader;
     if (leader != 0) {
-        leader_seen(client);
+        client->no_leader_failed = false;
+        client->leaderless_ms = 0;
+        probe_close(client);
+        if (!client->options.session || client->phase == PHASE_OPENED) {
+            client->stale_since_ms = 0;
+        }
         if (client->options.session && client->phase == PHASE_WELCOMED && !client->closing) {
             send_open(client);
         } else if (client->phase == PHASE_OPENING && !had_one) {
@@ -320,14 +262,14 @@ static void set_leader(struct client *client, uint64_t leader)
         }
         return;
     }
-    server_note(&client->servers.list[client->server], "the replica has no leader");
+    server_note(client_server(client), "the replica has no leader");
     stale_begins(client);
     if (client->leaderless_ms == 0) {
         client->leaderless_ms = now_ms;
         /* An unattached client probes other replicas sooner, but not before an election can finish. */
-        client->probe_next_ms = now_ms + stretched_ms(client, client->phase == PHASE_OPENED
-                                                                  ? client->timers.probe_after_ms
-                                                                  : client->timers.probe_ms);
+        uint32_t wait_ms =
+            client->phase == PHASE_OPENED ? client->timers.probe_after_ms : client->timers.probe_ms;
+        client->probe_next_ms = now_ms + stretched_ms(client, wait_ms);
     }
     /* A client whose session was attached before can read from this replica. Its writes wait. */
     if (client->session != 0 && client->phase != PHASE_OPENED && client->state != CLIENT_READY) {
@@ -359,21 +301,21 @@ bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *w
 static void on_welcome(struct client *client, const Wire__Welcome *welcome)
 {
     if (client->phase != PHASE_CONNECTING) {
-        attach_lost(client, "unexpected welcome", false);
+        attach_leave(client, "unexpected welcome", LEAVE_FOR_NEXT);
         return;
     }
     if (welcome->version != PROTOCOL_VERSION) {
-        log_warn("client", "protocol_version", "server=%s version=%u", server_text(client),
-                 welcome->version);
-        attach_refused(client, "the replica uses another version of the protocol");
+        log_warn("client", "protocol_version", "server=%s version=%u",
+                 client_server(client)->address, welcome->version);
+        attach_leave(client, "the replica uses another version of the protocol", LEAVE_REFUSED);
         return;
     }
     if (!attach_is_ours(client, client->server, welcome)) {
-        attach_refused(client, "the replica belongs to another ensemble");
+        attach_leave(client, "the replica belongs to another ensemble", LEAVE_REFUSED);
         return;
     }
     phase_set(client, PHASE_WELCOMED);
-    client->servers.list[client->server].health[0] = '\0';
+    client_server(client)->health[0] = '\0';
     client->replica = welcome->replica;
     client->replica_zxid = welcome->applied_zxid;
     client->file_bytes_max = welcome->file_bytes_max;
@@ -438,9 +380,7 @@ static void session_attached(struct client *client, const Wire__Opened *opened)
     if (opened->password.len == PASSWORD_BYTES) {
         memcpy(client->password, opened->password.data, PASSWORD_BYTES);
     }
-    if (opened->zxid > client->zxid_seen) {
-        client->zxid_seen = opened->zxid;
-    }
+    client->zxid_seen = MAX(client->zxid_seen, opened->zxid);
     mark_take(client, opened->zxid, opened->mark);
     client->lease_until_ms = client->open_boot_ms + (uint64_t)client->timeout_ms * 3 / 4;
     phase_set(client, PHASE_OPENED);
@@ -451,8 +391,8 @@ static void session_attached(struct client *client, const Wire__Opened *opened)
     calls_resend(client);
     log_info("client", "session_attached", "session=%llu epoch=%llu server=%s replica=%llu",
              (unsigned long long)client->session, (unsigned long long)client->epoch,
-             server_text(client), (unsigned long long)client->replica);
-    learn_servers(client);
+             client_server(client)->address, (unsigned long long)client->replica);
+    probe_learn_servers(client);
     client_notify_state(client, CLIENT_READY);
 }
 
@@ -461,7 +401,7 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
     enum err err = err_from_number(opened->err);
 
     if (client->phase != PHASE_OPENING) {
-        attach_lost(client, "unexpected answer to a session request", false);
+        attach_leave(client, "unexpected answer to a session request", LEAVE_FOR_NEXT);
     } else if (err == ERR_SESSION_EXPIRED || err == ERR_BAD_PASSWORD) {
         /* Our password is right, so a bad password means that the session id now belongs to another
          * client. */
@@ -470,9 +410,9 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
         phase_set(client, PHASE_WELCOMED);
         set_leader(client, 0);
     } else if (err != ERR_OK) {
-        attach_lost(client, err_text(err), false);
+        attach_leave(client, err_text(err), LEAVE_FOR_NEXT);
     } else if (!opened_is_valid(client, opened)) {
-        attach_lost(client, "malformed answer to a session request", false);
+        attach_leave(client, "malformed answer to a session request", LEAVE_FOR_NEXT);
     } else if (opened->restored && client->session != 0) {
         state_restored(client, opened);
         phase_set(client, PHASE_OPENED);
@@ -500,9 +440,7 @@ static bool lease_renew(struct client *client, uint64_t confirmed_ping)
     }
     uint64_t until_ms =
         client->ping_boot_ms[confirmed_ping % PING_TIMES] + (uint64_t)client->timeout_ms * 3 / 4;
-    if (until_ms > client->lease_until_ms) {
-        client->lease_until_ms = until_ms;
-    }
+    client->lease_until_ms = MAX(client->lease_until_ms, until_ms);
     return true;
 }
 
@@ -510,13 +448,12 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
 {
     /* A replica also sends a pong when the leader changes. That pong names the newest ping, or 0 if there was none. */
     if (pong->ping > client->last_ping || pong->confirmed_ping > client->last_ping) {
-        attach_lost(client, "malformed pong", false);
+        attach_leave(client, "malformed pong", LEAVE_FOR_NEXT);
         return;
     }
     if (pong->ping == client->last_ping && client->silent_since_ms != 0) {
         uint64_t took_ms = uv_now(client->loop) - client->ping_last_ms;
-        client->slow_ms = client->slow_ms - client->slow_ms / 8;
-        client->slow_ms = took_ms > client->slow_ms ? took_ms : client->slow_ms;
+        client->slow_ms = MAX(took_ms, client->slow_ms - client->slow_ms / 8);
         client->silent_since_ms = 0;
         client->is_pong_overdue = false;
     }
@@ -533,7 +470,7 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
         client->file_bytes_max = pong->file_bytes_max;
     }
     if (!lease_renew(client, pong->confirmed_ping)) {
-        attach_lost(client, "the lease has ended", true);
+        attach_leave(client, "the lease has ended", LEAVE_FOR_SAME);
         return;
     }
     set_leader(client, pong->leader);
@@ -542,10 +479,8 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
 void attach_adopt(struct client *client, struct link *link, size_t server,
                   const Wire__Welcome *welcome)
 {
-    log_info("client", "replica_left", "server=%s replica=%llu reason=\"%s\"", server_text(client),
-             (unsigned long long)client->replica,
-             client->is_pong_overdue ? "no answer to a ping" : "the replica has no leader");
-    client->reconnects++;
+    note_left(client,
+              client->is_pong_overdue ? "no answer to a ping" : "the replica has no leader");
     link_drop(client);
     client->link = link;
     client->server = server;
@@ -555,16 +490,9 @@ void attach_adopt(struct client *client, struct link *link, size_t server,
     on_welcome(client, welcome);
 }
 
-/* ---- events of links ---- */
-
-static void on_connected(void *arg, struct link *link)
-{
-    send_hello(arg, link);
-}
-
 static void on_health(struct client *client, const Wire__Health *health)
 {
-    struct server *server = &client->servers.list[client->server];
+    struct server *server = client_server(client);
 
     text_plain(server->health, sizeof server->health, health->summary.data, health->summary.len);
     if (client->options.health != NULL) {
@@ -572,13 +500,16 @@ static void on_health(struct client *client, const Wire__Health *health)
     }
 }
 
-static void on_message(struct client *client, const struct link *link, Wire__ToClient *message)
+static void on_event(struct client *client, const Wire__Event *event)
 {
-    if (link == client->probe) {
-        probe_message(client, message);
-        return;
+    client->zxid_seen = MAX(client->zxid_seen, event->zxid);
+    if (client->options.event != NULL && !client->closing) {
+        client->options.event(client->options.arg, event);
     }
-    CHECK(link == client->link);
+}
+
+void attach_message(struct client *client, Wire__ToClient *message)
+{
     if (client->silent_since_ms != 0) {
         client->silent_since_ms = uv_now(client->loop);
     }
@@ -594,13 +525,13 @@ static void on_message(struct client *client, const struct link *link, Wire__ToC
         break;
     case WIRE__TO_CLIENT__BODY_ANSWER:
         if (client->phase == PHASE_CONNECTING) { /* instead of the Welcome */
-            attach_refused(client, err_text(err_from_number(message->answer->err)));
+            attach_leave(client, err_text(err_from_number(message->answer->err)), LEAVE_REFUSED);
         } else {
             calls_answer(client, message->answer);
         }
         break;
     case WIRE__TO_CLIENT__BODY_EVENT:
-        events_event(client, message->event);
+        on_event(client, message->event);
         break;
     case WIRE__TO_CLIENT__BODY_PONG:
         on_pong(client, message->pong);
@@ -613,54 +544,10 @@ static void on_message(struct client *client, const struct link *link, Wire__ToC
         break;
     case WIRE__TO_CLIENT__BODY__NOT_SET:
     case _WIRE__TO_CLIENT__BODY__CASE_IS_INT_SIZE:
-        attach_lost(client, "malformed message", false);
+        attach_leave(client, "malformed message", LEAVE_FOR_NEXT);
         break;
     }
 }
-
-static void on_broken(void *arg, struct link *link, const char *reason, bool refused)
-{
-    struct client *client = arg;
-
-    if (link == client->probe) {
-        server_note(&client->servers.list[client->probe_server], reason);
-        probe_close(client);
-    } else {
-        CHECK(link == client->link);
-        client->servers.list[client->server].health[0] = '\0';
-        lose(client, reason, /* same_server */ false, refused);
-    }
-}
-
-static void on_frame(void *arg, struct link *link, const struct frame *frame)
-{
-    Wire__ToClient *message = NULL;
-    const char *wrong = message_take(frame, &message);
-
-    if (wrong != NULL) {
-        on_broken(arg, link, wrong, /* refused */ false);
-        return;
-    }
-    on_message(arg, link, message);
-    wire_free(&message->base);
-}
-
-static void on_released(void *arg)
-{
-    struct client *client = arg;
-
-    client->handles--;
-    if (client->torn_down) {
-        client_tear_down(client);
-    }
-}
-
-const struct link_events attach_link_events = {
-    .connected = on_connected,
-    .frame = on_frame,
-    .broken = on_broken,
-    .released = on_released,
-};
 
 /* ---- time ---- */
 
@@ -671,9 +558,7 @@ static uint64_t silence_due_ms(const struct client *client)
 
     if (client->is_pong_overdue) {
         /* Half the session timeout is reserved for attaching elsewhere before the session expires. */
-        uint64_t longest_ms = client->timeout_ms == 0 ? UINT64_MAX : client->timeout_ms / 2;
-        limit_ms =
-            OVERDUE_PONGS_MAX * limit_ms < longest_ms ? OVERDUE_PONGS_MAX * limit_ms : longest_ms;
+        limit_ms = within_timeout(client, OVERDUE_PONGS_MAX * limit_ms, 2);
     }
     return client->silent_since_ms + limit_ms;
 }
@@ -687,14 +572,13 @@ static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
     if (client->is_pong_overdue || !client->options.session || client->servers.count == 1) {
         return false;
     }
-    spread_ms = client->asked_ping_ms < spread_ms ? client->asked_ping_ms : spread_ms;
     client->is_pong_overdue = true;
     if (client->probe == NULL) { /* A running probe keeps its deadline. */
-        client->probe_next_ms = now_ms + jitter_below(spread_ms + 1);
+        client->probe_next_ms = now_ms + jitter_below(MIN(spread_ms, client->asked_ping_ms) + 1);
     }
     log_info("client", "replica_silent", "server=%s replica=%llu action=\"trying other replicas\"",
-             server_text(client), (unsigned long long)client->replica);
-    server_note(&client->servers.list[client->server], "no answer to a ping");
+             client_server(client)->address, (unsigned long long)client->replica);
+    server_note(client_server(client), "no answer to a ping");
     stale_begins(client);
     return true;
 }
@@ -703,11 +587,11 @@ static void welcomed_tick(struct client *client, uint64_t now_ms)
 {
     if (client->silent_since_ms != 0 && now_ms >= silence_due_ms(client) &&
         !mark_pong_overdue(client, now_ms)) {
-        attach_lost(client, "no answer to a ping", false);
+        attach_leave(client, "no answer to a ping", LEAVE_FOR_NEXT);
         return;
     }
     if (client->phase == PHASE_OPENING && client->leader != 0 && now_ms >= client->deadline_ms) {
-        attach_lost(client, "timed out while opening a session", false);
+        attach_leave(client, "timed out while opening a session", LEAVE_FOR_NEXT);
         return;
     }
     if (now_ms >= ping_due_ms(client)) {
@@ -720,38 +604,25 @@ static void connecting_tick(struct client *client, uint64_t now_ms)
 {
     /* Extend the deadline only if the host has answered. A dead host is not worth waiting for. */
     if (now_ms >= client->deadline_ms && !client->is_deadline_extended &&
-        link_is_reached(client->link)) {
+        stream_is_reached(client->link->stream)) {
         client->is_deadline_extended = true;
         client->deadline_ms +=
             stretched_ms(client, client->timers.connect_ms) - client->timers.connect_ms;
     }
     if (now_ms >= client->deadline_ms) {
-        attach_lost(client, "no answer", false);
+        attach_leave(client, "no answer", LEAVE_FOR_NEXT);
     }
 }
 
 void attach_tick(struct client *client, uint64_t now_ms)
 {
-    switch (client->phase) {
-    case PHASE_IDLE:
-        if (now_ms >= client->retry_ms && !client->closing) {
-            attach_try(client, now_ms);
-        }
-        break;
-    case PHASE_CONNECTING:
-        connecting_tick(client, now_ms);
-        break;
-    case PHASE_WELCOMED:
-    case PHASE_OPENING:
-    case PHASE_OPENED:
+    if (client->phase >= PHASE_WELCOMED) {
         welcomed_tick(client, now_ms);
-        break;
+    } else if (client->phase == PHASE_CONNECTING) {
+        connecting_tick(client, now_ms);
+    } else if (now_ms >= client->retry_ms && !client->closing) {
+        attach_try(client, now_ms);
     }
-}
-
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 uint64_t attach_due_ms(const struct client *client)
@@ -765,13 +636,13 @@ uint64_t attach_due_ms(const struct client *client)
         return client->deadline_ms;
     }
     if (client->silent_since_ms != 0) {
-        due = earlier(due, silence_due_ms(client));
+        due = silence_due_ms(client); /* No ping is due meanwhile. */
     }
     if (client->phase == PHASE_OPENING && client->leader != 0) {
-        due = earlier(due, client->deadline_ms);
+        due = MIN(due, client->deadline_ms);
     }
     if (probe_is_wanted(client)) {
-        due = earlier(due, client->probe_next_ms);
+        due = MIN(due, client->probe_next_ms);
     }
     return due;
 }

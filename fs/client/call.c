@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The table of calls in flight: assigns sequence numbers, limits writes to the window, resends
- * after a reconnect and matches answers to calls.
+ * after a reconnect and matches answers to calls. Adapts requests to older replicas, which a client meets during an upgrade.
  *
  * Invariants: see struct client.
  */
 #include <stdlib.h>
-#include <string.h>
 #include <utlist.h>
 
 #include "common/check.h"
 #include "common/frame.h"
 #include "common/version.h"
-#include "fs/client/call.h"
+#include "fs/client/client_internal.h"
+
+#define CALLS_MAX       16384u      /* calls that have not ended; above: ERR_LIMIT */
+#define CALLS_BYTES_MAX (64u * MIB) /* total request size of unfinished calls */
 
 /* ---- table ---- */
 
@@ -104,9 +106,63 @@ void call_finish(struct client *client, struct call *call, enum err err, const W
 
 void call_wake(struct client *client, uint64_t at_ms)
 {
-    if (at_ms < client->calls_wake_ms) {
-        client->calls_wake_ms = at_ms;
+    client->calls_wake_ms = MIN(client->calls_wake_ms, at_ms);
+}
+
+/* ---- older replicas ----
+ * A replica below feature level 7 forwards fields that it does not know. No replica can then read the entry, so the
+ * caller would get no answer until that replica is upgraded. Newer replicas refuse such an operation themselves. */
+
+/* True if an operation, or a part of a transaction, uses fields that old replicas do not know. */
+static bool is_new(const ProtobufCMessage *message)
+{
+    if (message->descriptor == &wire__create_op__descriptor) {
+        const Wire__CreateOp *op = (const void *)message;
+        return op->stage != 0 || op->content != NULL || op->n_xattrs != 0;
     }
+    if (message->descriptor == &wire__write_op__descriptor) {
+        return ((const Wire__WriteOp *)(const void *)message)->from != NULL;
+    }
+    if (message->descriptor == &wire__xattr_op__descriptor) {
+        const Wire__XattrOp *op = (const void *)message;
+        return op->beyond_user || op->kill_sgid;
+    }
+    return message->descriptor == &wire__rename_op__descriptor &&
+           ((const Wire__RenameOp *)(const void *)message)->whiteout;
+}
+
+static enum err downgrade_op(Wire__Op *op)
+{
+    if (op->body_case == WIRE__OP__BODY__NOT_SET) {
+        return ERR_OK;
+    }
+    if (op->body_case == WIRE__OP__BODY_CREATE) {
+        /* Dropping these fields hardly changes the result. */
+        op->create->umasked = 0;
+        op->create->null_data = false;
+    } else if (op->body_case == WIRE__OP__BODY_WRITE) {
+        op->write->null_data = false;
+    }
+    for (size_t i = 0; op->body_case == WIRE__OP__BODY_MULTI && i < op->multi->n_parts; i++) {
+        const Wire__Part *part = op->multi->parts[i];
+        if (part->body_case == WIRE__PART__BODY_LINK || is_new(&part->create->base)) {
+            return ERR_OLD_REPLICAS;
+        }
+    }
+    return is_new(&op->create->base) ? ERR_OLD_REPLICAS : ERR_OK;
+}
+
+/* Downgrades a request for the current replica. ERR_OLD_REPLICAS if that is impossible. */
+static enum err downgrade(const struct client *client, Wire__Request *request)
+{
+    bool is_op = request->body_case == WIRE__REQUEST__BODY_OP;
+    bool needs_history = is_op ? request->op->body_case >= WIRE__OP__BODY_HISTORY
+                               : request->body_case >= WIRE__REQUEST__BODY_HISTORY;
+
+    if (client->replica_level < FEATURE_HISTORY && needs_history) {
+        return ERR_OLD_REPLICAS; /* The replica would close the connection. */
+    }
+    return client->replica_level == 0 && is_op ? downgrade_op(request->op) : ERR_OK;
 }
 
 /* ---- sending ---- */
@@ -116,8 +172,8 @@ static uint64_t answered_below(const struct client *client)
     return client->sent_writes != NULL ? client->sent_writes->sequence : client->next_sequence;
 }
 
-/* A slot is kept free for the cancel of each write in flight. */
-bool call_window_is_open(const struct client *client)
+/* True if the session has a free slot for the next write. A slot is kept free for the cancel of each write in flight. */
+static bool call_window_is_open(const struct client *client)
 {
     bool is_cancel = client->waiting_writes != NULL && client->waiting_writes->target != NULL;
     uint64_t window = is_cancel ? SESSION_WINDOW : WRITES_IN_FLIGHT_MAX;
@@ -125,20 +181,18 @@ bool call_window_is_open(const struct client *client)
     return client->next_sequence < answered_below(client) + window;
 }
 
-bool calls_reads_flow(const struct client *client)
+/* True if the next write, or the next read, can be sent now. */
+static bool may_send(const struct client *client, bool write)
 {
     if (client->phase < PHASE_WELCOMED || client->closing || link_is_full(client->link)) {
         return false;
     }
+    if (write) {
+        return client->phase == PHASE_OPENED && client->leader != 0 && call_window_is_open(client);
+    }
     /* Reads wait for the attach, because they get no promise before it. Without a leader the attach
      * can take for ever, so reads then go out without a promise. */
     return !client->options.session || client->phase == PHASE_OPENED || client->leader == 0;
-}
-
-bool calls_writes_flow(const struct client *client)
-{
-    return client->phase == PHASE_OPENED && client->leader != 0 && !client->closing &&
-           !link_is_full(client->link) && call_window_is_open(client);
 }
 
 enum err call_pack(struct client *client, struct call *call, Wire__Request *request)
@@ -167,13 +221,11 @@ static enum err call_repack(struct client *client, struct call *call)
         return err;
     }
     Wire__Request *request = ((Wire__ToReplica *)message)->request;
-    err = older_downgrade(client, request);
-    if (err != ERR_OK) {
-        wire_free(message);
-        return err;
-    }
     call->frame = (struct buffer){0};
-    err = call_pack(client, call, request);
+    err = downgrade(client, request);
+    if (err == ERR_OK) {
+        err = call_pack(client, call, request);
+    }
     if (err == ERR_OK) {
         client->call_bytes = client->call_bytes - before.len + call->frame.len;
         buffer_done(&before);
@@ -191,68 +243,44 @@ static enum err call_number(struct client *client, struct call *call)
 {
     struct call **list = call_list(client, call);
 
-    if (call->write) {
-        call->sequence = client->next_sequence;
-    }
+    call->sequence = call->write ? client->next_sequence : 0;
     enum err err = call_repack(client, call);
-    if (err != ERR_OK) {
-        call->sequence = 0;
-    }
     if (err == ERR_OLD_REPLICAS) {
         call_end(client, call, err);
         return err;
     }
     if (err != ERR_OK) {
+        call->sequence = 0;
         call_wake(client, uv_now(client->loop) + TRY_AGAIN_MS);
         return ERR_MEMORY;
     }
     DL_DELETE(*list, call);
     call->state = CALL_SENT;
-    if (call->write) {
-        client->next_sequence++;
-        DL_APPEND(client->sent_writes, call);
-    } else {
-        DL_APPEND(client->sent_reads, call);
-    }
+    list = call_list(client, call);
+    DL_APPEND(*list, call);
+    client->next_sequence += call->write ? 1 : 0;
     return ERR_OK;
 }
 
-/* Returns false if memory ran out: this call and the later ones keep waiting. */
-static bool call_send_waiting(struct client *client, struct call *call)
+/* Sends the calls of a waiting list. Returns false if memory ran out: the remaining calls keep waiting. */
+static bool send_waiting(struct client *client, struct call **list)
 {
-    enum err err = call_number(client, call);
+    enum err err = ERR_OK;
 
-    if (err == ERR_OK) {
-        link_send(client->link, call->frame.data, call->frame.len);
+    while (err != ERR_MEMORY && *list != NULL && may_send(client, (*list)->write)) {
+        struct call *call = *list;
+        err = call_number(client, call);
+        if (err == ERR_OK) {
+            link_send_frame(client->link, &call->frame);
+        }
     }
     return err != ERR_MEMORY;
 }
 
 void calls_pump(struct client *client)
 {
-    while (client->waiting_reads != NULL && calls_reads_flow(client)) {
-        if (!call_send_waiting(client, client->waiting_reads)) {
-            return;
-        }
-    }
-    while (client->waiting_writes != NULL && calls_writes_flow(client)) {
-        if (!call_send_waiting(client, client->waiting_writes)) {
-            return;
-        }
-    }
-}
-
-/* Downgrades the sent writes after a move to an older replica. Cancels writes that cannot be downgraded. */
-static void make_older(struct client *client)
-{
-    struct call *call = NULL;
-
-    DL_FOREACH(client->sent_writes, call)
-    {
-        if (call->cancel == NULL && call->target == NULL &&
-            call_repack(client, call) == ERR_OLD_REPLICAS) {
-            giveup_older(client, call);
-        }
+    if (send_waiting(client, &client->waiting_reads)) {
+        (void)send_waiting(client, &client->waiting_writes);
     }
 }
 
@@ -260,8 +288,13 @@ void calls_resend(struct client *client)
 {
     struct call *call = NULL;
 
-    if (client->replica_level < FEATURE_LEVEL_MAX) {
-        make_older(client);
+    /* After a move to an older replica, downgrade the sent writes. Cancel those that cannot be downgraded. */
+    DL_FOREACH(client->sent_writes, call)
+    {
+        if (client->replica_level < FEATURE_LEVEL_MAX && call->cancel == NULL &&
+            call->target == NULL && call_repack(client, call) == ERR_OLD_REPLICAS) {
+            giveup_write(client, call, ERR_OLD_REPLICAS);
+        }
     }
     /* Number the waiting cancels first. A write with a sent cancel is not resent below, so it may never be applied. */
     while (client->waiting_writes != NULL && client->waiting_writes->target != NULL &&
@@ -271,7 +304,7 @@ void calls_resend(struct client *client)
     DL_FOREACH(client->sent_writes, call)
     {
         if (call->cancel == NULL || call->cancel->state != CALL_SENT) {
-            link_send(client->link, call->frame.data, call->frame.len);
+            link_send_frame(client->link, &call->frame);
         }
     }
 }
@@ -292,7 +325,7 @@ void calls_detached(struct client *client)
 
 /* ---- the call ---- */
 
-static struct call *call_new(struct client *client, const struct call_options *options)
+struct call *call_new(struct client *client, bool write, const struct call_options *options)
 {
     struct call *call = calloc(1, sizeof *call);
 
@@ -300,6 +333,7 @@ static struct call *call_new(struct client *client, const struct call_options *o
         return NULL;
     }
     call->id = ++client->last_call;
+    call->write = write;
     call->done = options->done;
     call->arg = options->arg;
     call->deadline_ms =
@@ -307,7 +341,8 @@ static struct call *call_new(struct client *client, const struct call_options *o
     return call;
 }
 
-static enum err call_is_allowed(const struct client *client, const Wire__Request *request)
+/* Returns the error with which client_call refuses the request, or ERR_OK. May downgrade the request. */
+static enum err call_admit(const struct client *client, Wire__Request *request)
 {
     if (client->closing) {
         return ERR_CLOSED;
@@ -318,7 +353,7 @@ static enum err call_is_allowed(const struct client *client, const Wire__Request
     if (client->call_count >= CALLS_MAX || client->call_bytes >= CALLS_BYTES_MAX) {
         return ERR_LIMIT;
     }
-    return ERR_OK;
+    return downgrade(client, request);
 }
 
 /* Returns the error with which a new call fails at once, or ERR_OK. */
@@ -330,85 +365,53 @@ static enum err call_early_error(const struct client *client, bool write, uint32
     return write && client->no_leader_failed && timeout_ms != 0 ? ERR_NO_LEADER : ERR_OK;
 }
 
-/* Sends or queues a packed call. If `early_error` is an error, ends the call with it instead. */
-static void call_start(struct client *client, struct call *call, bool send_now,
-                       enum err early_error)
-{
-    client->calls++;
-    call_enter(client, call);
-    call->state = send_now ? CALL_SENT : CALL_WAITING;
-    struct call **list = call_list(client, call);
-    DL_APPEND(*list, call);
-    if (early_error != ERR_OK) {
-        call_end(client, call, early_error);
-        return;
-    }
-    if (send_now) {
-        client->next_sequence += call->write ? 1 : 0;
-        link_send(client->link, call->frame.data, call->frame.len);
-    }
-    call_wake(client, call->deadline_ms);
-}
-
 struct call *client_call(struct client *client, Wire__Request *request,
                          const struct call_options *options, enum err *out_err)
 {
     bool write = request->body_case == WIRE__REQUEST__BODY_OP;
 
-    *out_err = call_is_allowed(client, request);
-    if (*out_err == ERR_OK) {
-        *out_err = older_downgrade(client, request);
-    }
+    *out_err = call_admit(client, request);
     if (*out_err != ERR_OK) {
         return NULL;
     }
-    struct call *call = call_new(client, options);
+    struct call *call = call_new(client, write, options);
     if (call == NULL) {
         *out_err = ERR_MEMORY;
         return NULL;
     }
-    call->write = write;
     enum err early_error = call_early_error(client, write, options->timeout_ms);
-    bool send_now = early_error == ERR_OK &&
-                    (write ? client->waiting_writes == NULL && calls_writes_flow(client)
-                           : client->waiting_reads == NULL && calls_reads_flow(client));
-    if (write && send_now) {
-        call->sequence = client->next_sequence;
+    if (early_error == ERR_OK && *call_list(client, call) == NULL && may_send(client, write)) {
+        call->state = CALL_SENT; /* No call waits in front of this one. */
+        call->sequence = write ? client->next_sequence : 0;
     }
     *out_err = call_pack(client, call, request);
     if (*out_err != ERR_OK) {
         call_free(call);
         return NULL;
     }
-    call_start(client, call, send_now, early_error);
+    client->calls++;
+    call_enter(client, call);
+    struct call **list = call_list(client, call);
+    DL_APPEND(*list, call);
+    if (early_error != ERR_OK) {
+        call_end(client, call, early_error);
+        return call;
+    }
+    if (call->state == CALL_SENT) {
+        client->next_sequence += write ? 1 : 0;
+        link_send_frame(client->link, &call->frame);
+    }
+    call_wake(client, call->deadline_ms);
     return call;
 }
 
 /* ---- answers ---- */
 
-/* Handles errors that concern the session or the replica rather than this write. True for such an error: the write is
- * resent, unless the session has expired. */
-static bool write_is_refused(struct client *client, enum err err)
-{
-    if (err == ERR_SESSION_EXPIRED) {
-        attach_expired(client);
-        return true;
-    }
-    if (err == ERR_SESSION_MOVED || err == ERR_NOT_READY || err == ERR_NO_LEADER ||
-        err == ERR_NOT_LEADER) {
-        attach_lost(client, err_text(err), err == ERR_SESSION_MOVED);
-        return true;
-    }
-    return false;
-}
-
 void calls_answer(struct client *client, Wire__Answer *answer)
 {
     enum err err = err_from_number(answer->err);
 
-    if (answer->zxid > client->zxid_seen) {
-        client->zxid_seen = answer->zxid;
-    }
+    client->zxid_seen = MAX(client->zxid_seen, answer->zxid);
     client->quotas = answer->quotas;
     client->histories = answer->histories;
     if (client->close_call != 0 && answer->call == client->close_call) {
@@ -422,18 +425,15 @@ void calls_answer(struct client *client, Wire__Answer *answer)
     if (client->phase != PHASE_OPENED) {
         answer->grant = 0;
     }
-    if (!call->write) {
-        if (err == ERR_NOT_READY) {
-            attach_lost(client, err_text(err), false);
-        } else {
-            call_finish(client, call, err, answer);
-        }
-        return;
-    }
-    if (write_is_refused(client, err)) {
-        return;
-    }
-    if (call->target != NULL) {
+    /* Some errors concern the session or the replica rather than this call, which is then sent again. */
+    bool lacks_leader = err == ERR_NO_LEADER || err == ERR_NOT_LEADER;
+    if (err == ERR_NOT_READY || (call->write && lacks_leader)) {
+        attach_leave(client, err_text(err), LEAVE_FOR_NEXT);
+    } else if (call->write && err == ERR_SESSION_MOVED) {
+        attach_leave(client, err_text(err), LEAVE_FOR_SAME);
+    } else if (call->write && err == ERR_SESSION_EXPIRED) {
+        attach_expired(client); /* This ends all writes. */
+    } else if (call->target != NULL) {
         giveup_canceled(client, call, err, answer);
     } else if (giveup_may_end(client, call, err)) {
         call_finish(client, call, err, answer);
@@ -471,11 +471,10 @@ void calls_end_all(struct client *client, enum err err)
 void calls_drain(struct client *client)
 {
     struct call *ending = client->ending;
-    struct call *call = NULL;
 
     client->ending = NULL; /* Calls that end while `done` runs wait for the next turn. */
     while (ending != NULL) {
-        call = ending;
+        struct call *call = ending;
         DL_DELETE(ending, call);
         call->done(call->arg, call->end_err, NULL);
         call_free(call);

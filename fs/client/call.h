@@ -1,14 +1,55 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Functions on calls that call.c, giveup.c and older.c share.
+ * A call is one request of a client. call.c sends calls and matches their answers; giveup.c ends the calls that get no
+ * answer in time.
  */
 #pragma once
 
-#include "fs/client/client_internal.h"
+#include "fs/client/client.h"
 
 #define TRY_AGAIN_MS 100u /* pause after a failed allocation */
 
+enum call_state {
+    CALL_WAITING, /* unsent, no sequence; in waiting_reads or waiting_writes */
+    CALL_SENT,    /* in sent_reads or sent_writes, and in the table */
+    CALL_ENDING,  /* in `ending`, end_err is set; done is called in the next turn */
+};
+
+/* One request. */
+struct call {
+    struct call *prev; /* in exactly one list of the client */
+    struct call *next;
+    struct call *bucket_next;
+    uint64_t id;
+    uint64_t sequence;    /* writes only: assigned at the first send */
+    uint64_t deadline_ms; /* of the loop's clock; UINT64_MAX: none */
+    enum call_state state;
+    enum err give_up; /* the caller's error if the write's cancel succeeds; ERR_OK: not given up */
+    struct call *cancel; /* the cancel of this write, once the write is given up */
+    struct call *target; /* cancels only: the write to be canceled */
+    enum err end_err;
+    bool write;
+    struct buffer frame;    /* the ToReplica as it was or will be sent */
+    client_answer_fn *done; /* NULL: a cancel, or a write whose caller was told ERR_TIMEOUT */
+    void *arg;
+};
+
 /* ---- call.c ---- */
+
+void calls_answer(struct client *client, Wire__Answer *answer);
+/* Sends waiting calls as long as the link takes them. */
+void calls_pump(struct client *client);
+/* Call after an attach. Resends the unanswered writes in order, with their original sequence numbers. */
+void calls_resend(struct client *client);
+void calls_detached(struct client *client); /* Requeues the sent reads after a disconnect. */
+/* Ends all writes with ERR_SESSION_EXPIRED; numbering starts anew. */
+void calls_expired(struct client *client);
+void calls_end_all(struct client *client, enum err err);
+/* Calls `done` of all calls that were in `ending` at the start. */
+void calls_drain(struct client *client);
+
+/* Creates a waiting call that is in no list or table yet. NULL: no memory. */
+struct call *call_new(struct client *client, bool write, const struct call_options *options);
 
 /* Add a call to the table by its id, or remove it. Both update call_count and call_bytes. */
 void call_enter(struct client *client, struct call *call);
@@ -26,22 +67,16 @@ void call_finish(struct client *client, struct call *call, enum err err,
 /* Schedules the next check of the deadlines for at_ms or earlier. */
 void call_wake(struct client *client, uint64_t at_ms);
 
-/* True if the session has a free slot for the next write. */
-bool call_window_is_open(const struct client *client);
-
 /* Packs the request into call->frame with the call's current numbers. ERR_MEMORY, ERR_TOO_BIG: no frame. */
 enum err call_pack(struct client *client, struct call *call, Wire__Request *request);
 
-/* ---- older.c ---- */
-
-/* Downgrades a request for the current replica. ERR_OLD_REPLICAS if that is impossible. */
-enum err older_downgrade(const struct client *client, Wire__Request *request);
-
 /* ---- giveup.c ---- */
 
-/* Cancels a sent write that this replica would not understand. The write ends with ERR_OLD_REPLICAS unless it was
- * already applied. */
-void giveup_older(struct client *client, struct call *call);
+/* Handles the calls whose deadline has passed. */
+void calls_expire(struct client *client, uint64_t now_ms);
+
+/* Cancels a sent write. It ends with the error `why` unless it was already applied. */
+void giveup_write(struct client *client, struct call *call, enum err why);
 
 /* Handles the answer of a cancel: ends the cancel and its write. */
 void giveup_canceled(struct client *client, struct call *cancel, enum err err,

@@ -65,24 +65,17 @@ static bool close_is_over(const struct client *client)
            (client->close_call == 0 || uv_now(client->loop) >= client->close_ms);
 }
 
-static uint64_t next_due_ms(const struct client *client)
-{
-    uint64_t due = attach_due_ms(client);
-
-    due = client->calls_wake_ms < due ? client->calls_wake_ms : due;
-    if (client->closing) {
-        due = client->close_ms < due ? client->close_ms : due;
-    }
-    return due;
-}
-
 static void on_timer(uv_timer_t *timer);
 
 static void arm_timer(struct client *client)
 {
-    uint64_t due = next_due_ms(client);
+    uint64_t due = attach_due_ms(client);
     uint64_t now_ms = uv_now(client->loop);
 
+    due = MIN(due, client->calls_wake_ms);
+    if (client->closing) {
+        due = MIN(due, client->close_ms);
+    }
     if (due == client->timer_ms) {
         return;
     }
@@ -95,6 +88,11 @@ static void arm_timer(struct client *client)
     }
 }
 
+static void on_handle_closed(uv_handle_t *handle)
+{
+    client_handle_closed(handle->data);
+}
+
 static void client_turn(struct client *client)
 {
     if (client->torn_down) {
@@ -104,7 +102,10 @@ static void client_turn(struct client *client)
     if (client->closing && close_is_over(client)) {
         attach_stop(client);
         client->torn_down = true;
-        client_tear_down(client);
+        uv_close((uv_handle_t *)&client->timer, on_handle_closed);
+        uv_close((uv_handle_t *)&client->prepare, on_handle_closed);
+        uv_close((uv_handle_t *)&client->check, on_handle_closed);
+        uv_close((uv_handle_t *)&client->idle, on_handle_closed);
         return;
     }
     calls_pump(client);
@@ -152,31 +153,16 @@ static void client_free(struct client *client)
     CHECK(client->watches == NULL);
     servers_done(&client->servers);
     stream_hub_done(&client->hub);
-    events_done(client);
+    free(client->forgets);
     free((char *)(uintptr_t)client->options.program);
     free(client->root);
     free(client);
 }
 
-static void on_handle_closed(uv_handle_t *handle)
+void client_handle_closed(struct client *client)
 {
-    struct client *client = handle->data;
-
-    client->handles--;
-    client_tear_down(client);
-}
-
-void client_tear_down(struct client *client)
-{
-    uv_handle_t *handles[] = {(uv_handle_t *)&client->timer, (uv_handle_t *)&client->prepare,
-                              (uv_handle_t *)&client->check, (uv_handle_t *)&client->idle};
-
-    for (size_t i = 0; i < sizeof handles / sizeof handles[0]; i++) {
-        if (!uv_is_closing(handles[i])) {
-            uv_close(handles[i], on_handle_closed);
-        }
-    }
-    if (client->handles == 0) {
+    if (--client->handles == 0) {
+        CHECK(client->torn_down);
         void (*closed)(void *arg) = client->closed;
         void *arg = client->closed_arg;
         client_free(client);
@@ -262,15 +248,6 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
     return ERR_OK;
 }
 
-/* Requests the end of the session. The request has no sequence number: it is not a command within the session. */
-static void send_close(struct client *client)
-{
-    Wire__Request *request = REQUEST_SESSION_CLOSE(client->session, .epoch = client->epoch);
-
-    client->close_call = request->call = ++client->last_call;
-    message_send(client->link, TO_REPLICA(REQUEST, request, request));
-}
-
 void client_close(struct client *client, void (*done)(void *arg), void *arg)
 {
     CHECK(!client->closing);
@@ -280,7 +257,10 @@ void client_close(struct client *client, void (*done)(void *arg), void *arg)
     client->close_ms = uv_now(client->loop) + client->timers.close_ms;
     calls_end_all(client, ERR_CLOSED);
     if (client->phase == PHASE_OPENED && client->leader != 0) {
-        send_close(client);
+        /* The request has no sequence number: it is not a command within the session. */
+        Wire__Request *request = REQUEST_SESSION_CLOSE(client->session, .epoch = client->epoch);
+        client->close_call = request->call = ++client->last_call;
+        link_send(client->link, TO_REPLICA(REQUEST, request, request));
     }
 }
 

@@ -1,27 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * State and functions shared by the files of fs/client: client.c (lifetime, timer, turn), attach.c (connection,
- * session, pings, lease), probe.c (search for a leader), learn.c (other replicas), call.c, giveup.c and older.c
- * (requests), events.c (events, forgets, reclaims), watch.c (streams of changes), message.c (messages), link.c
- * (frames), servers.c (addresses). Outside this folder only tests include it.
+ * State and functions shared by the files of fs/client: client.c (lifetime, timer, turn), attach.c (session, pings,
+ * lease), probe.c (other replicas), call.c and giveup.c (requests), events.c (forgets, reclaims), watch.c
+ * (streams of changes), link.c (connections), servers.c (addresses). Outside this folder only tests include it.
  */
 #pragma once
 
+#include <sys/param.h>
+
 #include "common/buffer.h"
 #include "common/limits.h"
+#include "fs/client/call.h"
 #include "fs/client/client.h"
-#include "fs/client/message.h"
+#include "fs/client/link.h"
 #include "fs/client/servers.h"
 
 #define PROTOCOL_VERSION   1u
 #define ENSEMBLE_ID_BYTES  16u
-#define CALLS_MAX          16384u      /* calls that have not ended; above: ERR_LIMIT */
-#define CALLS_BYTES_MAX    (64u * MIB) /* total request size of unfinished calls */
-#define CALL_BUCKETS       4096u       /* hash buckets of the table of calls */
-#define FORGETS_MAX        65536u      /* unsent forgets; extra ones are dropped */
-#define NODES_PER_MESSAGE  1024u       /* nodes in one Forget or Reclaim */
-#define RECLAIMS_IN_FLIGHT 4u          /* unanswered Reclaim messages */
-#define PING_TIMES         64u         /* remembered send times of pings */
+#define CALL_BUCKETS       4096u /* hash buckets of the table of calls */
+#define NODES_PER_MESSAGE  1024u /* nodes in one Forget or Reclaim */
+#define RECLAIMS_IN_FLIGHT 4u    /* unanswered Reclaim messages */
+#define PING_TIMES         64u   /* remembered send times of pings */
 
 /* All timeouts and intervals of a client, in milliseconds. */
 struct client_timers {
@@ -39,38 +38,6 @@ struct client_timers {
     uint32_t probe_ms;       /* between two probes */
     uint32_t cancel_ms;      /* time to wait for the outcome of a cancel */
     uint32_t close_ms;       /* time to wait for the close of the session */
-};
-
-enum call_state {
-    CALL_WAITING, /* unsent, no sequence; in waiting_reads or waiting_writes */
-    CALL_SENT,    /* in sent_reads or sent_writes, and in the table */
-    CALL_ENDING,  /* in `ending`, end_err is set; done is called in the next turn */
-};
-
-enum give_up {
-    GIVE_UP_NOT,
-    GIVE_UP_DEADLINE,
-    GIVE_UP_CANCEL,
-    GIVE_UP_OLDER, /* the client has moved to an older replica */
-};
-
-/* One request. */
-struct call {
-    struct call *prev; /* in exactly one list of the client */
-    struct call *next;
-    struct call *bucket_next;
-    uint64_t id;
-    uint64_t sequence;    /* writes only: assigned at the first send */
-    uint64_t deadline_ms; /* of the loop's clock; UINT64_MAX: none */
-    enum call_state state;
-    enum give_up give_up; /* sent writes only: why the write is being canceled */
-    struct call *cancel;  /* the cancel of this write, once the write is given up */
-    struct call *target;  /* cancels only: the write to be canceled */
-    enum err end_err;
-    bool write;
-    struct buffer frame;    /* the ToReplica as it was or will be sent */
-    client_answer_fn *done; /* NULL: a cancel, or a write whose caller was told ERR_TIMEOUT */
-    void *arg;
 };
 
 /* The state of the connection.
@@ -217,30 +184,41 @@ struct client {
     void *closed_arg;
 };
 
+/* The link's server, or the next one to try. */
+static inline struct server *client_server(struct client *client)
+{
+    return &client->servers.list[client->server];
+}
+
 /* ---- client.c ---- */
 
 /* Replaces the timeouts; for tests, before the loop runs. */
 void client_set_timers(struct client *client, const struct client_timers *timers);
 
-/* Closes all handles. Called again as each one closes; the last call frees the client. */
-void client_tear_down(struct client *client);
+/* Call when a handle or a link has been closed. The last one frees a client that is torn down. */
+void client_handle_closed(struct client *client);
 
 /* Sets the state and notifies the owner, whose callback may call any function of client.h. */
 void client_notify_state(struct client *client, enum client_state state);
 
 /* ---- attach.c ---- */
-extern const struct link_events attach_link_events;
 
+enum leave {
+    LEAVE_FOR_NEXT, /* try the next server */
+    LEAVE_REFUSED,  /* the same, and the server has refused this client */
+    LEAVE_FOR_SAME, /* connect to the same server again */
+};
+
+/* Handles a message on client->link. */
+void attach_message(struct client *client, Wire__ToClient *message);
 /* Connects, pings, probes and handles timeouts when they are due. */
 void attach_tick(struct client *client, uint64_t now_ms);
 /* When attach_tick is due next. */
 uint64_t attach_due_ms(const struct client *client);
 /* Postpones the deadlines by gap_ms after this process was stalled, so that the replica does not seem slow. */
 void attach_shift(struct client *client, uint64_t gap_ms);
-/* Leaves the replica; goes to the next server, or tries the same one again. */
-void attach_lost(struct client *client, const char *reason, bool same_server);
-/* Leaves a replica that has refused this client. */
-void attach_refused(struct client *client, const char *reason);
+/* Closes the link and schedules the next attempt. `reason` is a phrase for a message. */
+void attach_leave(struct client *client, const char *reason, enum leave how);
 /* Call when the ensemble reports that the session has expired. */
 void attach_expired(struct client *client);
 void attach_stop(struct client *client);
@@ -255,41 +233,18 @@ bool probe_is_wanted(const struct client *client);
 void probe_message(struct client *client, const Wire__ToClient *message);
 void probe_tick(struct client *client, uint64_t now_ms);
 void probe_close(struct client *client);
-
-/* ---- learn.c ---- */
 /* Asks the replica for the client addresses of all members. Rate-limited. */
-void learn_servers(struct client *client);
-
-/* ---- call.c ---- */
-bool calls_reads_flow(const struct client *client);
-bool calls_writes_flow(const struct client *client);
-void calls_answer(struct client *client, Wire__Answer *answer);
-/* Sends waiting calls as long as the link takes them. */
-void calls_pump(struct client *client);
-/* Call after an attach. Resends the unanswered writes in order, with their original sequence numbers. */
-void calls_resend(struct client *client);
-void calls_detached(struct client *client); /* Requeues the sent reads after a disconnect. */
-/* Ends all writes with ERR_SESSION_EXPIRED; numbering starts anew. */
-void calls_expired(struct client *client);
-void calls_end_all(struct client *client, enum err err);
-/* Calls `done` of all calls that were in `ending` at the start. */
-void calls_drain(struct client *client);
-
-/* ---- giveup.c ---- */
-/* Handles the calls whose deadline has passed. */
-void calls_expire(struct client *client, uint64_t now_ms);
+void probe_learn_servers(struct client *client);
 
 /* ---- events.c ---- */
-void events_event(struct client *client, const Wire__Event *event);
 void events_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed);
 void events_detached(struct client *client);
 /* Sends forgets and the next part of a reclaim. */
 void events_pump(struct client *client);
-void events_done(struct client *client);
 
 /* ---- watch.c ---- */
 void watches_changes(struct client *client, const Wire__WatchChanges *message);
-/* The link is gone. */
+/* Call when the link is gone, so that the watches are registered again on the next link. */
 void watches_detached(struct client *client);
 /* Call after the ensemble was restored from an older copy. Watches restart, and the replica reports a gap. */
 void watches_restored(struct client *client);

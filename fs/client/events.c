@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The client side of a mount's promises: events, forgets and reclaims. The owner gets events in
- * commit order.
+ * The client side of a mount's promises: forgets and reclaims.
  *
  * Invariants:
  *   1. A forget is sent only on the connection that delivered its grant, because grant numbers belong to a connection.
@@ -12,15 +11,7 @@
 
 #include "fs/client/client_internal.h"
 
-void events_event(struct client *client, const Wire__Event *event)
-{
-    if (event->zxid > client->zxid_seen) {
-        client->zxid_seen = event->zxid;
-    }
-    if (client->options.event != NULL && !client->closing) {
-        client->options.event(client->options.arg, event);
-    }
-}
+#define FORGETS_MAX 65536u /* unsent forgets; extra ones are dropped */
 
 /* ---- forgets ---- */
 
@@ -53,9 +44,8 @@ static void send_forgets(struct client *client)
         while (count < NODES_PER_MESSAGE && sent < client->forget_count) {
             nodes[count++] = &client->forgets[sent++];
         }
-        message_send(
-            client->link,
-            TO_REPLICA(FORGET, forget, WIRE(Forget, forget, .nodes = nodes, .n_nodes = count)));
+        link_send(client->link, TO_REPLICA(FORGET, forget,
+                                           WIRE(Forget, forget, .nodes = nodes, .n_nodes = count)));
     }
     client->forget_count = 0;
 }
@@ -116,22 +106,20 @@ static void send_reclaim(struct client *client)
         nodes[count] = &rows[count];
         count++;
     }
-    message_send(client->link, TO_REPLICA(RECLAIM, reclaim,
-                                          WIRE(Reclaim, reclaim, .batch = ++client->last_batch,
-                                               .nodes = nodes, .n_nodes = count)));
+    link_send(client->link, TO_REPLICA(RECLAIM, reclaim,
+                                       WIRE(Reclaim, reclaim, .batch = ++client->last_batch,
+                                            .nodes = nodes, .n_nodes = count)));
     reclaim->unanswered++;
 }
 
 void events_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed)
 {
     if (!client->reclaim.active || client->reclaim.unanswered == 0) {
-        attach_lost(client, "unexpected answer to a reclaim", false);
+        attach_leave(client, "unexpected answer to a reclaim", LEAVE_FOR_NEXT);
         return;
     }
     client->reclaim.unanswered--;
-    if (reclaimed->zxid > client->zxid_seen) {
-        client->zxid_seen = reclaimed->zxid;
-    }
+    client->zxid_seen = MAX(client->zxid_seen, reclaimed->zxid);
 }
 
 void events_pump(struct client *client)
@@ -156,10 +144,4 @@ void events_detached(struct client *client)
 {
     client->forget_count = 0;
     reclaim_end(client, ERR_CLOSED);
-}
-
-void events_done(struct client *client)
-{
-    free(client->forgets);
-    client->forgets = NULL;
 }

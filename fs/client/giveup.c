@@ -13,20 +13,16 @@
 #include <utlist.h>
 
 #include "common/check.h"
-#include "fs/client/call.h"
+#include "fs/client/client_internal.h"
 
 /* Puts a cancel for this sent write in front of the waiting writes. */
 static enum err cancel_start(struct client *client, struct call *call)
 {
-    struct call *cancel = calloc(1, sizeof *cancel);
+    struct call *cancel = call_new(client, /* write */ true, &(struct call_options){0});
 
     if (cancel == NULL) {
         return ERR_MEMORY;
     }
-    cancel->id = ++client->last_call;
-    cancel->write = true;
-    cancel->state = CALL_WAITING;
-    cancel->deadline_ms = UINT64_MAX;
     enum err err = call_pack(client, cancel, REQUEST_CANCEL(call->sequence));
     if (err != ERR_OK) {
         call_free(cancel);
@@ -39,7 +35,7 @@ static enum err cancel_start(struct client *client, struct call *call)
     return ERR_OK;
 }
 
-static void give_up(struct client *client, struct call *call, enum give_up why)
+void giveup_write(struct client *client, struct call *call, enum err why)
 {
     uint64_t now_ms = uv_now(client->loop);
 
@@ -61,31 +57,9 @@ void client_cancel(struct client *client, struct call *call)
     }
     if (call->state == CALL_WAITING || !call->write) {
         call_end(client, call, ERR_CANCELED);
-        return;
+    } else if (call->give_up == ERR_OK) {
+        giveup_write(client, call, ERR_CANCELED);
     }
-    if (call->give_up == GIVE_UP_NOT) {
-        give_up(client, call, GIVE_UP_CANCEL);
-    }
-}
-
-void giveup_older(struct client *client, struct call *call)
-{
-    give_up(client, call, GIVE_UP_OLDER);
-}
-
-/* The error that the caller gets for a write that was never applied. */
-static enum err reason_of(const struct call *call)
-{
-    switch (call->give_up) {
-    case GIVE_UP_DEADLINE:
-        return ERR_NO_LEADER;
-    case GIVE_UP_OLDER:
-        return ERR_OLD_REPLICAS;
-    case GIVE_UP_CANCEL:
-    case GIVE_UP_NOT:
-        break;
-    }
-    return ERR_CANCELED;
 }
 
 void giveup_canceled(struct client *client, struct call *cancel, enum err err,
@@ -96,7 +70,7 @@ void giveup_canceled(struct client *client, struct call *cancel, enum err err,
     call->cancel = NULL;
     call_end(client, cancel, ERR_OK);
     if (err == ERR_CANCELED) {
-        err = reason_of(call);
+        err = call->give_up;
         answer = NULL;
     } else if (err == ERR_ANSWER_LOST || err == ERR_INVALID) {
         err = ERR_TIMEOUT; /* The ensemble does not know the outcome either. */
@@ -158,38 +132,30 @@ static void deadline_passed(struct client *client, struct call *call)
             client->no_leader_failed = true;
         }
         call_end(client, call, ERR_NO_LEADER);
-    } else if (call->give_up == GIVE_UP_NOT) {
-        give_up(client, call, GIVE_UP_DEADLINE);
+    } else if (call->give_up == ERR_OK) {
+        giveup_write(client, call, ERR_NO_LEADER);
     } else {
         abandon(client, call);
     }
-}
-
-static uint64_t list_expire(struct client *client, struct call *list, uint64_t now_ms)
-{
-    uint64_t next_ms = UINT64_MAX;
-    struct call *call = NULL;
-    struct call *after = NULL;
-
-    DL_FOREACH_SAFE(list, call, after)
-    {
-        if (call->deadline_ms <= now_ms) {
-            deadline_passed(client, call);
-        } else if (call->deadline_ms < next_ms) {
-            next_ms = call->deadline_ms;
-        }
-    }
-    return next_ms;
 }
 
 void calls_expire(struct client *client, uint64_t now_ms)
 {
     struct call *lists[] = {client->waiting_reads, client->waiting_writes, client->sent_reads,
                             client->sent_writes};
+    struct call *call = NULL;
+    struct call *after = NULL;
 
     /* deadline_passed lowers calls_wake_ms for the deadlines that it sets. */
     client->calls_wake_ms = UINT64_MAX;
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-        call_wake(client, list_expire(client, lists[i], now_ms));
+        DL_FOREACH_SAFE(lists[i], call, after)
+        {
+            if (call->deadline_ms <= now_ms) {
+                deadline_passed(client, call);
+            } else {
+                call_wake(client, call->deadline_ms);
+            }
+        }
     }
 }

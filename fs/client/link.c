@@ -1,139 +1,128 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One connection to one replica, on top of net/stream.c.
- *
- * Invariant: the struct is freed by the last event of its stream, nowhere else.
+ * Sends and receives the messages of one connection, one in each frame of net/stream.c.
  */
 #include "fs/client/link.h"
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/un.h>
+#include <sys/utsname.h>
 
 #include "common/check.h"
-#include "common/parse.h"
+#include "fs/client/client_internal.h"
 
 #define LINK_FULL_BYTES (4u * MIB) /* unsent bytes above which calls wait */
 
-struct link {
-    struct stream *stream;
-    const struct link_events *events;
-    void *arg;
-};
-
-/* parse_address gives a path for a unix socket. */
-static bool is_path(const char *host)
-{
-    return host[0] == '/';
-}
-
-enum err link_check(const char *address, struct buffer *error)
-{
-    char host[LINK_HOST_BYTES];
-    uint16_t port = 0;
-
-    if (address[0] == '\0') {
-        (void)buffer_printf(error, "an address in the list of servers is empty");
-        return ERR_INVALID;
-    }
-    if (parse_address(address, LINK_PORT, host, sizeof host, &port) != ERR_OK) {
-        (void)buffer_printf(error, "'%s' is not an address (HOST, HOST:PORT or unix:/PATH)",
-                            address);
-        return ERR_INVALID;
-    }
-    /* libuv silently truncates a longer path and would connect to another socket. */
-    if (is_path(host) && strlen(host) >= sizeof((struct sockaddr_un *)NULL)->sun_path) {
-        (void)buffer_printf(error, "the path of the socket '%s' is too long", host);
-        return ERR_INVALID;
-    }
-    return ERR_OK;
-}
-
+/* With a key, both sides have authenticated by now. */
 static void on_connected(void *arg)
 {
     struct link *link = arg;
+    const struct client_options *options = &link->client->options;
+    const char *host = options->host;
+    struct utsname names;
 
-    link->events->connected(link->arg, link);
-}
-
-static void on_frame(void *arg, const struct frame *frame)
-{
-    struct link *link = arg;
-
-    link->events->frame(link->arg, link, frame);
+    if (host == NULL) {
+        host = uname(&names) == 0 ? names.nodename : "";
+    }
+    Wire__ClientHello *hello =
+        WIRE(ClientHello, client_hello, .version = PROTOCOL_VERSION,
+             .program = wire_bytes(options->program, strlen(options->program)), .faces = true,
+             .health = true, .host = wire_bytes(host, strlen(host)),
+             .name_bytes_max = options->promises ? NAME_BYTES_SHOWN : NAME_BYTES_MAX);
+    link_send(link, TO_REPLICA(HELLO, hello, hello));
 }
 
 static void on_broken(void *arg, enum stream_break what, const char *reason)
 {
     struct link *link = arg;
+    struct client *client = link->client;
 
-    link->events->broken(link->arg, link, reason, what == STREAM_INSECURE);
+    if (link == client->probe) {
+        server_note(&client->servers.list[client->probe_server], reason);
+        probe_close(client);
+    } else {
+        CHECK(link == client->link);
+        client_server(client)->health[0] = '\0';
+        /* STREAM_INSECURE: the two sides do not agree on a key. */
+        attach_leave(client, reason, what == STREAM_INSECURE ? LEAVE_REFUSED : LEAVE_FOR_NEXT);
+    }
+}
+
+static void on_frame(void *arg, const struct frame *frame)
+{
+    struct link *link = arg;
+    ProtobufCMessage *message = NULL;
+    enum err err =
+        wire_unpack(&wire__to_client__descriptor, frame->message, frame->message_len, &message);
+
+    if (err != ERR_OK) {
+        on_broken(link, STREAM_MALFORMED,
+                  err == ERR_MEMORY ? "out of memory" : "malformed message");
+        return;
+    }
+    if (link == link->client->probe) {
+        probe_message(link->client, (Wire__ToClient *)message);
+    } else {
+        CHECK(link == link->client->link);
+        attach_message(link->client, (Wire__ToClient *)message);
+    }
+    wire_free(message);
 }
 
 static void on_closed(void *arg)
 {
-    struct link *link = arg;
-    const struct link_events *events = link->events;
-    void *owner = link->arg;
+    struct client *client = ((struct link *)arg)->client;
 
-    free(link);
-    events->released(owner);
+    free(arg);
+    client_handle_closed(client);
 }
 
-struct link *link_open(struct stream_hub *hub, const char *address, size_t attempt,
-                       const struct tls_psk *key, const struct link_events *events, void *arg)
+struct link *link_open(struct client *client, size_t server, size_t attempt)
 {
-    static const struct stream_events stream_events = {.is_urgent = true,
-                                                       .is_asking = true,
-                                                       .connected = on_connected,
-                                                       .frame = on_frame,
-                                                       .broken = on_broken,
-                                                       .closed = on_closed};
+    static const struct stream_events events = {.is_urgent = true,
+                                                .is_asking = true,
+                                                .connected = on_connected,
+                                                .frame = on_frame,
+                                                .broken = on_broken,
+                                                .closed = on_closed};
+    const struct stream_target target = {.host = client->servers.list[server].host,
+                                         .port = client->servers.list[server].port,
+                                         .attempt = attempt,
+                                         .key = client->options.key};
     struct link *link = calloc(1, sizeof *link);
-    char host[LINK_HOST_BYTES];
-    struct stream_target target = {.host = host, .attempt = attempt, .key = key};
 
-    CHECK(parse_address(address, LINK_PORT, host, sizeof host, &target.port) == ERR_OK);
     if (link == NULL) {
         return NULL;
     }
-    link->events = events;
-    link->arg = arg;
-    link->stream = stream_dial(hub, &target, &stream_events, link);
+    link->client = client;
+    link->stream = stream_dial(&client->hub, &target, &events, link);
     if (link->stream == NULL) {
         free(link);
         return NULL;
     }
+    client->handles++;
     return link;
 }
 
-void link_send(struct link *link, const void *bytes, size_t len)
+void link_send(struct link *link, const Wire__ToReplica *message)
 {
     struct buffer *out = stream_send_begin(link->stream);
 
     if (out != NULL) {
-        stream_send_end(link->stream, buffer_append(out, bytes, len));
+        stream_send_end(link->stream, wire_frame(&message->base, NULL, 0, out));
     }
 }
 
-void link_fail(struct link *link)
+void link_send_frame(struct link *link, const struct buffer *frame)
 {
-    stream_send_end(link->stream, ERR_MEMORY);
-}
+    struct buffer *out = stream_send_begin(link->stream);
 
-bool link_is_reached(const struct link *link)
-{
-    return stream_is_reached(link->stream);
+    if (out != NULL) {
+        stream_send_end(link->stream, buffer_append(out, frame->data, frame->len));
+    }
 }
 
 bool link_is_full(const struct link *link)
 {
     return stream_unsent_bytes(link->stream) >= LINK_FULL_BYTES;
-}
-
-void link_close(struct link *link)
-{
-    if (link != NULL) {
-        stream_close(link->stream);
-    }
 }

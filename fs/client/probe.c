@@ -1,15 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The probe: a second connection that asks another server for a leader while our replica knows none or does not answer
+ * Looks for other replicas. After an attach, a mount learns the addresses of all members from its replica.
+ *
+ * The probe is a second connection that asks another server for a leader while our replica knows none or does not answer
  * (docs/consensus.md, "Without a leader"). The client switches to the probe's link if that server knows a leader, and
  * otherwise stays with its replica.
  *
  * Invariant: a probe exists only while our link is welcomed and its replica knows no leader or is suspect (its pong is
  * overdue).
  */
+#include <string.h>
+
 #include "fs/client/client_internal.h"
 
-#define LONGEST_PAUSE 10u /* in multiples of probe_ms */
+#define LONGEST_PAUSE 10u    /* in multiples of probe_ms */
+#define LEARN_MS      10000u /* timeout of the request for the members */
+/* Minimum interval between such requests: thousands of mounts attach at once when a leader dies. */
+#define LEARN_AGAIN_MS 300000u
+
+static void on_members(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct client *client = arg;
+
+    client->learn_ms = err == ERR_OK ? client->learn_ms : 0;
+    for (size_t i = 0; err == ERR_OK && i < answer->n_members; i++) {
+        const ProtobufCBinaryData *clients = &answer->members[i]->clients;
+        servers_learn(&client->servers, (const char *)clients->data, clients->len);
+    }
+}
+
+void probe_learn_servers(struct client *client)
+{
+    const struct call_options options = {.timeout_ms = LEARN_MS, .done = on_members, .arg = client};
+    bool is_local = strncmp(client_server(client)->address, "unix:", 5) == 0;
+    enum err err = ERR_OK;
+
+    /* The local replica identifies users through its Unix socket. Other replicas would not trust a mount without a key,
+     * so such a mount does not look for them. */
+    if (client->options.promises && uv_now(client->loop) >= client->learn_ms &&
+        (!is_local || client->options.key != NULL)) {
+        client->learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;
+        (void)client_call(client, REQUEST_MEMBERS(), &options, &err);
+    }
+}
 
 /* The pause between probes grows with the time without a leader: thousands of clients may be probing. */
 static uint64_t pause_ms(const struct client *client)
@@ -18,8 +51,7 @@ static uint64_t pause_ms(const struct client *client)
         client->leaderless_ms == 0 ? 0 : (uv_now(client->loop) - client->leaderless_ms) / 4;
     uint64_t longest = (uint64_t)client->timers.probe_ms * LONGEST_PAUSE;
 
-    part = part < longest ? part : longest;
-    return part > client->timers.probe_ms ? part : client->timers.probe_ms;
+    return MAX(MIN(part, longest), client->timers.probe_ms);
 }
 
 void probe_close(struct client *client)
@@ -27,7 +59,7 @@ void probe_close(struct client *client)
     if (client->probe == NULL) {
         return;
     }
-    link_close(client->probe);
+    stream_close(client->probe->stream);
     client->probe = NULL;
     client->probe_next_ms = uv_now(client->loop) + pause_ms(client);
 }
@@ -69,10 +101,6 @@ void probe_tick(struct client *client, uint64_t now_ms)
     if (client->probe_server == client->server) {
         client->probe_server = (client->probe_server + 1) % client->servers.count;
     }
-    client->probe = link_open(&client->hub, client->servers.list[client->probe_server].address,
-                              client->failures, client->options.key, &attach_link_events, client);
-    if (client->probe != NULL) {
-        client->handles++;
-    }
+    client->probe = link_open(client, client->probe_server, client->failures);
     client->probe_next_ms = now_ms + client->timers.connect_ms;
 }

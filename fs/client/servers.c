@@ -12,49 +12,67 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/un.h>
 #include <unistd.h>
 #include <uv.h>
 
 #include "common/parse.h"
 #include "fs/client/jitter.h"
-#include "fs/client/link.h"
+
+#define DEFAULT_PORT 2181u /* the same as ZooKeeper's client port */
+
+/* Fills in host and port. False: `error` gets a message. */
+static bool parse(struct server *server, struct buffer *error)
+{
+    if (server->address[0] == '\0') {
+        (void)buffer_printf(error, "an address in the list of servers is empty");
+    } else if (parse_address(server->address, DEFAULT_PORT, server->host, sizeof server->host,
+                             &server->port) != ERR_OK) {
+        (void)buffer_printf(error, "'%s' is not an address (HOST, HOST:PORT or unix:/PATH)",
+                            server->address);
+    } else if (server->host[0] == '/' &&
+               strlen(server->host) >= sizeof((struct sockaddr_un *)NULL)->sun_path) {
+        /* libuv would silently truncate the path and connect to another socket. */
+        (void)buffer_printf(error, "the path of the socket '%s' is too long", server->host);
+    } else {
+        return true;
+    }
+    return false;
+}
 
 /* ERR_INVALID: not an address, with a message in `error`. ERR_MEMORY. */
 static enum err add(struct servers *servers, const char *address, size_t len, struct buffer *error)
 {
-    char *copy = strndup(address, len);
-    enum err err = copy != NULL ? link_check(copy, error) : ERR_MEMORY;
+    struct server server = {.address = strndup(address, len)};
 
-    if (err != ERR_OK) {
-        free(copy);
-        return err;
+    if (server.address == NULL) {
+        return ERR_MEMORY;
     }
-    servers->list[servers->count++] = (struct server){.address = copy};
+    if (!parse(&server, error)) {
+        free(server.address);
+        return ERR_INVALID;
+    }
+    servers->list[servers->count++] = server;
     return ERR_OK;
 }
 
 enum err servers_parse(const char *text, struct servers *out, struct buffer *error)
 {
-    struct servers servers = {.count = 0};
-    const char *comma = text;
-    enum err err = ERR_OK;
-
-    while (comma != NULL && err == ERR_OK) {
-        comma = strchr(text, ',');
-        if (servers.count == SERVERS_NAMED_MAX) {
-            (void)buffer_printf(error, "more than %u servers", SERVERS_NAMED_MAX);
-            err = ERR_INVALID;
-        } else {
-            err = add(&servers, text, strcspn(text, ","), error);
+    out->count = 0;
+    while (out->count < SERVERS_NAMED_MAX) {
+        size_t len = strcspn(text, ",");
+        enum err err = add(out, text, len, error);
+        if (err != ERR_OK) {
+            servers_done(out);
         }
-        text = comma != NULL ? comma + 1 : text;
+        if (err != ERR_OK || text[len] == '\0') {
+            return err;
+        }
+        text += len + 1;
     }
-    if (err != ERR_OK) {
-        servers_done(&servers);
-        return err;
-    }
-    *out = servers;
-    return ERR_OK;
+    (void)buffer_printf(error, "more than %u servers", SERVERS_NAMED_MAX);
+    servers_done(out);
+    return ERR_INVALID;
 }
 
 void servers_done(struct servers *servers)
@@ -62,7 +80,7 @@ void servers_done(struct servers *servers)
     for (size_t i = 0; i < servers->count; i++) {
         free(servers->list[i].address);
     }
-    *servers = (struct servers){.count = 0};
+    servers->count = 0;
 }
 
 /* ---- order ---- */
@@ -87,15 +105,6 @@ static bool is_own(const char *host)
     return is_found;
 }
 
-static bool is_here(const struct server *server)
-{
-    char host[LINK_HOST_BYTES];
-    uint16_t port = 0;
-
-    return parse_address(server->address, LINK_PORT, host, sizeof host, &port) == ERR_OK &&
-           (host[0] == '/' || parse_is_loopback(host) || is_own(host));
-}
-
 static void swap(struct server *a, struct server *b)
 {
     struct server kept = *a;
@@ -109,7 +118,8 @@ void servers_spread(struct servers *servers)
     size_t here = 0;
 
     for (size_t i = 0; i < servers->count; i++) {
-        if (is_here(&servers->list[i])) {
+        const char *host = servers->list[i].host;
+        if (host[0] == '/' || parse_is_loopback(host) || is_own(host)) {
             for (size_t to = i; to > here; to--) {
                 swap(&servers->list[to], &servers->list[to - 1]);
             }
@@ -119,17 +129,6 @@ void servers_spread(struct servers *servers)
     for (size_t left = servers->count - here; left > 1; left--) {
         swap(&servers->list[here + left - 1], &servers->list[here + jitter_below(left)]);
     }
-}
-
-/* True if the addresses are equal, even if one omits the default port. */
-static bool is_same(const char *a, const char *b)
-{
-    char hosts[2][LINK_HOST_BYTES];
-    uint16_t ports[2] = {0};
-
-    return parse_address(a, LINK_PORT, hosts[0], sizeof hosts[0], &ports[0]) == ERR_OK &&
-           parse_address(b, LINK_PORT, hosts[1], sizeof hosts[1], &ports[1]) == ERR_OK &&
-           ports[0] == ports[1] && strcasecmp(hosts[0], hosts[1]) == 0;
 }
 
 void servers_learn(struct servers *servers, const char *address, size_t len)
@@ -142,7 +141,7 @@ void servers_learn(struct servers *servers, const char *address, size_t len)
     }
     struct server *last = &servers->list[servers->count - 1];
     for (const struct server *known = servers->list; known < last; known++) {
-        if (is_same(known->address, last->address)) {
+        if (known->port == last->port && strcasecmp(known->host, last->host) == 0) {
             free(last->address);
             servers->count--;
             return;

@@ -7,17 +7,21 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "common/buffer.h"
 #include "common/err.h"
 
 #define SERVERS_NAMED_MAX   16u /* named by the user: as many as MEMBERS_MAX */
 #define SERVERS_MAX         32u /* including learned addresses, which may be aliases */
+#define SERVER_HOST_BYTES   256u
 #define SERVER_REASON_BYTES 128u
 #define SERVER_HEALTH_BYTES 400u
 
 struct server {
-    char *address;                    /* as it was given, for link_open; owned */
+    char *address;                /* as it was given: HOST, HOST:PORT or unix:/PATH; owned */
+    char host[SERVER_HOST_BYTES]; /* a DNS name, an IP address or the path of a socket */
+    uint16_t port;
     bool is_refusing;                 /* the server refused this client at the last attempt */
     char reason[SERVER_REASON_BYTES]; /* why the last attempt failed; "": unknown */
     /* the server's own report of why it is not serving; "": none */

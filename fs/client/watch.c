@@ -15,12 +15,13 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "common/path.h"
 #include "fs/client/client_internal.h"
 
 struct client_watch {
-    struct client_watch *previous;
+    struct client_watch *prev;
     struct client_watch *next;
     struct client *client;
     struct client_watch_options options; /* options.path is not used; see `path` below */
@@ -57,11 +58,7 @@ enum err client_watch(struct client *client, const struct client_watch_options *
     watch->skip = options->has_since ? options->since_skip : 0;
     watch->path_len = options->path_len;
     memcpy(watch->path, options->path, options->path_len);
-    watch->next = client->watches;
-    if (client->watches != NULL) {
-        client->watches->previous = watch;
-    }
-    client->watches = watch;
+    DL_PREPEND(client->watches, watch);
     *out = watch;
     return ERR_OK;
 }
@@ -81,17 +78,10 @@ void client_watch_end(struct client_watch *watch)
     struct client *client = watch->client;
 
     if (watch->asked && !watch->failed && client->link != NULL) {
-        message_send(client->link,
-                     TO_REPLICA(UNWATCH, unwatch, WIRE(Unwatch, unwatch, .watch = watch->number)));
+        link_send(client->link,
+                  TO_REPLICA(UNWATCH, unwatch, WIRE(Unwatch, unwatch, .watch = watch->number)));
     }
-    if (watch->previous != NULL) {
-        watch->previous->next = watch->next;
-    } else {
-        client->watches = watch->next;
-    }
-    if (watch->next != NULL) {
-        watch->next->previous = watch->previous;
-    }
+    DL_DELETE(client->watches, watch);
     free(watch);
 }
 
@@ -104,15 +94,8 @@ static void send_watch(struct client *client, struct client_watch *watch)
         .recursive = watch->options.recursive, .rollouts = watch->options.rollouts,
         .has_since = watch->has_position, .since_zxid = watch->zxid, .since_skip = watch->skip);
 
-    message_send(client->link, TO_REPLICA(WATCH, watch, wish));
+    link_send(client->link, TO_REPLICA(WATCH, watch, wish));
     watch->asked = true;
-}
-
-static void send_more(struct client *client, struct client_watch *watch)
-{
-    message_send(client->link, TO_REPLICA(WATCH_MORE, watch_more,
-                                          WIRE(WatchMore, watch_more, .watch = watch->number)));
-    watch->more_sent = true;
 }
 
 static void fail(struct client_watch *watch, enum err err)
@@ -123,16 +106,17 @@ static void fail(struct client_watch *watch, enum err err)
     }
 }
 
-/* Returns the first watch that has not failed yet, or NULL if the replica supports watches. The search restarts after
- * each `failed` callback, in which the owner may end any watch. */
-static struct client_watch *find_unsupported(struct client *client)
+/* Fails all watches. The search restarts after each `failed` callback, in which the owner may end any watch. */
+static void fail_unsupported(struct client *client)
 {
-    struct client_watch *watch = client->watches;
-
-    while (watch != NULL && watch->failed) {
-        watch = watch->next;
+    for (struct client_watch *watch = client->watches; watch != NULL;) {
+        if (watch->failed) {
+            watch = watch->next;
+        } else {
+            fail(watch, ERR_UNSUPPORTED);
+            watch = client->watches;
+        }
     }
-    return client->watches_known ? NULL : watch;
 }
 
 void watches_pump(struct client *client)
@@ -140,9 +124,8 @@ void watches_pump(struct client *client)
     if (client->phase < PHASE_WELCOMED || client->closing) {
         return;
     }
-    for (struct client_watch *bad = find_unsupported(client); bad != NULL;
-         bad = find_unsupported(client)) {
-        fail(bad, ERR_UNSUPPORTED);
+    if (!client->watches_known) {
+        fail_unsupported(client);
     }
     for (struct client_watch *watch = client->watches; watch != NULL; watch = watch->next) {
         if (watch->failed) {
@@ -152,7 +135,10 @@ void watches_pump(struct client *client)
             send_watch(client, watch);
         }
         if (watch->wants_more && !watch->more_sent) {
-            send_more(client, watch);
+            link_send(client->link,
+                      TO_REPLICA(WATCH_MORE, watch_more,
+                                 WIRE(WatchMore, watch_more, .watch = watch->number)));
+            watch->more_sent = true;
         }
     }
 }
@@ -205,9 +191,7 @@ static void move(struct client_watch *watch, const Wire__WatchChanges *message)
         return;
     }
     watch->has_position = true;
-    if (watch->zxid > client->zxid_seen) {
-        client->zxid_seen = watch->zxid;
-    }
+    client->zxid_seen = MAX(client->zxid_seen, watch->zxid);
 }
 
 static bool is_valid(const struct client_watch *watch, const Wire__WatchChanges *message)
@@ -223,23 +207,6 @@ static bool is_valid(const struct client_watch *watch, const Wire__WatchChanges 
            (!is_batch || watch->more_sent) && (message->n_changes == 0 || !message->gap);
 }
 
-/* Calls the owner. `progress` is skipped if the first callback ends the watch. */
-static void deliver(struct client *client, uint64_t number, const Wire__WatchChanges *message)
-{
-    struct client_watch *watch = find(client, number);
-    const struct client_watch_options *options = &watch->options;
-
-    if (message->gap) {
-        options->gap(options->arg, message->gap_from, message->gap_to);
-    } else if (message->n_changes > 0) {
-        options->changes(options->arg, message->changes, message->n_changes);
-    }
-    watch = find(client, number);
-    if (watch != NULL && watch->options.progress != NULL) {
-        watch->options.progress(watch->options.arg, watch->zxid);
-    }
-}
-
 void watches_changes(struct client *client, const Wire__WatchChanges *message)
 {
     struct client_watch *watch = find(client, message->watch);
@@ -253,7 +220,7 @@ void watches_changes(struct client *client, const Wire__WatchChanges *message)
         return;
     }
     if (!is_valid(watch, message)) {
-        attach_lost(client, "malformed changes", false);
+        attach_leave(client, "malformed changes", LEAVE_FOR_NEXT);
         return;
     }
     move(watch, message);
@@ -261,5 +228,13 @@ void watches_changes(struct client *client, const Wire__WatchChanges *message)
         watch->wants_more = false;
         watch->more_sent = false;
     }
-    deliver(client, message->watch, message);
+    if (message->gap) {
+        watch->options.gap(watch->options.arg, message->gap_from, message->gap_to);
+    } else if (message->n_changes > 0) {
+        watch->options.changes(watch->options.arg, message->changes, message->n_changes);
+    }
+    watch = find(client, message->watch); /* The callback may have ended the watch. */
+    if (watch != NULL && watch->options.progress != NULL) {
+        watch->options.progress(watch->options.arg, watch->zxid);
+    }
 }

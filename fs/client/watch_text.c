@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#include "common/path.h"
 #include "common/text.h"
 
 const char *watch_text_event(const Wire__Change *change)
@@ -31,65 +32,41 @@ const char *watch_text_event(const Wire__Change *change)
     return "unknown";
 }
 
-/* Returns the path relative to the directory `root`, or NULL if it lies outside. */
-static const uint8_t *path_inside(const ProtobufCBinaryData *path, const char *root,
-                                  size_t *out_len)
+/* Returns the path relative to the directory `root`. The result is empty if the path lies outside. */
+static ProtobufCBinaryData path_inside(ProtobufCBinaryData path, const char *root)
 {
     size_t len = strcmp(root, "/") == 0 ? 0 : strlen(root);
-    if (path->len < len || memcmp(path->data, root, len) != 0 ||
-        (path->len > len && path->data[len] != '/')) {
-        return NULL;
-    }
-    *out_len = path->len > len ? path->len - len : 1;
-    return path->len > len ? path->data + len : (const uint8_t *)"/";
-}
 
-static enum err append_line(const Wire__Change *change, const char *event, const uint8_t *path,
-                            size_t len, struct buffer *out)
-{
-    enum err err = buffer_printf(out, "%llu %s ", (unsigned long long)change->zxid, event);
-    if (err != ERR_OK) {
-        return err;
+    if (!path_is_within(path.data, path.len, root, len)) {
+        return wire_bytes(NULL, 0);
     }
-    err = text_escape(out, path, len, true /* blanks_too */);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return buffer_printf(out, " %u", change->version);
+    return path.len > len ? wire_bytes(path.data + len, path.len - len) : wire_bytes("/", 1);
 }
 
 enum err watch_text_change(const Wire__Change *change, const char *root, struct buffer *out)
 {
     const char *event = watch_text_event(change);
-    size_t len = 0;
-    size_t to_len = 0;
-    const uint8_t *path = path_inside(&change->path, root, &len);
-    const uint8_t *to_path =
-        change->to_path.len > 0 ? path_inside(&change->to_path, root, &to_len) : NULL;
-    enum err err = ERR_OK;
-    if (path == NULL && to_path == NULL) {
+    ProtobufCBinaryData path = path_inside(change->path, root);
+    ProtobufCBinaryData to =
+        change->to_path.len > 0 ? path_inside(change->to_path, root) : change->to_path;
+
+    if (path.len == 0 && to.len == 0) {
         return ERR_OK;
     }
-    if (change->to_path.len > 0 && (path == NULL || to_path == NULL)) {
+    if (change->to_path.len > 0 && (path.len == 0 || to.len == 0)) {
         /* One path lies outside `root`, so the rename appears as a create or a remove. An exchange appears as a create,
          * because another node takes the path. */
-        event = path != NULL && !change->exchanged ? "removed" : "created";
+        event = path.len > 0 && !change->exchanged ? "removed" : "created";
+        path = path.len > 0 ? path : to;
+        to.len = 0;
     }
-    if (path == NULL) {
-        err = append_line(change, event, to_path, to_len, out);
-    } else {
-        err = append_line(change, event, path, len, out);
-        if (err == ERR_OK && to_path != NULL) {
-            err = buffer_append(out, " ", 1);
-            if (err == ERR_OK) {
-                err = text_escape(out, to_path, to_len, true);
-            }
-        }
-    }
-    if (err != ERR_OK) {
-        return err;
-    }
-    return buffer_append(out, "\n", 1);
+    bool is_written =
+        buffer_printf(out, "%llu %s ", (unsigned long long)change->zxid, event) == ERR_OK &&
+        text_escape(out, path.data, path.len, true /* blanks_too */) == ERR_OK &&
+        buffer_printf(out, " %u%s", change->version, to.len > 0 ? " " : "") == ERR_OK &&
+        text_escape(out, to.data, to.len, true /* blanks_too */) == ERR_OK &&
+        buffer_append(out, "\n", 1) == ERR_OK;
+    return is_written ? ERR_OK : ERR_MEMORY;
 }
 
 enum err watch_text_gap(uint64_t from, uint64_t to, struct buffer *out)

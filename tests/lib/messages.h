@@ -24,7 +24,7 @@
 #define OP(kind, field, message) \
     WIRE(Op, op, .body_case = WIRE__OP__BODY_##kind, .field = (message))
 
-/* Repeats the macro of fs/client/message.h, whose system headers clash with names in the tree. */
+/* Repeats the macro of fs/client/link.h, whose system headers clash with names in the tree. */
 #define TO_REPLICA(kind, field_, message) \
     WIRE(ToReplica, to_replica, .body_case = WIRE__TO_REPLICA__BODY_##kind, .field_ = (message))
 
